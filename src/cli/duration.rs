@@ -14,6 +14,7 @@ pub fn parse(text: &str) -> Result<Duration, String> {
         "s" => 1_000,
         "m" => 60_000,
         "h" => 3_600_000,
+        "d" => 86_400_000,
         "" => {
             return Err(format!("{text:?} lacks its unit: {text}ms, {text}s, {text}m or {text}h"));
         }
@@ -39,6 +40,7 @@ mod tests {
         assert_eq!(ms("500ms"), Some(500));
         assert_eq!(ms("3m"), Some(180_000));
         assert_eq!(ms("1h"), Some(3_600_000));
+        assert_eq!(ms("3d"), ms("72h"));
         for bad in
             ["", "2", "s", "+2s", "-2s", "2.5s", "2 s", "2S", "2sec", "99999999999999999999s"]
         {
