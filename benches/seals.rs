@@ -56,7 +56,15 @@ fn main() {
             false => (ROUNDS, SLOTS),
         };
         let mut told = None;
-        let trial = Trial { nodes: *nodes, rounds, slots, link_ms: LINK_MS };
+        let tests_per_slot = Network::main().parameters.tests_per_slot;
+        let trial = Trial {
+            nodes: *nodes,
+            rounds,
+            slots,
+            link_ms: LINK_MS,
+            tests_per_slot,
+            has_exact_clocks: false,
+        };
         let found = sealing("delay", trial, &mut |percent| {
             if told.replace(percent) != Some(percent) && (many || day) {
                 let held = anonymous_kib() / *nodes as u64;

@@ -172,6 +172,7 @@ fn open(sample: &Sample, dir: &Path, wall: Timestamp) -> Duration {
         listen: sample.network.founders[0].endpoint.expect("it has one"),
         entry_points: Vec::new(),
         contact: None,
+        is_metered: false,
     };
     let node = Node::open(setup, now, &store.reader()).expect("a whole chain");
     let time = start.elapsed();

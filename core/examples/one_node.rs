@@ -74,6 +74,7 @@ fn main() {
         listen: Endpoint { ip: Ipv4Addr::LOCALHOST, port: 6969 },
         entry_points: Vec::new(),
         contact: None,
+        is_metered: false,
     };
     let mut node = Node::open(setup, now, &disk).expect("an empty disk is a new node");
 

@@ -20,6 +20,7 @@ pub mod join_requests;
 pub mod ledger;
 pub mod ledger_news;
 pub mod limits;
+pub(crate) mod member_tests;
 pub mod mempool;
 pub mod note;
 pub mod own_records;

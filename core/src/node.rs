@@ -22,9 +22,11 @@ mod double_sign;
 mod hostile;
 mod joining;
 mod ledger;
+mod member_tests;
 mod messages;
 mod report;
 mod requests;
+mod setup;
 pub mod supervisor;
 #[cfg(test)]
 mod tests;
@@ -33,7 +35,6 @@ mod watching;
 mod writing;
 
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt;
 use std::rc::Rc;
 
 use crate::machine::address_book::AddressBook;
@@ -50,7 +51,7 @@ use crate::machine::evidence::EvidenceKeeper;
 use crate::machine::halt::Halt;
 use crate::machine::join_requests::JoinRequests;
 use crate::machine::ledger::LedgerFollower;
-use crate::machine::limits::Limits;
+use crate::machine::member_tests::MemberTests;
 use crate::machine::mempool::Mempool;
 use crate::machine::note::ClockDistrust;
 use crate::machine::own_records::OwnRecords;
@@ -66,9 +67,7 @@ use crate::rules::plan::Plans;
 use crate::rules::sealed::Anchor;
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Round, Timestamp};
-use crate::types::contact::Contact;
-use crate::types::endpoint::Endpoint;
-use crate::types::hash::{Hash, TxId};
+use crate::types::hash::TxId;
 use crate::types::key::{SecretKey, Verifier};
 use crate::types::message::{ByeReason, Message};
 use crate::types::network::{Network, Source};
@@ -78,49 +77,10 @@ use crate::types::sign::SignState;
 
 use blocks::Announced;
 use report::Progress;
+pub use setup::{OpenError, Setup};
 
 /// The wall clock is compared with the monotonic one at least this often, to notice when somebody has set it (§3).
 const WAKE_MS: u64 = 1_000;
-
-/// What a node is made of.
-pub struct Setup {
-    pub network: Rc<Network>,
-    pub key: SecretKey,
-    /// For all random choices, such as how long to wait before dialling again.
-    pub seed: Hash,
-    /// A clock before this date is wrong.
-    pub built: Timestamp,
-    /// What our key has signed before, from the file of the sign state.
-    pub signed: SignState,
-    /// The same, as it was when the database was last written. If this is newer than the file, the file is an old copy.
-    pub seen: SignState,
-    /// Verifies signatures and remembers the valid ones; shared by the nodes of a simulation.
-    pub verifier: Verifier,
-    pub limits: Limits,
-    /// The endpoint at which the driver accepts connections.
-    pub listen: Endpoint,
-    /// Endpoints of other nodes that the operator has named. They are dialled while members are missing.
-    pub entry_points: Vec<Endpoint>,
-    /// The contact of this node's owner: its watchers send a message there when it is away.
-    pub contact: Option<Contact>,
-}
-
-/// Why a node cannot start on its database.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum OpenError {
-    /// A record that must be there is missing or damaged.
-    Damaged(&'static str),
-}
-
-impl fmt::Display for OpenError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            OpenError::Damaged(what) => write!(f, "the database is damaged: {what}"),
-        }
-    }
-}
-
-impl std::error::Error for OpenError {}
 
 /// The deterministic core of a masternode.
 pub struct Node {
@@ -149,6 +109,7 @@ pub struct Node {
     own_records: OwnRecords,
     presence: Presence,
     watchers: Watchers,
+    member_tests: MemberTests,
     evidence: EvidenceKeeper,
     conflicts: ConflictKeeper,
     /// The present round, once an event has come in it.
@@ -174,19 +135,7 @@ pub struct Node {
 impl Node {
     /// Opens a node on its database and goes on where it stopped.
     pub fn open(setup: Setup, now: Now, db: &dyn Reader) -> Result<Node, OpenError> {
-        let Setup {
-            network,
-            key,
-            seed,
-            built,
-            mut signed,
-            seen,
-            verifier,
-            limits,
-            listen,
-            entry_points,
-            contact,
-        } = setup;
+        let Setup { network, key, seed, built, mut signed, seen, verifier, limits, .. } = setup;
         let plans = Rc::new(Plans::new(network.clone(), Rc::new(Anchor::genesis(&network))));
         let certificates = Certificates::open(network.clone(), verifier.clone(), db)
             .map_err(OpenError::Damaged)?;
@@ -200,7 +149,7 @@ impl Node {
             DoubleSignProtection::open(public, known.0, known.1, tip, (&mut signed, &seen), db);
         let rng = Rng::new(&seed).fork("peers");
         let mut peers = Peers::new(network.clone(), key.clone(), verifier.clone(), limits, rng);
-        peers.set_entry_points(entry_points);
+        peers.set_entry_points(setup.entry_points);
         let mut node = Node {
             duty: DutyKeeper::open(own, &network, now, db),
             consensus: Consensus::new(network.clone(), key.clone(), verifier.clone()),
@@ -212,12 +161,13 @@ impl Node {
             timekeeper: Timekeeper::default(),
             round: None,
             dialled: chain.sealed().seal,
-            address_book: AddressBook::open(key.public(), listen, &network, db),
+            address_book: AddressBook::open(key.public(), setup.listen, &network, db),
             join_requests: JoinRequests::open(db),
             ballot: BallotKeeper::open(key.public(), db),
             own_records: OwnRecords::open(db),
             presence: Presence::default(),
-            watchers: Watchers::open(key.public(), contact, now.mono, db),
+            watchers: Watchers::open(key.public(), setup.contact, now.mono, db),
+            member_tests: MemberTests::new(own, setup.is_metered, seed),
             evidence: EvidenceKeeper::open(db),
             conflicts: ConflictKeeper::open(db),
             early: VecDeque::new(),
@@ -367,6 +317,7 @@ impl Node {
             }
             Message::Join(request) => self.join(ctx, from, request),
             Message::Watch(message) => self.receive_watch(ctx, from, message),
+            Message::Test(message) => self.receive_test(ctx, from, message),
             // Nodes ask for neither: states are for later, and only commands ask to join.
             Message::State { .. } | Message::Joined { .. } => {}
         }
@@ -387,6 +338,7 @@ impl Node {
         self.settle_chain(ctx);
         self.run_double_sign_protection(ctx);
         self.forge(ctx);
+        self.run_member_tests(ctx);
         self.heartbeat(ctx);
         self.send_ballot(ctx);
         self.send_records(ctx);
@@ -422,6 +374,8 @@ impl Node {
         due = self.requests.due().map_or(due, |at| due.min(at));
         due = due.min(now.mono.plus(self.duty.due_in_ms(now.wall)));
         due = due.min(self.early_due(now));
+        let test_at = self.member_tests.due(now.wall);
+        due = test_at.map_or(due, |at| due.min(now.mono.plus(at.since(now.wall))));
         let has_work =
             self.chain.has_work() || self.sync.has_headers() || self.certificates.has_work();
         if has_work || self.has_records_to_send(now) {

@@ -14,6 +14,7 @@ pub mod header;
 pub mod hex;
 pub mod invitation;
 pub mod key;
+pub mod member_test;
 pub mod merkle;
 pub mod message;
 pub mod name;

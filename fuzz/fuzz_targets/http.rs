@@ -126,6 +126,7 @@ impl Bench {
             listen,
             entry_points,
             contact: None,
+            is_metered: false,
         };
         let engine = Engine::open(parts, clock.now()).expect("an empty database is a good one");
         // Its files are open: what only reads needs their names no more.

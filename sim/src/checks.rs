@@ -27,7 +27,7 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::sign::{BlockRecord, ProtectionState};
-use hypernode_core::types::tx::{Tx, TxKey};
+use hypernode_core::types::tx::{Body, Tx, TxKey};
 
 use super::host::Host;
 use super::oracle::Oracle;
@@ -93,6 +93,8 @@ pub struct Checks {
     /// When each block was forged: before its slot, where a clock was ahead.
     pub forged: BTreeMap<BlockHash, u64>,
     pub messages: BTreeMap<TxId, Seen>,
+    /// Those of them that hold test reports.
+    pub reports: Vec<Tx>,
     /// Blocks that honest hosts refused, by code, and slots in which they saw two blocks.
     pub refused: BTreeMap<&'static str, u64>,
     pub two_blocks: u64,
@@ -130,6 +132,7 @@ impl Checks {
             duties: BTreeMap::new(),
             forged: BTreeMap::new(),
             messages: BTreeMap::new(),
+            reports: Vec::new(),
             refused: BTreeMap::new(),
             two_blocks: 0,
             byzantine_votes: ByzantineVotes::default(),
@@ -179,7 +182,12 @@ impl Checks {
 
     fn message_sent(&mut self, time: u64, tx: &Tx) {
         let seen = Seen { time, round: tx.round, sender: tx.sender, key: tx.key() };
-        self.messages.entry(tx.id()).or_insert(seen);
+        self.messages.entry(tx.id()).or_insert_with(|| {
+            if matches!(tx.body, Body::TestReports(_)) {
+                self.reports.push(tx.clone());
+            }
+            seen
+        });
     }
 
     fn block_sent(&mut self, time: u64, index: usize, hosts: &[Host], signed: &SignedHeader) {

@@ -46,6 +46,11 @@ impl HostClock {
         }
     }
 
+    /// A clock that is neither off nor drifts.
+    pub fn exact(start: Timestamp) -> HostClock {
+        HostClock { start, offset_ms: 0, wall_ppm: 0, mono_ppm: 0, boot: 0, synchronised: true }
+    }
+
     /// What the host reads at a virtual time.
     pub fn now(&self, time: u64) -> Now {
         let perfect = self.start.0 + scaled(time, self.wall_ppm);

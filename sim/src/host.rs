@@ -38,6 +38,8 @@ pub struct Host {
     pub script: Option<Box<dyn Script>>,
     /// It closes a connection as soon as it has sent bodies over it.
     pub drops_after_bodies: bool,
+    /// Its owner pays for traffic.
+    pub is_metered: bool,
     /// Registered, and never breaks the protocol on purpose.
     pub honest: bool,
     /// The process, while it runs. Its node may have failed.
@@ -99,6 +101,7 @@ impl Host {
             byzantine: None,
             script: None,
             drops_after_bodies: false,
+            is_metered: false,
             honest: true,
             supervisor: None,
             life: 0,

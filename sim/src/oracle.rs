@@ -17,6 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use hypernode_core::rules::sealed::SealedState;
+use hypernode_core::types::address::Address;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
@@ -24,6 +25,7 @@ use hypernode_core::types::decision::Decision;
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::header::SignedHeader;
 use hypernode_core::types::key::{PublicKey, Verifier};
+use hypernode_core::types::member_test::TestReport;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::seal::Quorum;
@@ -56,6 +58,10 @@ pub struct Judged {
     /// In the order of the messages, with round and sender.
     pub ballots: Vec<(Round, PublicKey, Vec<Decision>)>,
     pub records: Vec<Written>,
+    /// Reports on the tests of the round before, with their senders.
+    reports: Vec<(Address, TestReport)>,
+    /// What was drawn for the round before.
+    draw_before: Option<Rc<Draw>>,
     /// What is drawn for its round; nothing when the anchor is not known.
     draw: Option<Rc<Draw>>,
     /// Why it is not valid, or the first below it that is not.
@@ -138,6 +144,10 @@ impl Oracle {
                 self.renamed.insert(point.hash);
             }
             let below = self.blocks.get(&header.previous).map_or(0, |parent| parent.weight);
+            let with_sender = |tx: &Tx| {
+                std::iter::repeat(tx.sender_address(&self.network)).zip(reports(tx).to_vec())
+            };
+            let reports = messages.iter().flat_map(with_sender).collect();
             let judged = Judged {
                 point,
                 previous: header.previous,
@@ -153,6 +163,12 @@ impl Oracle {
                 ballots: messages.iter().filter_map(ballot).collect(),
                 records: messages.iter().filter_map(written).collect(),
                 draw: self.draw_on(&header.previous, header.round, self.is_renamed(header)),
+                reports,
+                draw_before: self.draw_on(
+                    &header.previous,
+                    header.round.previous(),
+                    self.is_renamed(header),
+                ),
                 fault,
             };
             self.blocks.insert(point.hash, judged);
@@ -234,16 +250,20 @@ fn commitment(message: &Tx) -> Option<(Round, PublicKey, Hash)> {
         Body::Heartbeat { commitment, .. } => {
             (commitment.0 != [0; 32]).then_some((message.round, message.sender, *commitment))
         }
-        Body::TestReport { .. } | Body::Equivocation(_) | Body::Ballot(_) | Body::Record(_) => None,
+        Body::TestReports(_) | Body::Equivocation(_) | Body::Ballot(_) | Body::Record(_) => None,
     }
 }
 
 fn ballot(message: &Tx) -> Option<(Round, PublicKey, Vec<Decision>)> {
     match &message.body {
         Body::Ballot(decisions) => Some((message.round, message.sender, decisions.clone())),
-        Body::Heartbeat { .. }
-        | Body::TestReport { .. }
-        | Body::Equivocation(_)
-        | Body::Record(_) => None,
+        Body::Heartbeat { .. } | Body::TestReports(_) | Body::Equivocation(_) | Body::Record(_) => {
+            None
+        }
     }
+}
+
+/// The test reports in a message; none in messages of other kinds.
+fn reports(message: &Tx) -> &[TestReport] {
+    if let Body::TestReports(reports) = &message.body { reports } else { &[] }
 }

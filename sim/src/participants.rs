@@ -47,6 +47,8 @@ pub struct Shape {
     pub voting_rounds: u32,
     /// Messages in a block at most.
     pub messages_max: u32,
+    pub tests_per_slot: u32,
+    pub record_bytes: u32,
     /// Whether a PoW ledger says who is registered, two blocks deep.
     pub ledger: bool,
 }
@@ -66,6 +68,8 @@ impl Shape {
             activity_rounds: 3,
             voting_rounds: 168,
             messages_max: 1_000,
+            tests_per_slot: 10,
+            record_bytes: 1_000,
             ledger: false,
         }
     }
@@ -126,6 +130,7 @@ impl Participants {
 fn network(shape: &Shape, founders: impl Iterator<Item = (PublicKey, u64, Endpoint)>) -> Network {
     let Shape { slot_seconds, slots, seal_slots, dial_count, forge_peers_min, .. } = shape;
     let Shape { activity_rounds, voting_rounds, messages_max, ledger, .. } = shape;
+    let Shape { tests_per_slot, record_bytes, .. } = shape;
     let voting_rounds = voting_rounds.max(activity_rounds);
     let source = if *ledger { "ledger" } else { "members" };
     let mut text = format!(
@@ -144,9 +149,9 @@ forge_peers_min = {forge_peers_min}
 messages_max = {messages_max}
 activity_rounds = {activity_rounds}
 voting_rounds = {voting_rounds}
-tests_per_slot = 10
+tests_per_slot = {tests_per_slot}
 dial_count = {dial_count}
-record_bytes = 1000
+record_bytes = {record_bytes}
 "#
     );
     if *ledger {

@@ -291,8 +291,8 @@ fn submit(world: &mut World, rounds: u64, rng: &mut Rng) {
     for round in 0..rounds {
         for _ in 0..world.participants.nodes.min(SUBMISSIONS_MAX) {
             let draw = rng.next_u64();
-            // Early enough that the slots after it can take it.
-            let at = world.start_of(round) + rng.below(clock.slot_ms * u64::from(clock.slots));
+            // At about the time at which nodes send their own reports.
+            let at = world.start_of(round + 1) + rng.below(clock.slot_ms / 10);
             world.add(at, Task::Submit { round: Round(round), draw });
         }
         for host in 0..world.participants.nodes {

@@ -28,10 +28,14 @@ pub mod cuts;
 pub mod flood;
 /// Two halves that learn a seal at different times.
 pub mod halves;
+/// Tests between members, of whom some are broken or lie.
+pub mod member_tests;
 /// An outage in which three go on.
 pub mod outage;
 /// Power cuts around the commit.
 pub mod power;
+/// Members that write too much, or keep records out.
+pub mod records;
 /// Voters gone for good, and the way out.
 pub mod recovery;
 /// Masternodes that keep the heartbeats of others from spreading.

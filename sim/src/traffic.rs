@@ -91,6 +91,7 @@ impl Traffic {
             | Message::Join(_)
             | Message::Joined { .. }
             | Message::Watch(_)
+            | Message::Test(_)
             | Message::Bye(_) => 0,
         };
     }

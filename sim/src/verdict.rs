@@ -114,6 +114,9 @@ impl World {
         let blocks = chain.iter().filter(|it| honest.contains(&it.forger) && since(&it.point.hash));
         let rounds: BTreeSet<Round> = blocks.map(|block| block.round).collect();
         due.retain(|key| match key.statement() {
+            Some(said) if said.subject == Subject::TestReports => {
+                rounds.contains(&said.round.next())
+            }
             Some(said) => rounds.contains(&said.round) || rounds.contains(&said.round.next()),
             None => true,
         });
@@ -129,7 +132,11 @@ impl World {
         // A fork that rests on another anchor plans other tests: what was said there of its tests no block here may hold.
         // The last block before a round is the same for every block of that round and the next on one chain, so that one
         // look at its end is enough; and whether this is the chain to end on is another check's question.
-        due.retain(|key| !self.checks.oracle.is_unplanned(&tip.hash, key));
+        for reports in &self.checks.reports {
+            if self.checks.oracle.is_unplanned(&tip.hash, reports) {
+                due.remove(&reports.key());
+            }
+        }
         for key in due.into_iter().take(3) {
             let what = format!("a message never came into a block: {key:?}");
             self.checks.violation(self.now, None, what);
@@ -216,6 +223,7 @@ impl World {
                 listen: host.endpoint,
                 entry_points: Vec::new(),
                 contact: None,
+                is_metered: false,
             };
             let said = node.status(now).tip;
             let what = match Node::open(setup, now, &host.disk) {

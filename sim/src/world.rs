@@ -79,7 +79,7 @@ pub enum Task {
     Impulse(usize),
     /// A colluding host does its part.
     Plot(usize),
-    /// A client submits a report of a test of this round; which one, the number says.
+    /// A client submits reports on the tests of this round. The number decides for which host, and what they say.
     Submit {
         round: Round,
         draw: u64,

@@ -53,6 +53,8 @@ pub struct Config {
     pub peers: Vec<Endpoint>,
     /// Where the owner wants to be told when the node is away.
     pub contact: Option<Contact>,
+    /// Whether the owner pays for traffic.
+    pub is_metered: bool,
     pub data_dir: PathBuf,
     pub sign_dir: PathBuf,
     pub api_socket: PathBuf,
@@ -74,6 +76,7 @@ impl Config {
             (Key::Listen, self.listen == other.listen),
             (Key::Peers, self.peers == other.peers),
             (Key::Contact, self.contact == other.contact),
+            (Key::Line, self.is_metered == other.is_metered),
             (Key::DataDir, self.data_dir == other.data_dir),
             (Key::SignDir, self.sign_dir == other.sign_dir),
             (Key::ApiSocket, self.api_socket == other.api_socket),
@@ -172,6 +175,7 @@ impl Layers {
             listen: self.value(Key::Listen, endpoint)?,
             peers: self.value(Key::Peers, peers)?,
             contact: self.value(Key::Contact, contact)?,
+            is_metered: self.value(Key::Line, is_metered)?,
             data_dir: self.data_dir(),
             sign_dir: self.path(Key::SignDir),
             api_socket: self.api_socket()?,
@@ -191,6 +195,7 @@ impl Layers {
                 Key::Listen => self.value(key, endpoint).err(),
                 Key::Peers => self.value(key, peers).err(),
                 Key::Contact => self.value(key, contact).err(),
+                Key::Line => self.value(key, is_metered).err(),
                 Key::ApiSocket => self.api_socket().err(),
                 Key::Memory => self.value(key, memory).err(),
                 Key::MapSize => self.value(key, map_size).err(),
@@ -221,6 +226,7 @@ impl Layers {
             Key::Listen
             | Key::Peers
             | Key::Contact
+            | Key::Line
             | Key::Memory
             | Key::MapSize
             | Key::Log
@@ -269,6 +275,7 @@ fn built_in(key: Key) -> Option<&'static str> {
         Key::SignDir => Some(SIGN_DIR),
         Key::ApiSocket => Some(API_SOCKET),
         Key::Memory | Key::MapSize => Some(AUTO),
+        Key::Line => Some("unmetered"),
         Key::Log => Some("info"),
         Key::Peers | Key::Contact | Key::Ledger | Key::LivesWith => None,
     }
@@ -291,6 +298,15 @@ fn peers(text: &str) -> Result<Vec<Endpoint>, String> {
         return Err(format!("{} peers are given, and {PEERS_MAX} are possible", list.len()));
     }
     Ok(list)
+}
+
+/// Whether the owner pays for the traffic on the line.
+fn is_metered(text: &str) -> Result<bool, String> {
+    match text {
+        "metered" => Ok(true),
+        "unmetered" => Ok(false),
+        _ => Err(format!("{text:?}: write metered or unmetered")),
+    }
 }
 
 /// Where the owner is told; an empty text is nowhere.

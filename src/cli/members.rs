@@ -348,10 +348,13 @@ fn ways_to_admit(answer: &MembersDocument, config: Option<&Path>) -> String {
 }
 
 fn members(list: &[MemberDocument], work: Option<&FiguresDocument>, out: &Output) -> String {
-    let heads = ["name", "address", ">weight", "votes", ">present", ">blocks", "state", "version"];
+    let heads = [
+        "name", "address", ">weight", "votes", ">present", ">blocks", ">tests", ">ping", "state",
+        "version",
+    ];
     let mut table = Table::new(&heads);
     for MemberDocument { name, address, weight, votes, state, since, version, .. } in list {
-        let [present, blocks] = work::columns(work, address);
+        let [present, blocks, tests, ping] = work::columns(work, address);
         table.row(vec![
             name.map_or_else(|| "-".to_owned(), |name| name.to_string()),
             out.address(address),
@@ -359,6 +362,8 @@ fn members(list: &[MemberDocument], work: Option<&FiguresDocument>, out: &Output
             if *votes { "yes" } else { "no" }.to_owned(),
             present,
             blocks,
+            tests,
+            ping,
             match (state, since) {
                 (MemberState::New, _) => "new".to_owned(),
                 (MemberState::Up, _) => "up".to_owned(),

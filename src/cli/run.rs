@@ -110,6 +110,7 @@ fn options(config: Config) -> RunOptions {
         listen: config.listen,
         peers: config.peers,
         contact: config.contact,
+        is_metered: config.is_metered,
         data_dir: config.data_dir,
         sign_dir: config.sign_dir,
         api_socket: config.api_socket,

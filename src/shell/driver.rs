@@ -63,6 +63,8 @@ pub struct RunOptions {
     pub peers: Vec<Endpoint>,
     /// Where the owner wants to be told when this node is away.
     pub contact: Option<Contact>,
+    /// Whether the owner pays for traffic.
+    pub is_metered: bool,
     /// The database is in `chain` below it.
     pub data_dir: PathBuf,
     pub sign_dir: PathBuf,
@@ -192,6 +194,7 @@ impl Driver {
             listen: options.listen,
             entry_points: options.peers,
             contact: options.contact,
+            is_metered: options.is_metered,
         };
         service.starting("reading the chain");
         let engine = Engine::open(parts, clock.now()).map_err(RunError::Engine)?;

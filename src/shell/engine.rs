@@ -51,6 +51,8 @@ pub struct Parts {
     pub entry_points: Vec<Endpoint>,
     /// Where the owner wants to be told when this node is away.
     pub contact: Option<Contact>,
+    /// Whether the owner pays for traffic.
+    pub is_metered: bool,
 }
 
 /// The core, its database and its sign state.
@@ -339,6 +341,7 @@ fn open_node(parts: &Parts, verifier: &Verifier, now: Now) -> Result<Node, Engin
         listen: parts.listen,
         entry_points: parts.entry_points.clone(),
         contact: parts.contact.clone(),
+        is_metered: parts.is_metered,
     };
     let reader = parts.store.reader();
     let node = Node::open(setup, now, &reader);

@@ -80,6 +80,7 @@ impl Owed {
             | Message::Join(_)
             | Message::Joined { .. }
             | Message::Watch(_)
+            | Message::Test(_)
             | Message::Bye(_) => {}
         }
     }

@@ -81,6 +81,14 @@ impl<'a> History<'a> {
         assert_eq!(rules.check_header(&block.header, &self.parent), Ok(()));
         let header = &block.header.header;
         assert_eq!(rules.check_body(header, &block.messages.clone().into(), &self.state), Ok(()));
+        let network = &self.sample.network;
+        if !self.builder.is_in_round(header.round) {
+            self.builder.begin_round(
+                network,
+                &self.plan(round),
+                self.plan(header.round.previous().0),
+            );
+        }
         self.parent = Parent {
             point: block.header.point(),
             at: Some((header.round, header.slot)),
@@ -89,9 +97,7 @@ impl<'a> History<'a> {
         };
         let before = self.state.clone();
         let undo = self.state.apply(header, &block.messages);
-        let plan = self.plan(header.round.0);
-        let network = &self.sample.network;
-        self.builder.apply(network, &plan, &block.header.hash(), header, &block.messages);
+        self.builder.apply(network, &block.header.hash(), header, &block.messages);
         self.steps.push(Step { block, undo, before });
         &self.steps.last().expect("just pushed").block
     }

@@ -17,9 +17,10 @@ use hypernode_core::types::decision::Decision;
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::header::Header;
 use hypernode_core::types::key::{SecretKey, Signature};
+use hypernode_core::types::member_test::{Outcome, TestId, TestReport, TestRole};
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Network, Setting};
-use hypernode_core::types::tx::{Body, Outcome, TestRole, Tx};
+use hypernode_core::types::tx::{Body, Tx};
 
 use crate::sample::{BY_LEDGER, Sample, any_hash, identified, key, network_text, parent_of};
 
@@ -169,7 +170,7 @@ fn invalid_bodies_are_refused_with_their_code() {
     let (a, b) = (sample.heartbeat(0, 3), sample.heartbeat(1, 3));
     let late = sample.heartbeat(1, 2);
     let good =
-        sorted(vec![a.clone(), b.clone(), late.clone(), sample.report(3, 0, 0, TestRole::Tester)]);
+        sorted(vec![a.clone(), b.clone(), late.clone(), sample.report(2, 0, 0, TestRole::Tester)]);
     assert_eq!(check_body(&sample, &[], &[]), Ok(()));
     assert_eq!(check_body(&sample, &[], &good), Ok(()));
 
@@ -219,8 +220,12 @@ fn block_with_too_few_or_too_many_messages_is_refused() {
     }
 }
 
-fn report(index: u32, role: TestRole) -> Body {
-    Body::TestReport { slot: Slot(0), index, role, outcome: Outcome::Failed, measured: 1 }
+/// Reports on these tests, each given as slot and index.
+fn reports(tests: &[(u32, u32)]) -> Body {
+    let ids = tests.iter().map(|(slot, index)| TestId { slot: Slot(*slot), index: *index });
+    Body::TestReports(
+        ids.map(|test| TestReport { test, outcome: Outcome::Failed, took_ms: 1 }).collect(),
+    )
 }
 
 #[test]
@@ -266,33 +271,29 @@ fn invalid_messages_are_refused_with_their_code() {
 }
 
 #[test]
-fn report_of_a_test_without_its_sender_is_refused() {
+fn reports_are_valid_only_on_own_tests_of_the_round_before() {
     let sample = Sample::new(&WEIGHTS);
-    let rules = sample.rules();
-    let check = |tx: Tx| rules.check_message(&tx, &sample.block_context(3), &sample.state(2));
-    let plan = sample.plan(3);
-    let test = *plan.test(Slot(0), 0).expect("two tests a slot");
+    let check =
+        |tx: Tx| sample.rules().check_message(&tx, &sample.block_context(3), &sample.state(2));
+    let test = sample.plan(2).tests[0][0];
     let (tester, tested) = (sample.key_of(&test.tester), sample.key_of(&test.tested));
-    assert_eq!(check(sample.tx(tester, 3, report(0, TestRole::Tester))), Ok(()));
-    assert_eq!(check(sample.tx(tested, 3, report(0, TestRole::Tested))), Ok(()));
-    let swapped = sample.tx(tester, 3, report(0, TestRole::Tested));
-    assert_eq!(check(swapped), Err(Refusal::NotInPlan));
-    let beyond = sample.tx(tester, 3, report(2, TestRole::Tester));
-    assert_eq!(check(beyond), Err(Refusal::NotInPlan));
-    let body = Body::TestReport {
-        slot: Slot(5),
-        index: 0,
-        role: TestRole::Tester,
-        outcome: Outcome::Passed,
-        measured: 0,
-    };
-    assert_eq!(check(sample.tx(tester, 3, body)), Err(Refusal::NotInPlan), "in a seal slot");
-    let third = sample.keys().iter().find(|key| {
-        let address = sample.network.address_of(&key.public());
-        address != test.tester && address != test.tested
-    });
-    let third = sample.tx(third.expect("six founders"), 3, report(0, TestRole::Tester));
-    assert_eq!(check(third), Err(Refusal::NotInPlan));
+    let sides = [tester.public(), tested.public()];
+    let third =
+        sample.keys().iter().find(|key| !sides.contains(&key.public())).expect("six founders");
+    let too_many: Vec<(u32, u32)> = (0..129).map(|index| (0, index)).collect();
+    for (what, sender, tests, verdict) in [
+        ("the tester", tester, &[(0, 0)][..], Ok(())),
+        ("the tested member", tested, &[(0, 0)], Ok(())),
+        ("somebody else", third, &[(0, 0)], Err(Refusal::NotInPlan)),
+        ("a slot has two tests", tester, &[(0, 0), (0, 2)], Err(Refusal::NotInPlan)),
+        ("a seal slot", tester, &[(5, 0)], Err(Refusal::NotInPlan)),
+        ("no report", tester, &[], Err(Refusal::Reports)),
+        ("one test twice", tester, &[(0, 0), (0, 0)], Err(Refusal::Reports)),
+        ("too many", tester, &too_many, Err(Refusal::Reports)),
+    ] {
+        assert_eq!(check(sample.tx(sender, 2, reports(tests))), verdict, "{what}");
+    }
+    assert_eq!(check(sample.report(3, 0, 0, TestRole::Tester)), Err(Refusal::TooEarly));
 }
 
 #[test]
@@ -372,6 +373,7 @@ fn every_refusal_has_its_own_code_and_a_test() {
         Refusal::Signature,
         Refusal::MessagesRoot,
         Refusal::Order,
+        Refusal::Reports,
         Refusal::Evidence,
         Refusal::Ballot,
         Refusal::Record,

@@ -13,8 +13,9 @@ use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::header::Header;
 use hypernode_core::types::key::{PublicKey, SecretKey, Verifier};
+use hypernode_core::types::member_test::{Outcome, TestId, TestReport, TestRole};
 use hypernode_core::types::network::Network;
-use hypernode_core::types::tx::{Body, Outcome, TestRole, Tx};
+use hypernode_core::types::tx::{Body, Tx};
 
 const HEAD: &str = r#"
 name = "sample"
@@ -178,13 +179,14 @@ impl Sample {
     /// The report of a test in the plan, signed by whoever has that part in it.
     pub fn report(&self, round: u64, slot: u32, index: u32, role: TestRole) -> Tx {
         let plan = self.plan(round);
-        let test = plan.test(Slot(slot), index).expect("a test of the plan");
+        let id = TestId { slot: Slot(slot), index };
+        let test = plan.test(id).expect("a test of the plan");
         let sender = match role {
             TestRole::Tester => &test.tester,
             TestRole::Tested => &test.tested,
         };
-        let (outcome, measured) = (Outcome::Passed, 42);
-        let body = Body::TestReport { slot: Slot(slot), index, role, outcome, measured };
+        let body =
+            Body::TestReports(vec![TestReport { test: id, outcome: Outcome::Passed, took_ms: 42 }]);
         self.tx(self.key_of(sender), round, body)
     }
 

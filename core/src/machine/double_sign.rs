@@ -192,6 +192,7 @@ impl DoubleSignProtection {
             | Message::Join(_)
             | Message::Joined { .. }
             | Message::Watch(_)
+            | Message::Test(_)
             | Message::Bye(_) => false,
         }
     }

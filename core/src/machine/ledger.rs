@@ -244,6 +244,12 @@ impl LedgerFollower {
             .then_some(height)
     }
 
+    /// The id of the block at a height, if the journal has it.
+    pub(crate) fn block_id(&self, height: u64) -> Option<Hash> {
+        let at = self.journal.binary_search_by_key(&height, |entry| entry.block.height).ok()?;
+        Some(self.journal[at].block.id)
+    }
+
     /// The registry as it was after the block of this height, which must not be below the journal.
     fn registry_at(&self, height: u64) -> Vec<Registered> {
         let mut by_owner: BTreeMap<PowAddress, Registered> =

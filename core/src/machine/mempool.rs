@@ -55,7 +55,7 @@ fn group_of(tx: &Tx) -> Group {
     match tx.body {
         // A ballot, too: each member has one for a round at most, and nobody may keep it out of the blocks.
         Body::Heartbeat { .. } | Body::Ballot(_) => Group::Heartbeats,
-        Body::TestReport { .. } | Body::Equivocation(_) => Group::Others,
+        Body::TestReports(_) | Body::Equivocation(_) => Group::Others,
         Body::Record(_) => Group::Records,
     }
 }
@@ -137,7 +137,7 @@ impl Mempool {
         let clock = &rules.network.clock;
         let (now, _) = clock.at(wall).ok_or(Refusal::TooEarly)?;
         let (soon, _) = clock.at(wall.plus(FUTURE_MS)).ok_or(Refusal::TooEarly)?;
-        if tx.round > soon {
+        if tx.first_round() > soon {
             return Err(Refusal::TooEarly);
         }
         let key = tx.key();
@@ -164,7 +164,7 @@ impl Mempool {
         } else if is_full {
             return Err(Refusal::PoolFull);
         }
-        let block = BlockContext { round: now.max(tx.round), seal: state.named() };
+        let block = BlockContext { round: now.max(tx.first_round()), seal: state.named() };
         rules.check_message(&tx, &block, state)?;
         self.insert(id, tx, bytes, false);
         self.make_room();

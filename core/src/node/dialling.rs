@@ -8,8 +8,11 @@ use crate::machine::event::PeerId;
 use crate::machine::event_context::EventContext;
 use crate::machine::peers::Peer;
 use crate::rules::plan::dial_list;
+use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::clock::{Now, Round};
+use crate::types::endpoint::Endpoint;
+use crate::types::key::PublicKey;
 use crate::types::message::ByeReason;
 use crate::types::network::Source;
 use crate::types::peer_record::PeerRecord;
@@ -23,16 +26,22 @@ impl Node {
         let state = &anchor.state;
         let plan = self.chain.plan(round);
         let list = dial_list(state, &plan, &self.own);
-        let target = |address: &Address| {
-            let key = state.active_at(address)?.public_key;
-            let member = state.member(address)?;
-            Some((key, self.address_book.endpoint_of(member, &key, &self.network)))
-        };
-        let targets = list.iter().filter_map(target).collect();
+        let targets = list.iter().filter_map(|it| self.dial_target(state, it)).collect();
         // Connections of the round before stay open for one more slot, so that nobody is without peers in between.
         let rotate_at = changed.map(|now| now.mono.plus(self.network.clock.slot_ms));
         self.peers.set_targets(targets, rotate_at);
         self.peers.set_round(anchor, plan, &self.address_book.ips(&self.network));
+    }
+
+    /// The key of an active member, and where it listens if we know that. Members that are not active are never dialled.
+    pub(super) fn dial_target(
+        &self,
+        state: &SealedState,
+        address: &Address,
+    ) -> Option<(PublicKey, Option<Endpoint>)> {
+        let key = state.active_at(address)?.public_key;
+        let member = state.member(address)?;
+        Some((key, self.address_book.endpoint_of(member, &key, &self.network)))
     }
 
     /// Looks again at which peers are members, and greets those that have become one. A seal can change that, and so can the anchor of a

@@ -58,6 +58,7 @@ pub(super) fn open(builder: &ChainBuilder, disk: &Disk, now: Now) -> Node {
         listen: fixture::endpoint(1),
         entry_points: Vec::new(),
         contact: None,
+        is_metered: false,
     };
     Node::open(setup, now, disk).expect("the disk is whole")
 }

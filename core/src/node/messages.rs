@@ -98,7 +98,7 @@ impl Node {
         Ok(id)
     }
 
-    /// Sends our heartbeat of this round if it is time.
+    /// Sends our heartbeat of this round if it is time, and with it our reports on the tests of the last round.
     pub(super) fn heartbeat(&mut self, ctx: &mut EventContext) {
         let Some((round, _)) = self.network.clock.at(ctx.now.wall) else { return };
         if self.duty.has_sent(round) || round < self.network.first_round {
@@ -111,6 +111,7 @@ impl Node {
         }
         if self.duty.heartbeat(ctx.now, round, &self.network, ctx.out.is_guarded()) {
             self.send_heartbeat(ctx, round);
+            self.send_test_reports(ctx, round);
         }
     }
 

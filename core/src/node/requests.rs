@@ -88,6 +88,7 @@ impl Node {
             | Message::Endpoints { .. }
             | Message::Joined { .. }
             | Message::Watch(_)
+            | Message::Test(_)
             | Message::Bye(_) => {}
         }
         self.requests.pay(to, serve::cost(ctx.db.take_reads(), unread_bytes));

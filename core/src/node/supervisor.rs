@@ -137,6 +137,7 @@ mod tests {
             listen: fixture::endpoint(1),
             entry_points: Vec::new(),
             contact: None,
+            is_metered: false,
         };
         let now = Now { wall: Timestamp(0), mono: Monotonic(0), synchronised: true };
         Node::open(setup, now, &Disk::default()).expect("an empty disk is a new node")

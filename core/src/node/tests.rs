@@ -108,6 +108,7 @@ impl World {
             listen: fixture::endpoint(u8::try_from(index).expect("few nodes") + 1),
             entry_points: Vec::new(),
             contact: None,
+            is_metered: false,
         };
         Node::open(setup, self.now(), &self.disks[index]).expect("the disk is whole")
     }

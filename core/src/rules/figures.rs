@@ -4,18 +4,15 @@
 //! counted from the blocks, and are part of the sealed state. They work like an electricity meter: the counters only grow, and what a member
 //! has done in a month is the difference of two readings. So a node needs no old blocks for them.
 //!
-//! When a member leaves the network, its counters are deleted, and they start at zero if it comes back.
-
-use std::collections::{BTreeMap, BTreeSet};
+//! When a member leaves the network, its counters are deleted, and they start at zero if it comes back. The counting is in `figure_counter.rs`.
 
 use serde::{Deserialize, Serialize};
 
 use crate::types::address::Address;
 use crate::types::clock::Round;
-use crate::types::header::Header;
-use crate::types::key::PublicKey;
-use crate::types::network::Network;
-use crate::types::tx::Tx;
+
+/// Pings are counted in a histogram, because a median cannot be kept as a running total. These are the upper bounds of its buckets.
+pub const LATENCY_BOUNDS_MS: [u16; 8] = [5, 10, 20, 50, 100, 200, 500, u16::MAX];
 
 /// A reading of all counters, as a seal has it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -40,12 +37,15 @@ pub struct MemberFigures {
     pub blocks: u64,
     /// Its weight, added up over the rounds in which it was heard. Rewards are split in proportion to this sum.
     pub shares: u64,
+    /// How its tests went. They are shown, and have no part in the shares.
+    pub tests: TestFigures,
 }
 
 impl MemberFigures {
     /// Of a member that is counted from a round on.
     pub fn new(address: Address, since: Round) -> MemberFigures {
-        MemberFigures { address, since, rounds: 0, slots: 0, blocks: 0, shares: 0 }
+        let tests = TestFigures::default();
+        MemberFigures { address, since, rounds: 0, slots: 0, blocks: 0, shares: 0, tests }
     }
 }
 
@@ -69,6 +69,7 @@ impl Figures {
                 slots: now.slots.saturating_sub(before.slots),
                 blocks: now.blocks.saturating_sub(before.blocks),
                 shares: now.shares.saturating_sub(before.shares),
+                tests: now.tests.since(&before.tests),
                 ..zero
             }
         });
@@ -76,72 +77,44 @@ impl Figures {
     }
 }
 
-/// Goes on counting from a seal, block by block.
-#[derive(Debug, Clone)]
-pub struct Counter {
-    rounds: u64,
-    members: BTreeMap<Address, MemberFigures>,
-    /// The present round, and who was heard in it.
-    round: Round,
-    heard: BTreeSet<PublicKey>,
+/// The running totals of one member's tests.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct TestFigures {
+    /// Results of the tests in which the member was tested.
+    pub passed: u64,
+    pub failed: u64,
+    pub disputed: u64,
+    /// Disputed tests in which the member was the tester.
+    pub disputed_as_tester: u64,
+    /// The pings that the member has passed, in the buckets of [`LATENCY_BOUNDS_MS`].
+    pub pings: [u64; LATENCY_BOUNDS_MS.len()],
 }
 
-impl Counter {
-    /// Begins with the reading of the last seal, which has closed this round.
-    pub fn new(last: &Figures, round: Round) -> Counter {
-        let members = last.members.iter().map(|it| (it.address, *it)).collect();
-        Counter { rounds: last.rounds, members, round, heard: BTreeSet::new() }
+impl TestFigures {
+    /// Counts a passed ping in its bucket.
+    pub fn add_ping(&mut self, took_ms: u16) {
+        self.pings[LATENCY_BOUNDS_MS.partition_point(|bound| *bound < took_ms)] += 1;
     }
 
-    /// Called with the first block of a round. `jurors` are those of its slots, in their order. `weight_of` gives the weights of members, which
-    /// are needed to finish the round before.
-    pub fn begin_round(
-        &mut self,
-        (round, jurors): (Round, &[Address]),
-        network: &Network,
-        weight_of: impl Fn(&Address) -> u64,
-    ) {
-        self.end_round(network, weight_of);
-        self.round = round;
-        self.rounds += 1;
-        for juror in jurors {
-            self.member(*juror).slots += 1;
+    /// The lowest of [`LATENCY_BOUNDS_MS`] within which at least half of the pings were answered. Nothing without a ping.
+    pub fn median_latency_ms(&self) -> Option<u16> {
+        let all: u64 = self.pings.iter().sum();
+        let mut within = 0;
+        LATENCY_BOUNDS_MS.into_iter().zip(self.pings).find_map(|(bound, count)| {
+            within += count;
+            (all > 0 && 2 * within >= all).then_some(bound)
+        })
+    }
+
+    /// What was added since an earlier reading.
+    pub fn since(&self, earlier: &TestFigures) -> TestFigures {
+        TestFigures {
+            passed: self.passed.saturating_sub(earlier.passed),
+            failed: self.failed.saturating_sub(earlier.failed),
+            disputed: self.disputed.saturating_sub(earlier.disputed),
+            disputed_as_tester: self.disputed_as_tester.saturating_sub(earlier.disputed_as_tester),
+            pings: std::array::from_fn(|at| self.pings[at].saturating_sub(earlier.pings[at])),
         }
-    }
-
-    /// Counts a block of the present round.
-    pub fn add(&mut self, header: &Header, messages: &[Tx], network: &Network) {
-        self.member(network.address_of(&header.forger)).blocks += 1;
-        self.heard.insert(header.forger);
-        self.heard.extend(messages.iter().map(|message| message.sender));
-    }
-
-    /// The reading after the present round, of these members.
-    pub fn read(
-        &self,
-        network: &Network,
-        weight_of: impl Fn(&Address) -> u64,
-        members: impl Iterator<Item = Address>,
-    ) -> Figures {
-        let mut all = self.clone();
-        all.end_round(network, weight_of);
-        let mut members: Vec<MemberFigures> = members.map(|it| *all.member(it)).collect();
-        members.sort_by_key(|member| member.address);
-        Figures { rounds: all.rounds, members }
-    }
-
-    fn end_round(&mut self, network: &Network, weight_of: impl Fn(&Address) -> u64) {
-        for key in std::mem::take(&mut self.heard) {
-            let address = network.address_of(&key);
-            let weight = weight_of(&address);
-            let member = self.member(address);
-            member.rounds += 1;
-            member.shares += weight;
-        }
-    }
-
-    fn member(&mut self, address: Address) -> &mut MemberFigures {
-        self.members.entry(address).or_insert(MemberFigures::new(address, self.round))
     }
 }
 
@@ -159,6 +132,13 @@ mod tests {
             slots: 2 * rounds,
             blocks: rounds,
             shares: 3 * rounds,
+            tests: TestFigures {
+                passed: 4 * rounds,
+                failed: 5 * rounds,
+                disputed: 6 * rounds,
+                disputed_as_tester: 7 * rounds,
+                pings: [rounds; 8],
+            },
         };
         let before = Figures { rounds: 100, members: vec![of(anna, 0, 90), of(ben, 0, 4)] };
         let members = vec![of(anna, 0, 95), of(ben, 103, 7), of(cleo, 104, 6)];
@@ -167,5 +147,19 @@ mod tests {
         let expected = Figures { rounds: 10, members };
         assert_eq!(after.since(&before), expected, "ben had left in between, and cleo is new");
         assert_eq!(after.since(&Figures::default()), after);
+    }
+
+    #[test]
+    fn median_latency_is_the_bound_within_which_half_of_the_pings_came_back() {
+        let median = |times: &[u16]| {
+            let mut figures = TestFigures::default();
+            times.iter().for_each(|ms| figures.add_ping(*ms));
+            figures.median_latency_ms()
+        };
+        assert_eq!(median(&[]), None);
+        assert_eq!(median(&[20]), Some(20));
+        assert_eq!(median(&[21]), Some(50));
+        assert_eq!(median(&[0, 15, u16::MAX]), Some(20));
+        assert_eq!(median(&[0, 501, u16::MAX]), Some(u16::MAX));
     }
 }

@@ -17,7 +17,8 @@ use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Height, Round, Slot};
 use crate::types::hash::{BlockHash, Hash, Hasher};
-use crate::types::network::{Network, TestKind};
+use crate::types::member_test::{TestId, TestRole};
+use crate::types::network::{Network, Source, TestKind};
 use crate::types::point::SealRef;
 
 /// Plans kept in memory: those of the present round and its neighbours, and those of blocks being fetched.
@@ -59,9 +60,24 @@ impl Plan {
         self.jurors.get(slot.0 as usize)
     }
 
-    /// A test of a slot, by its position in the order drawn.
-    pub fn test(&self, slot: Slot, index: u32) -> Option<&Test> {
-        self.tests.get(slot.0 as usize)?.get(index as usize)
+    /// A test, if the plan has it.
+    pub fn test(&self, id: TestId) -> Option<&Test> {
+        self.tests.get(id.slot.0 as usize)?.get(id.index as usize)
+    }
+
+    /// The tests of a slot, in the order drawn; none in seal slots.
+    pub fn tests_of(&self, slot: Slot) -> impl Iterator<Item = (TestId, &Test)> {
+        let ids = (0..).map(move |index| TestId { slot, index });
+        ids.zip(self.tests.get(slot.0 as usize).into_iter().flatten())
+    }
+
+    /// On which side of a test a member is. Nothing if it takes no part, or there is no such test.
+    pub fn role_in(&self, id: TestId, member: &Address) -> Option<TestRole> {
+        match self.test(id)? {
+            test if test.tester == *member => Some(TestRole::Tester),
+            test if test.tested == *member => Some(TestRole::Tested),
+            _ => None,
+        }
     }
 }
 
@@ -116,10 +132,11 @@ fn tests(
     forger: Option<&Address>,
 ) -> Vec<Test> {
     let most = state.parameters.tests_per_slot as usize;
-    let kinds = &network.constants.test_kinds;
+    let mut kinds = network.constants.test_kinds.clone();
+    kinds.retain(|kind| *kind != TestKind::LedgerSample || network.source == Source::Ledger);
     let registry: Vec<&Registered> = state.all_registered().collect();
     let mut tests = Vec::new();
-    if registry.len() < 2 {
+    if registry.len() < 2 || kinds.is_empty() {
         return tests;
     }
     let mut prefix = Hasher::new("test");

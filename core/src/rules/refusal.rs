@@ -50,6 +50,8 @@ pub enum Refusal {
     Unregistered,
     /// Message: it reports a test that is not in the plan, or in which the sender has no part.
     NotInPlan,
+    /// A list of test reports is empty, too long or out of order.
+    Reports,
     /// Message: its evidence proves nothing. The two signed blocks or votes do not exclude each other, stand in the wrong order,
     /// or have a bad signature.
     Evidence,
@@ -92,6 +94,7 @@ impl Refusal {
             Refusal::TooEarly => "too_early",
             Refusal::Unregistered => "unregistered",
             Refusal::NotInPlan => "not_in_plan",
+            Refusal::Reports => "reports",
             Refusal::Evidence => "evidence",
             Refusal::Ballot => "ballot",
             Refusal::Record => "record",
@@ -110,6 +113,7 @@ impl Refusal {
             | Refusal::MessagesRoot
             | Refusal::Order
             | Refusal::Evidence
+            | Refusal::Reports
             | Refusal::Ballot
             | Refusal::Record => true,
             Refusal::Parent
@@ -161,6 +165,7 @@ impl fmt::Display for Refusal {
             Refusal::TooEarly => "the message's round has not come",
             Refusal::Unregistered => "the sender, or the accused, is not registered",
             Refusal::NotInPlan => "the plan has no such test for this sender",
+Refusal::Reports => "the list of reports is empty, too long or out of order",
             Refusal::Evidence => "it proves nothing",
             Refusal::Ballot => "the ballot is not one that a member of this network can cast",
             Refusal::Record => "the topic or the content of the record is too long, or the topic has forbidden characters",

@@ -8,7 +8,7 @@
 //!
 //! 1. [`SealedStateBuilder::new`] begins at the last seal.
 //! 2. [`SealedStateBuilder::apply`] adds the next block of a chain and remembers what counts: who was heard, which secrets were
-//!    revealed, which messages and offences the block holds.
+//!    revealed, which messages and offences the block holds. [`SealedStateBuilder::begin_round`] comes before the first block of each round.
 //! 3. [`SealedStateBuilder::build`] returns the state that results if the last block added is sealed. It changes nothing, so a
 //!    voter can call it twice for one block, with the present registry and with the next one, and add more blocks afterwards.
 //!
@@ -34,7 +34,8 @@ use std::rc::Rc;
 
 use crate::rules::beacon::Beacon;
 use crate::rules::decisions::{self, Ballot, Ballots, Decided};
-use crate::rules::figures::{Counter, Figures};
+use crate::rules::figure_counter::Counter;
+use crate::rules::figures::Figures;
 use crate::rules::plan::Plan;
 use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::{Anchor, Commitment, Heard, Penalty, SealedState, Writer};
@@ -111,21 +112,21 @@ impl SealedStateBuilder {
         &self.before
     }
 
-    /// Adds the next block of the chain. The block must be valid: nothing is checked here. `plan` is that of its round.
-    pub fn apply(
-        &mut self,
-        network: &Network,
-        plan: &Plan,
-        hash: &BlockHash,
-        header: &Header,
-        messages: &[Tx],
-    ) {
+    /// Whether the last block added is of this round. If not, `begin_round` is due before a block of this round.
+    pub fn is_in_round(&self, round: Round) -> bool {
+        self.first_round.is_some() && self.round == round
+    }
+
+    /// Prepares for the first block of the round that has this plan. The plan of the round before says which tests its blocks report on.
+    pub fn begin_round(&mut self, network: &Network, plan: &Plan, plan_before: Rc<Plan>) {
+        self.round = plan.round;
+        self.forget_before(plan.round);
+        self.figures.begin_round(plan, plan_before, network, weights(&self.before));
+    }
+
+    /// Adds the next block of the chain. The block must be valid: nothing is checked here.
+    pub fn apply(&mut self, network: &Network, hash: &BlockHash, header: &Header, messages: &[Tx]) {
         self.history.push(hash.0);
-        if self.first_round.is_none() || header.round > self.round {
-            self.begin_round(header.round);
-            let weight_of = weights(&self.before);
-            self.figures.begin_round((header.round, &plan.jurors), network, weight_of);
-        }
         self.figures.add(header, messages, network);
         self.named = header.seal;
         self.first_round.get_or_insert(header.round);
@@ -246,8 +247,7 @@ impl SealedStateBuilder {
 
     /// Forgets messages, commitments and offences that concern no block from this round on. Otherwise a long time without
     /// seals would fill the memory.
-    fn begin_round(&mut self, round: Round) {
-        self.round = round;
+    fn forget_before(&mut self, round: Round) {
         self.statements.retain(|it| it.round.next() >= round);
         self.commitments.retain(|(due, _), _| *due >= round);
         self.offences.retain(|it| may_be_proven(&it.kind, round, &self.named));

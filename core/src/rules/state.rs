@@ -265,7 +265,7 @@ pub(super) fn commitment_of(message: &Tx) -> Option<((Round, PublicKey), Hash)> 
             let due = Round(message.round.0.saturating_add(COMMITMENT_ROUNDS));
             is_commitment(commitment).then_some(((due, message.sender), *commitment))
         }
-        Body::TestReport { .. } | Body::Equivocation(_) | Body::Ballot(_) | Body::Record(_) => None,
+        Body::TestReports(_) | Body::Equivocation(_) | Body::Ballot(_) | Body::Record(_) => None,
     }
 }
 

@@ -30,9 +30,10 @@ use crate::types::evidence::{Evidence, Offence, OffenceKind};
 use crate::types::hash::{Hash, TxId};
 use crate::types::header::{Header, SignedHeader};
 use crate::types::key::{SecretKey, Verifier};
+use crate::types::member_test::is_report_list;
 use crate::types::network::{Network, Parameters};
 use crate::types::point::{Point, SealRef};
-use crate::types::tx::{Body, TestRole, Tx};
+use crate::types::tx::{Body, Tx};
 
 /// How far ahead of our clock the slot of a block or the round of a message may begin, because clocks differ a little.
 /// Blocks from further ahead wait or are ignored, and such messages are refused.
@@ -210,7 +211,7 @@ impl Rules<'_> {
         block: &BlockContext,
         state: &ChainState,
     ) -> Result<(), Refusal> {
-        if message.round > block.round {
+        if message.first_round() > block.round {
             return Err(Refusal::TooEarly);
         }
         if message.round.next() < block.round || message.round < self.network.first_round {
@@ -225,14 +226,12 @@ impl Rules<'_> {
             // Any commitment is valid. A sender that does not know the secret behind it harms only itself: in the round in which
             // the secret is due it cannot forge, and its slots stay empty.
             Body::Heartbeat { .. } => {}
-            Body::TestReport { slot, index, role, .. } => {
+            Body::TestReports(reports) => {
+                if !is_report_list(reports) {
+                    return Err(Refusal::Reports);
+                }
                 let plan = self.plans.of(&anchor, message.round);
-                let test = plan.test(*slot, *index).ok_or(Refusal::NotInPlan)?;
-                let part = match role {
-                    TestRole::Tester => test.tester,
-                    TestRole::Tested => test.tested,
-                };
-                if part != sender {
+                if reports.iter().any(|report| plan.role_in(report.test, &sender).is_none()) {
                     return Err(Refusal::NotInPlan);
                 }
             }

@@ -71,10 +71,9 @@ impl Written {
 pub(crate) fn number_of(message: &Tx) -> Option<u64> {
     match &message.body {
         Body::Record(record) => Some(record.number),
-        Body::Heartbeat { .. }
-        | Body::TestReport { .. }
-        | Body::Equivocation(_)
-        | Body::Ballot(_) => None,
+        Body::Heartbeat { .. } | Body::TestReports(_) | Body::Equivocation(_) | Body::Ballot(_) => {
+            None
+        }
     }
 }
 

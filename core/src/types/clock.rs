@@ -82,6 +82,11 @@ impl Round {
     pub fn next(self) -> Round {
         Round(self.0.saturating_add(1))
     }
+
+    /// The round before this one; round 0 for round 0.
+    pub fn previous(self) -> Round {
+        Round(self.0.saturating_sub(1))
+    }
 }
 
 impl Height {

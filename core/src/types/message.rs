@@ -16,6 +16,7 @@ use super::hash::{Hash, TxId};
 use super::header::SignedHeader;
 use super::invitation::{JoinRequest, JoinVerdict};
 use super::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
+use super::member_test::TestMessage;
 use super::peer_record::PeerRecord;
 use super::point::Point;
 use super::seal::{Proposal, Quorum, Seal, Vote};
@@ -163,6 +164,8 @@ pub enum Message {
     },
     /// Who is there, and who writes to the owner of a member that is not.
     Watch(Box<WatchMessage>),
+    /// The question or the answer of a test between two members.
+    Test(TestMessage),
     /// The sender closes the connection for this reason.
     Bye(ByeReason),
 }
@@ -325,6 +328,7 @@ impl Message {
             Message::Join(_) => 27,
             Message::Joined { .. } => 28,
             Message::Watch(_) => 29,
+            Message::Test(_) => 30,
         }
     }
 
@@ -359,6 +363,7 @@ impl Message {
             | Message::Join(_)
             | Message::Joined { .. }
             | Message::Watch(_)
+            | Message::Test(_)
             | Message::Bye(_) => &[],
         }
     }

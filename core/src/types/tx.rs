@@ -7,12 +7,13 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use super::address::Address;
-use super::clock::{Round, Slot};
+use super::clock::Round;
 use super::codec::{self, CodecError};
 use super::decision::Decision;
 use super::evidence::{Evidence, Offence};
 use super::hash::{Hash, TxId, hash};
 use super::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
+use super::member_test::TestReport;
 use super::network::Network;
 use super::record::Record;
 
@@ -22,7 +23,7 @@ pub const TX_BYTES_MAX: usize = 4096;
 /// A signed message of a masternode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tx {
-    /// Valid in blocks of this round and the next.
+    /// Valid in blocks of this round and the next; but see [`Tx::first_round`].
     pub round: Round,
     pub sender: PublicKey,
     pub body: Body,
@@ -37,8 +38,8 @@ pub enum Body {
     /// the secret that it reveals if it forges two rounds later (zeros for none), and how many masternodes it can serve at
     /// once.
     Heartbeat { version: u32, commitment: Hash, capacity: u16 },
-    /// How a test went, according to one of the two sides. The plan of the message's round has this test at `index` of `slot`.
-    TestReport { slot: Slot, index: u32, role: TestRole, outcome: Outcome, measured: u64 },
+    /// How the sender's tests in the message's round went. Only blocks of the round after it may hold this.
+    TestReports(Vec<TestReport>),
     /// Evidence that somebody signed twice where only one signature is allowed.
     Equivocation(Box<Evidence>),
     /// All decisions that the sender is for at the moment. The latest ballot of a member replaces those before it.
@@ -47,27 +48,10 @@ pub enum Body {
     Record(Record),
 }
 
-/// Which side of a test reports.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum TestRole {
-    Tester,
-    Tested,
-}
-
-/// How a test went.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Outcome {
-    Passed,
-    Failed,
-    Absent,
-}
-
 /// What a message is about. A chain holds at most one message for each key, and so does a mempool. That way nobody can fill them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum TxKey {
-    /// What a sender says about itself or a test. Each sender may say it once.
+    /// What a sender says about itself or its tests. Each sender may say it once.
     Statement(Statement),
     /// What is proven about somebody. It may be said once, no matter who says it.
     Offence(Offence),
@@ -75,7 +59,7 @@ pub enum TxKey {
     Record { sender: PublicKey, number: u64 },
 }
 
-/// The key of a message in which a sender says something about itself or a test.
+/// The key of a message in which a sender says something about itself or its tests.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Statement {
     pub round: Round,
@@ -87,7 +71,7 @@ pub struct Statement {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Subject {
     Heartbeat,
-    TestReport { slot: Slot, index: u32, role: TestRole },
+    TestReports,
     Ballot,
 }
 
@@ -131,10 +115,7 @@ impl Tx {
     /// How many signatures a check of this message verifies: its own, and two more if it holds evidence.
     pub(crate) fn signature_count(&self) -> usize {
         match self.body {
-            Body::Heartbeat { .. }
-            | Body::TestReport { .. }
-            | Body::Ballot(_)
-            | Body::Record(_) => 1,
+            Body::Heartbeat { .. } | Body::TestReports(_) | Body::Ballot(_) | Body::Record(_) => 1,
             Body::Equivocation(_) => 3,
         }
     }
@@ -151,13 +132,17 @@ impl Tx {
         };
         match &self.body {
             Body::Heartbeat { .. } => said(Subject::Heartbeat),
-            Body::TestReport { slot, index, role, .. } => {
-                said(Subject::TestReport { slot: *slot, index: *index, role: *role })
-            }
+            Body::TestReports(_) => said(Subject::TestReports),
             Body::Equivocation(evidence) => TxKey::Offence(evidence.offence()),
             Body::Ballot(_) => said(Subject::Ballot),
             Body::Record(record) => TxKey::Record { sender: self.sender, number: record.number },
         }
+    }
+
+    /// The first round whose blocks may hold this message. Reports have to wait until their round is over: so the reports of both sides of a
+    /// test are in the blocks of one round, and no seal comes between them.
+    pub fn first_round(&self) -> Round {
+        if matches!(self.body, Body::TestReports(_)) { self.round.next() } else { self.round }
     }
 
     /// The sender's address.
@@ -180,7 +165,7 @@ impl Body {
     pub fn kind(&self) -> &'static str {
         match self {
             Body::Heartbeat { .. } => "heartbeat",
-            Body::TestReport { .. } => "test_report",
+            Body::TestReports(_) => "test_reports",
             Body::Equivocation(_) => "equivocation",
             Body::Ballot(_) => "ballot",
             Body::Record(_) => "record",

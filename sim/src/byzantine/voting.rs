@@ -101,6 +101,7 @@ impl BadVoter {
             | Message::Join(_)
             | Message::Joined { .. }
             | Message::Watch(_)
+            | Message::Test(_)
             | Message::Bye(_) => false,
         }
     }

@@ -131,6 +131,7 @@ impl Checks {
             | Message::Join(_)
             | Message::Joined { .. }
             | Message::Watch(_)
+            | Message::Test(_)
             | Message::Bye(_) => {}
         }
     }

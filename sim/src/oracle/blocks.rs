@@ -13,11 +13,11 @@ use hypernode_core::types::header::{Header, SignedHeader};
 use hypernode_core::types::key::{PublicKey, Purpose};
 use hypernode_core::types::network::Source;
 use hypernode_core::types::point::SealRef;
-use hypernode_core::types::tx::{Body, Subject, Tx, TxKey};
+use hypernode_core::types::tx::{Body, Tx, TxKey};
 
 use super::decisions::fault_of;
 use super::draw::Draw;
-use super::{Judged, Oracle};
+use super::{Judged, Oracle, reports};
 
 /// Rounds or seals for which evidence is good.
 const SPAN: u64 = 24;
@@ -113,12 +113,10 @@ impl Oracle {
 
     /// Whether the chain up to `tip` has no such test for the sender of a report: then no block on it may hold that (§7).
     /// A draw that is not known refuses nothing.
-    pub fn is_unplanned(&mut self, tip: &BlockHash, key: &TxKey) -> bool {
-        let Some(said) = key.statement() else { return false };
-        let Subject::TestReport { slot, index, role } = said.subject else { return false };
-        let sender = self.network.address_of(&said.sender);
-        let draw = self.draw(tip, said.round);
-        draw.is_some_and(|draw| !draw.is_in(&sender, slot, index, role))
+    pub fn is_unplanned(&mut self, tip: &BlockHash, message: &Tx) -> bool {
+        let sender = message.sender_address(&self.network);
+        let draw = self.draw(tip, message.round);
+        draw.is_some_and(|draw| reports(message).iter().any(|it| !draw.is_in(&sender, it.test)))
     }
 
     pub(super) fn draw_on(
@@ -195,10 +193,16 @@ impl Oracle {
         require(!was_dropped && !is_void(&sender), "with a message of somebody who was dropped")?;
         match &message.body {
             Body::Heartbeat { .. } => {}
-            Body::TestReport { slot, index, role, .. } => {
+            Body::TestReports(reports) => {
+                require(round + 1 == header.round.0, "with reports on its own round")?;
+                let ascend = reports.windows(2).all(|pair| pair[0].test < pair[1].test);
+                require(
+                    ascend && (1..=128).contains(&reports.len()),
+                    "with a bad list of reports",
+                )?;
                 let draw = self.draw_on(&header.previous, message.round, renamed);
                 let draw = draw.ok_or("on an unknown anchor")?;
-                let is_in = draw.is_in(&sender, *slot, *index, *role);
+                let is_in = reports.iter().all(|report| draw.is_in(&sender, report.test));
                 require(is_in, "with a report of a test that is not planned")?;
             }
             Body::Equivocation(evidence) => {

@@ -6,14 +6,15 @@ use hypernode_core::rules::sealed::{Penalty, SealedState};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{Hash, hash};
-use hypernode_core::types::network::Network;
-use hypernode_core::types::tx::TestRole;
+use hypernode_core::types::member_test::TestId;
+use hypernode_core::types::network::{Network, Source, TestKind};
 
 /// One HN tests another.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Test {
     pub tester: Address,
     pub tested: Address,
+    pub kind: TestKind,
 }
 
 /// The draw of a round.
@@ -29,18 +30,23 @@ impl Draw {
     pub fn new(network: &Network, state: &SealedState, round: Round) -> Draw {
         let jurors = jurors(network, state, round);
         let slots = (0..network.clock.slots).map(Slot);
-        let of = |slot: Slot| tests(state, round, slot, jurors.get(slot.0 as usize));
+        let of = |slot: Slot| tests(network, state, round, slot, jurors.get(slot.0 as usize));
         let tests = slots.map(of).collect();
         Draw { jurors, tests }
     }
 
-    /// Whether an HN takes this part in the test of a slot and place.
-    pub fn is_in(&self, hn: &Address, slot: Slot, index: u32, role: TestRole) -> bool {
-        let test = self.tests.get(slot.0 as usize).and_then(|tests| tests.get(index as usize));
-        test.is_some_and(|test| match role {
-            TestRole::Tester => test.tester == *hn,
-            TestRole::Tested => test.tested == *hn,
+    /// All tests of the round, in their order.
+    pub fn all_tests(&self) -> impl Iterator<Item = (TestId, &Test)> {
+        (0..).zip(&self.tests).flat_map(|(slot, tests)| {
+            (0..).map(move |index| TestId { slot: Slot(slot), index }).zip(tests)
         })
+    }
+
+    /// Whether an HN is on one side of a test.
+    pub fn is_in(&self, hn: &Address, id: TestId) -> bool {
+        let test =
+            self.tests.get(id.slot.0 as usize).and_then(|tests| tests.get(id.index as usize));
+        test.is_some_and(|test| [test.tester, test.tested].contains(hn))
     }
 }
 
@@ -78,10 +84,20 @@ fn jurors(network: &Network, state: &SealedState, round: Round) -> Vec<Address> 
     tickets.into_iter().take(slots).map(|(_, address, _)| address).collect()
 }
 
-fn tests(state: &SealedState, round: Round, slot: Slot, forger: Option<&Address>) -> Vec<Test> {
+fn tests(
+    network: &Network,
+    state: &SealedState,
+    round: Round,
+    slot: Slot,
+    forger: Option<&Address>,
+) -> Vec<Test> {
     let most = state.parameters.tests_per_slot as usize;
     let hns = state.registry.iter().map(|entry| entry.address);
     let hns: Vec<Address> = hns.filter(|address| !state.voids.contains(address)).collect();
+    let is_possible =
+        |kind: &TestKind| network.source == Source::Ledger || *kind != TestKind::LedgerSample;
+    let kinds: Vec<TestKind> =
+        network.constants.test_kinds.iter().copied().filter(is_possible).collect();
     let mut tests = Vec::new();
     let mut pairs = BTreeSet::new();
     for draw in 0..10 * most as u64 {
@@ -94,14 +110,14 @@ fn tests(state: &SealedState, round: Round, slot: Slot, forger: Option<&Address>
         let (tester, tested) = (pick(&hns, &drawn, 0), pick(&hns, &drawn, 8));
         let is_forger = forger.is_some_and(|forger| [tester, tested].contains(forger));
         if tester != tested && !is_forger && pairs.insert((tester, tested)) {
-            tests.push(Test { tester, tested });
+            tests.push(Test { tester, tested, kind: pick(&kinds, &drawn, 16) });
         }
     }
     tests
 }
 
-fn pick(hns: &[Address], drawn: &Hash, from: usize) -> Address {
+fn pick<T: Copy>(list: &[T], drawn: &Hash, from: usize) -> T {
     let bytes = drawn.0[from..from + 8].try_into().expect("eight bytes");
-    let at = u64::from_be_bytes(bytes) % hns.len() as u64;
-    hns[usize::try_from(at).expect("below a length")]
+    let at = u64::from_be_bytes(bytes) % list.len() as u64;
+    list[usize::try_from(at).expect("below a length")]
 }

@@ -6,7 +6,8 @@ use hypernode_core::rules::figures::{Figures, MemberFigures};
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Round;
-use hypernode_core::types::network::Network;
+use hypernode_core::types::member_test::Outcome;
+use hypernode_core::types::network::{Network, TestKind};
 
 use super::state::span;
 use super::{Judged, Sealed};
@@ -27,6 +28,7 @@ pub fn figures(
             let of_round = blocks.iter().filter(|block| block.round == number);
             let of_round: Vec<&Judged> = of_round.copied().collect();
             count(network, &of_round, &before.state, &mut members);
+            count_tests(&of_round, &mut members);
         }
         // Whoever is no member at a seal begins at zero again, and every member has figures.
         let next = seals.get(at + 1).map(|next| next.state.figures.members.iter());
@@ -66,5 +68,29 @@ fn count(
         entry.shares += if is_heard { weight } else { 0 };
         entry.slots += jurors.iter().filter(|juror| **juror == address).count() as u64;
         entry.blocks += forgers.iter().filter(|forger| **forger == address).count() as u64;
+    }
+}
+
+/// Adds the tests on which the blocks of a round report (§17).
+fn count_tests(blocks: &[&Judged], members: &mut BTreeMap<Address, MemberFigures>) {
+    let Some(draw) = &blocks[0].draw_before else { return };
+    let reports = blocks.iter().flat_map(|block| &block.reports);
+    let said: BTreeMap<_, _> = reports.map(|(sender, it)| ((it.test, *sender), it)).collect();
+    let new = |address| MemberFigures::new(address, blocks[0].round);
+    for (id, test) in draw.all_tests() {
+        let Some(tester) = said.get(&(id, test.tester)) else { continue };
+        let is_denied =
+            said.get(&(id, test.tested)).is_some_and(|it| it.outcome != Outcome::Failed);
+        let tested = &mut members.entry(test.tested).or_insert(new(test.tested)).tests;
+        if tester.outcome == Outcome::Passed {
+            tested.passed += 1;
+            let exceeded = [5, 10, 20, 50, 100, 200, 500].iter().filter(|ms| tester.took_ms > **ms);
+            tested.pings[exceeded.count()] += u64::from(test.kind == TestKind::Ping);
+        } else if is_denied {
+            tested.disputed += 1;
+            members.entry(test.tester).or_insert(new(test.tester)).tests.disputed_as_tester += 1;
+        } else {
+            tested.failed += 1;
+        }
     }
 }

@@ -44,6 +44,8 @@ pub struct LateRegistry {
     /// Whether the registry of the ledger was in force in the end, everywhere or nowhere.
     pub taken: bool,
     pub agreed: bool,
+    /// Tests that running hosts have not passed: those with a ledger, and those without one.
+    pub tests_not_passed: [u64; 2],
     pub violations: Vec<Violation>,
 }
 
@@ -92,10 +94,30 @@ pub fn late_registry(seed: &str, unknowing_percent: usize, dropped: usize) -> La
     let all = running.clone().filter(|host| taken(*host)).count();
     let indices: Vec<u64> = running.clone().map(|host| adopted(&world, host)).collect();
     let agreed = (all == 0 || all == running.len()) && indices.iter().all(|it| *it == indices[0]);
+    let figures = state_of(&world, SILENT).map(|state| state.figures).unwrap_or_default();
+    let tests_not_passed = [knowing.clone(), knowing.end..NODES].map(|hosts| {
+        let addresses =
+            hosts.map(|host| participants.network.address_of(&world.hosts[host].public()));
+        addresses
+            .filter_map(|it| figures.of(&it))
+            .map(|it| it.tests.failed + it.tests.disputed)
+            .sum()
+    });
     world.check_disks();
     let violations = world.checks.violations;
     let (nodes, silent, rounds, taken) = (NODES, SILENT, ROUNDS, all > 0);
-    LateRegistry { nodes, silent, unknowing, dropped, sealed, rounds, taken, agreed, violations }
+    LateRegistry {
+        nodes,
+        silent,
+        unknowing,
+        dropped,
+        sealed,
+        rounds,
+        taken,
+        agreed,
+        tests_not_passed,
+        violations,
+    }
 }
 
 fn owner(host: usize) -> PowAddress {

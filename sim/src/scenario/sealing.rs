@@ -8,6 +8,7 @@ use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::rng::Rng;
 
 use crate::checks::Violation;
+use crate::clock::HostClock;
 use crate::participants::{Participants, Shape};
 use crate::traffic::{Traffic, VOTE_KIND, VOTING_KINDS};
 use crate::world::World;
@@ -59,19 +60,26 @@ pub struct Trial {
     pub rounds: u64,
     pub slots: u32,
     pub link_ms: u64,
+    /// Tests between members in a slot: the main network has 10.
+    pub tests_per_slot: u32,
+    /// For comparing two networks: they draw different proposers, and the clock of a proposer can be 300 ms off.
+    pub has_exact_clocks: bool,
 }
 
 /// Simulates it. `tell` hears now and then how much of the time is over, in percent.
 pub fn sealing(seed: &str, trial: Trial, tell: &mut dyn FnMut(u64)) -> Sealing {
-    let Trial { nodes, rounds, slots, link_ms } = trial;
+    let Trial { nodes, rounds, slots, link_ms, tests_per_slot, has_exact_clocks } = trial;
     let mut rng = Rng::from_text(seed);
-    let shape = Shape { slots, ..Shape::new(nodes) };
+    let shape = Shape { slots, tests_per_slot, ..Shape::new(nodes) };
     let participants = Rc::new(Participants::new(&shape, &mut rng.fork("cast")));
     let clock = participants.network.clock;
     let start = clock.start_of(Round(0), Slot(clock.slots.saturating_sub(LEAD_SLOTS)));
     let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
     world.net.level(link_ms);
     for host in 0..nodes {
+        if has_exact_clocks {
+            world.hosts[host].clock = HostClock::exact(start);
+        }
         world.start_at(host, rng.below(5_000));
     }
     let forging_ms = clock.slot_ms * u64::from(clock.slots);

@@ -50,6 +50,7 @@ impl World {
             listen: host.endpoint,
             entry_points: Vec::new(),
             contact: Contact::parse("mailto:owner@example.org").ok(),
+            is_metered: host.is_metered,
         };
         self.trace.mark(self.now, index, "start");
         match Node::open(setup, host.clock.now(self.now), &host.disk) {

@@ -1,42 +1,47 @@
 //! Clients that submit reports of tests to the HNs that are in them, and that write; and operators who vote.
 
 use hypernode_core::machine::event::{Event, Request, RequestId, WriteOrder};
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
+use hypernode_core::types::member_test::{Outcome, TestReport, TestRole};
 use hypernode_core::types::name::Name;
-use hypernode_core::types::tx::{Body, Outcome, TestRole, Tx};
+use hypernode_core::types::rng::Rng;
+use hypernode_core::types::tx::{Body, Tx};
 
 use super::World;
+use crate::participants::Participants;
 
 impl World {
-    /// A client submits a report of a test of this round, as the chain of some honest host plans it.
+    /// A client of some host submits made-up reports on that host's tests of a round. If the client is faster than the node with its own
+    /// reports, they get into the chain. So the figures are compared for all that the two sides of a test can say.
     pub(super) fn submit(&mut self, round: Round, draw: u64) {
+        let mut rng = Rng::from_text(&draw.to_string());
+        let host = rng.index(self.participants.nodes);
+        self.submit_reports(host, round, |_| {
+            let outcome = [Outcome::Passed, Outcome::Failed, Outcome::Absent][rng.index(3)];
+            (outcome, u16::try_from(rng.below(600)).expect("small"))
+        });
+    }
+
+    /// A client submits reports on all tests of its host in a round. `say` gives the outcome and the time of each.
+    pub fn submit_reports(
+        &mut self,
+        host: usize,
+        round: Round,
+        mut say: impl FnMut(TestRole) -> (Outcome, u16),
+    ) {
         let Some(tip) = self.best_honest() else { return };
         let Some(plan) = self.checks.oracle.draw(&tip.hash, round) else { return };
-        let pick = |of: usize, shift: u32| {
-            usize::try_from((draw >> shift) % (of.max(1) as u64)).expect("below a length")
-        };
-        let slot = pick(plan.tests.len(), 0);
-        let Some(tests) = plan.tests.get(slot).filter(|tests| !tests.is_empty()) else { return };
-        let at = pick(tests.len(), 16);
-        let (role, address) = match draw >> 63 {
-            0 => (TestRole::Tester, tests[at].tester),
-            _ => (TestRole::Tested, tests[at].tested),
-        };
-        let network = &self.participants.network;
-        let of = |host: &usize| network.address_of(&self.hosts[*host].public()) == address;
-        let Some(host) = (0..self.participants.nodes).find(of) else { return };
-        let slot = Slot(u32::try_from(slot).expect("few slots"));
-        let index = u32::try_from(at).expect("few tests");
-        let (outcome, measured) = (Outcome::Passed, draw >> 32 & 0xfff);
-        let body = Body::TestReport { slot, index, role, outcome, measured };
-        let tx = Tx::sign(
-            round,
-            body,
-            &self.participants.keys[host],
-            network,
-            &self.participants.verifier,
-        );
+        let Participants { network, keys, verifier, .. } = &*self.participants;
+        let address = network.address_of(&keys[host].public());
+        let tests = plan.all_tests().filter(|(id, _)| plan.is_in(&address, *id));
+        let reports = tests.map(|(id, test)| {
+            let role = if test.tester == address { TestRole::Tester } else { TestRole::Tested };
+            let (outcome, took_ms) = say(role);
+            TestReport { test: id, outcome, took_ms }
+        });
+        let tx =
+            Tx::sign(round, Body::TestReports(reports.collect()), &keys[host], network, verifier);
         self.request(host, round, Request::Submit(Box::new(tx)));
     }
 
@@ -46,7 +51,7 @@ impl World {
     }
 
     /// The operator of a host votes for a new name of a member. Nearly all agree on who it is and on the name.
-    pub(super) fn vote_on_a_name(&mut self, host: usize, round: Round, draw: u64) {
+    pub fn vote_on_a_name(&mut self, host: usize, round: Round, draw: u64) {
         let founders = &self.participants.network.founders;
         let about = usize::try_from(round.0).expect("few rounds") % founders.len();
         let member = self.participants.network.address_of(&founders[about].public_key);
@@ -58,7 +63,11 @@ impl World {
 
     /// Clients of a host write, sometimes more than the host may write in a round.
     pub(super) fn write(&mut self, host: usize, round: Round, draw: u64) {
-        let count = if draw % 8 == 0 { 12 } else { 1 };
+        self.write_texts(host, round, if draw % 8 == 0 { 12 } else { 1 });
+    }
+
+    /// Clients of a host order so many records, each with a text of its own.
+    pub fn write_texts(&mut self, host: usize, round: Round, count: usize) {
         for _ in 0..count {
             let id = RequestId(self.requests.len() as u64);
             let content = format!("host {host}, text {}", id.0);

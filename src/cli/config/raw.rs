@@ -29,6 +29,7 @@ pub enum Key {
     Listen,
     Peers,
     Contact,
+    Line,
     DataDir,
     SignDir,
     ApiSocket,
@@ -41,12 +42,13 @@ pub enum Key {
 
 impl Key {
     /// All of them, in the order of the documentation.
-    pub const ALL: [Key; 13] = [
+    pub const ALL: [Key; 14] = [
         Key::Network,
         Key::Secret,
         Key::Listen,
         Key::Peers,
         Key::Contact,
+        Key::Line,
         Key::DataDir,
         Key::SignDir,
         Key::ApiSocket,
@@ -65,6 +67,7 @@ impl Key {
             Key::Listen => "listen",
             Key::Peers => "peers",
             Key::Contact => "contact",
+            Key::Line => "line",
             Key::DataDir => "data_dir",
             Key::SignDir => "sign_dir",
             Key::ApiSocket => "api_socket",

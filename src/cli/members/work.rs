@@ -1,6 +1,7 @@
-//! How well members do their work: two columns in the list of members, and the last 30 days of one of them.
+//! How well members do their work: four columns in the list of members, and the last 30 days of one of them.
 
 use hypernode_core::machine::status::Status;
+use hypernode_core::rules::figures::LATENCY_BOUNDS_MS;
 use hypernode_core::types::name::title;
 use serde::Serialize;
 
@@ -50,14 +51,52 @@ fn of_days(api: &Api, status: &Status, (from, to): (u64, u64)) -> Option<Figures
     api.value(&format!("/v1/figures?from={}&to={to}", from.min(to))).ok()
 }
 
-/// In how much of the time a member was there, and how many of its slots it has used, for the list.
-pub fn columns(figures: Option<&FiguresDocument>, address: &str) -> [String; 2] {
+/// For the list: how much of the time a member was there, how many of its slots it has used, how many tests it has passed, and its latency.
+pub fn columns(figures: Option<&FiguresDocument>, address: &str) -> [String; 4] {
     let found = figures.and_then(|figures| {
         let member = figures.members.iter().find(|member| member.address == address)?;
         Some((figures.rounds, member))
     });
-    let Some((rounds, member)) = found else { return ["-".to_owned(), "-".to_owned()] };
-    [percent(member.rounds, rounds), format!("{} of {}", member.blocks, member.slots)]
+    let Some((rounds, member)) = found else { return ["-"; 4].map(str::to_owned) };
+    [
+        percent(member.rounds, rounds),
+        format!("{} of {}", member.blocks, member.slots),
+        percent(member.tests_passed, times_tested(member)),
+        member.median_latency_ms.map_or_else(|| "-".to_owned(), latency),
+    ]
+}
+
+fn times_tested(member: &FigureDocument) -> u64 {
+    member.tests_passed + member.tests_failed + member.tests_disputed
+}
+
+/// The bucket of latencies with this upper bound.
+fn latency(bound_ms: u16) -> String {
+    let [.., longest, _] = LATENCY_BOUNDS_MS;
+    if bound_ms > longest { format!("> {longest} ms") } else { format!("≤ {bound_ms} ms") }
+}
+
+/// How the tests of a member went, in sentences.
+fn describe_tests(member: &FigureDocument) -> String {
+    let FigureDocument { tests_passed, tests_failed, tests_disputed, .. } = member;
+    let mut text = match times_tested(member) {
+        0 => "It was not tested yet. Tests need three members, and count two rounds later."
+            .to_owned(),
+        all => format!(
+            "Tests by other members: {tests_passed} of {all} passed, {tests_failed} failed, {tests_disputed} disputed."
+        ),
+    };
+    if let Some(bound_ms) = member.median_latency_ms {
+        text += &format!(" Median ping: {}.", latency(bound_ms));
+    }
+    let as_tester = member.tests_disputed_as_tester;
+    if tests_disputed + as_tester > 0 {
+        text += &format!(
+            "\nIts tests of other members: {as_tester} disputed.\n\
+             In a disputed test the two sides contradict each other: they could not reach each other, or one of them lies."
+        );
+    }
+    text
 }
 
 fn percent(part: u64, of: u64) -> String {
@@ -100,6 +139,7 @@ pub fn print(api: &Api, who: &str, json: bool, out: &mut Output) -> Outcome {
          It was there in {rounds} of {all} rounds ({}), and has forged {blocks} blocks in its {slots} slots.",
         percent(*rounds, all)
     ))?;
+    out.line(describe_tests(member))?;
     Ok(Exit::Done)
 }
 

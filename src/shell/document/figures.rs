@@ -35,6 +35,14 @@ pub struct FigureDocument {
     pub blocks: u64,
     /// Its weight, added up over the rounds in which it was heard.
     pub shares: u64,
+    /// Results of the tests in which it was tested. In a disputed test the two sides contradict each other.
+    pub tests_passed: u64,
+    pub tests_failed: u64,
+    pub tests_disputed: u64,
+    /// Disputed tests in which it was the tester.
+    pub tests_disputed_as_tester: u64,
+    /// At least half of its pings were answered within this time: 5, 10, 20, 50, 100, 200, 500 or 65535. Null without a ping.
+    pub median_latency_ms: Option<u16>,
 }
 
 impl FiguresDocument {
@@ -67,6 +75,11 @@ impl FiguresDocument {
                 slots: member.slots,
                 blocks: member.blocks,
                 shares: member.shares,
+                tests_passed: member.tests.passed,
+                tests_failed: member.tests.failed,
+                tests_disputed: member.tests.disputed,
+                tests_disputed_as_tester: member.tests.disputed_as_tester,
+                median_latency_ms: member.tests.median_latency_ms(),
             }
         });
         let from = if sealed == start { network.first_round } else { sealed.next() };

@@ -46,6 +46,7 @@ fn options(network: &Network, dir: &Path, node: u8) -> RunOptions {
         listen: network.founders[usize::from(node) - 1].endpoint.unwrap(),
         peers: Vec::new(),
         contact: None,
+        is_metered: false,
         network: network.clone(),
         key_file,
         data_dir: dir.join("data"),

@@ -35,6 +35,7 @@ pub fn parts(data: &Path, sign: &Path) -> Parts {
         listen,
         entry_points,
         contact: None,
+        is_metered: false,
     }
 }
 

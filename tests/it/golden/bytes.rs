@@ -17,6 +17,9 @@ use hypernode_core::types::hash::BlockHash;
 use hypernode_core::types::hex;
 use hypernode_core::types::invitation::{JoinRequest, JoinVerdict, Voucher};
 use hypernode_core::types::key::{PublicKey, Purpose};
+use hypernode_core::types::member_test::{
+    Outcome, Question, TestAnswer, TestId, TestMessage, TestReport, TestRole,
+};
 use hypernode_core::types::message::{ByeReason, Hello, KIND_LATER, Message, Tip, body_max};
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Network;
@@ -27,7 +30,7 @@ use hypernode_core::types::seal::{Proposal, Quorum, Seal, Step, Vote};
 use hypernode_core::types::sign::{
     BlockRecord, Lock, ProtectionState, SignState, UnprovenReason, VoteRecord,
 };
-use hypernode_core::types::tx::{Body, TestRole};
+use hypernode_core::types::tx::Body;
 use hypernode_core::types::watch::{Entrusted, LifeSign, Occasion, Told, WatchMessage};
 use serde::Serialize;
 use serde_json::{Map, Value, json};
@@ -44,7 +47,7 @@ fn chain(sample: &Sample) -> (Block, Block) {
     let mut state = sample.state(0);
     let first = sample.block(&sample.genesis(), &state, &[], sample.time(3, 0));
     state.apply(&first.header.header, &first.messages);
-    let report = sample.report(3, 1, 0, TestRole::Tested);
+    let report = sample.report(2, 1, 0, TestRole::Tested);
     let messages = [sample.heartbeat(0, 3), sample.heartbeat(1, 3), report];
     let second = sample.block(&parent_of(&first), &state, &messages, sample.time(3, 2));
     (first, second)
@@ -169,6 +172,19 @@ fn seal_messages(sample: &Sample) -> Vec<(&'static str, Message)> {
     ]
 }
 
+/// What the two sides of a test send each other.
+fn test_messages() -> [(&'static str, Message); 4] {
+    let test = TestId { slot: Slot(2), index: 1 };
+    let question = Question { round: Round(3), test, nonce: 7, height: 300 };
+    let answer = |answer| Message::Test(TestMessage::Answer { nonce: 7, answer });
+    [
+        ("test_question", Message::Test(TestMessage::Question(question))),
+        ("test_solution", answer(TestAnswer::Solution(vec![9; 32]))),
+        ("test_missing", answer(TestAnswer::Missing)),
+        ("test_declined", answer(TestAnswer::Declined)),
+    ]
+}
+
 /// What members say about who is there.
 fn watch_messages(sample: &Sample) -> Vec<(&'static str, Message)> {
     let identity = (&sample.keys()[0], &*sample.network, &sample.verifier);
@@ -208,7 +224,7 @@ fn frames_of_every_kind_of_message() {
     let mut made = Map::new();
     let mut kinds = BTreeSet::new();
     let messages = messages(&sample).into_iter().chain(seal_messages(&sample));
-    for (name, message) in messages.chain(watch_messages(&sample)) {
+    for (name, message) in messages.chain(watch_messages(&sample)).chain(test_messages()) {
         let frame = message.to_frame();
         assert_eq!(Message::from_body(message.kind(), &frame[5..]), Ok(Some(message.clone())));
         kinds.insert(message.kind());
@@ -333,13 +349,9 @@ fn block_its_messages_and_their_ids() {
             })
         })
         .collect();
-    let longest = Body::TestReport {
-        slot: Slot(u32::MAX),
-        index: u32::MAX,
-        role: TestRole::Tested,
-        outcome: hypernode_core::types::tx::Outcome::Absent,
-        measured: u64::MAX,
-    };
+    let test = TestId { slot: Slot(u32::MAX), index: u32::MAX };
+    let longest =
+        Body::TestReports(vec![TestReport { test, outcome: Outcome::Absent, took_ms: u16::MAX }]);
     let made = json!({
         "genesis": sample.genesis().point.hash.to_string(),
         "first": { "hash": first.header.hash().to_string(), "bytes": bytes(&first) },
@@ -350,7 +362,7 @@ fn block_its_messages_and_their_ids() {
             "messages_root": second.header.header.messages_root.to_string(),
             "messages": messages,
         },
-        "longest_body": bytes(&longest),
+        "longest_report": bytes(&longest),
     });
     compare("block.json", &made);
 }

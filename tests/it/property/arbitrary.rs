@@ -13,6 +13,9 @@ use hypernode_core::types::hash::{BlockHash, Hash, TxId};
 use hypernode_core::types::header::{Header, SignedHeader};
 use hypernode_core::types::invitation::{JoinRequest, JoinVerdict, Voucher};
 use hypernode_core::types::key::{PublicKey, Signature};
+use hypernode_core::types::member_test::{
+    Outcome, Question, TestAnswer, TestId, TestMessage, TestReport,
+};
 use hypernode_core::types::message::{ByeReason, Hello, Message, Tip};
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Setting;
@@ -24,7 +27,7 @@ use hypernode_core::types::seal::{Proposal, Quorum, Seal, Step, Vote};
 use hypernode_core::types::sign::{
     BlockRecord, Lock, ProtectionState, SignState, UnprovenReason, VoteRecord,
 };
-use hypernode_core::types::tx::{Body, Outcome, TestRole, Tx};
+use hypernode_core::types::tx::{Body, Tx};
 use hypernode_core::types::watch::{
     Entrusted, LifeSign, Occasion, Told, WATCHERS_MAX, WatchMessage,
 };
@@ -63,22 +66,30 @@ fn slot() -> impl Strategy<Value = Slot> {
     prop_oneof![0_u32..20, any::<u32>()].prop_map(Slot)
 }
 
+fn test_id() -> impl Strategy<Value = TestId> {
+    (slot(), any::<u32>()).prop_map(|(slot, index)| TestId { slot, index })
+}
+
+fn test_message() -> impl Strategy<Value = TestMessage> {
+    let solution = vec(any::<u8>(), 0..40).prop_map(TestAnswer::Solution);
+    let answer = prop_oneof![solution, Just(TestAnswer::Missing), Just(TestAnswer::Declined)];
+    prop_oneof![
+        (number(), test_id(), number(), number()).prop_map(|(round, test, nonce, height)| {
+            TestMessage::Question(Question { round: Round(round), test, nonce, height })
+        }),
+        (number(), answer).prop_map(|(nonce, answer)| TestMessage::Answer { nonce, answer }),
+    ]
+}
+
 fn body() -> impl Strategy<Value = Body> {
-    let role = prop_oneof![Just(TestRole::Tester), Just(TestRole::Tested)];
     let outcome = prop_oneof![Just(Outcome::Passed), Just(Outcome::Failed), Just(Outcome::Absent)];
+    let report = (test_id(), outcome, any::<u16>())
+        .prop_map(|(test, outcome, took_ms)| TestReport { test, outcome, took_ms });
     prop_oneof![
         (any::<u32>(), hash(), any::<u16>()).prop_map(|(version, commitment, capacity)| {
             Body::Heartbeat { version, commitment, capacity }
         }),
-        (slot(), any::<u32>(), role, outcome, number()).prop_map(
-            |(slot, index, role, outcome, measured)| Body::TestReport {
-                slot,
-                index,
-                role,
-                outcome,
-                measured
-            }
-        ),
+        vec(report, 0..4).prop_map(Body::TestReports),
         vec(decision(), 0..4).prop_map(Body::Ballot),
         (number(), "[a-z]{0,9}", ".{0,40}").prop_map(|(number, topic, content)| {
             Body::Record(Record { number, topic, content })
@@ -345,6 +356,7 @@ fn seal_message() -> impl Strategy<Value = Message> {
             part
         }),
         join_request().prop_map(|request| Message::Join(Box::new(request))),
+        test_message().prop_map(Message::Test),
         watch_message().prop_map(|message| Message::Watch(Box::new(message))),
         (join_verdict(), vec(any::<u8>(), 0..60))
             .prop_map(|(verdict, definition)| Message::Joined { verdict, definition }),

@@ -37,8 +37,12 @@ fn plans_after(history: &History, last: Option<&Block>) -> Vec<Plan> {
     let blocks = history.steps.iter().map(|step| &step.block).chain(last);
     for block in blocks {
         let header = &block.header.header;
-        let plan = sample.plans.of(&sample.anchor, header.round);
-        builder.apply(&sample.network, &plan, &block.header.hash(), header, &block.messages);
+        if !builder.is_in_round(header.round) {
+            let [plan, before] =
+                [header.round, header.round.previous()].map(|it| sample.plan(it.0));
+            builder.begin_round(&sample.network, &plan, before);
+        }
+        builder.apply(&sample.network, &block.header.hash(), header, &block.messages);
     }
     let state = builder.build(&sample.network, None);
     (5..8).map(|round| Plan::new(&sample.network, &state, Round(round))).collect()

@@ -4,11 +4,12 @@ use std::collections::BTreeSet;
 
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::rules::state::{ChainState, Undo};
-use hypernode_core::types::clock::Round;
+use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::header::Header;
 use hypernode_core::types::key::{PublicKey, Signature};
-use hypernode_core::types::tx::{Body, Outcome, TestRole, Tx, TxKey};
+use hypernode_core::types::member_test::{TestId, TestRole};
+use hypernode_core::types::tx::{Body, Tx, TxKey};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::Index;
@@ -17,16 +18,11 @@ use super::cases;
 use crate::sample::{Sample, any_hash, identified, key};
 
 /// One of few messages, so that keys meet.
-fn unsigned(round: u64, sender: u8, report: Option<u32>) -> Tx {
-    let body = match report {
+fn unsigned(round: u64, sender: u8, kind: Option<u32>) -> Tx {
+    let body = match kind {
         None => Body::Heartbeat { version: 1, commitment: Hash([0; 32]), capacity: 1 },
-        Some(index) => Body::TestReport {
-            slot: hypernode_core::types::clock::Slot(0),
-            index,
-            role: TestRole::Tester,
-            outcome: Outcome::Passed,
-            measured: 0,
-        },
+        Some(0) => Body::TestReports(Vec::new()),
+        Some(_) => Body::Ballot(Vec::new()),
     };
     Tx { round: Round(round), sender: PublicKey([sender; 32]), body, signature: Signature([0; 64]) }
 }
@@ -114,7 +110,7 @@ fn make(sample: &Sample, candidate: &Candidate) -> Option<Tx> {
         }
         Candidate::Report { slot, index, role, round } => {
             let plan = sample.plan(*round);
-            plan.test(hypernode_core::types::clock::Slot(*slot), *index)?;
+            plan.test(TestId { slot: Slot(*slot), index: *index })?;
             sample.report(*round, *slot, *index, *role)
         }
         Candidate::Stranger => beat(&key(999), 3, Hash([0; 32])),

@@ -13,6 +13,7 @@ use hypernode_core::types::decision::{BALLOT_MAX, Decision};
 use hypernode_core::types::hash::{Hash, TxId};
 use hypernode_core::types::hex;
 use hypernode_core::types::key::{PublicKey, SecretKey};
+use hypernode_core::types::member_test::{Outcome, REPORTS_MAX, TestId, TestReport};
 use hypernode_core::types::message::{
     BODIES_MAX, FRAME_HEAD, FrameError, HEADERS_MAX, IDS_MAX, LOCATOR_MAX, Message, SEALS_MAX,
     STATE_PART_BYTES, VOTES_MAX, body_max, parse_head,
@@ -22,7 +23,7 @@ use hypernode_core::types::network::Network;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::seal::{Proposal, Quorum, Seal, Step, Vote};
 use hypernode_core::types::sign::SignState;
-use hypernode_core::types::tx::{Body, Outcome, TX_BYTES_MAX, TestRole, Tx};
+use hypernode_core::types::tx::{Body, TX_BYTES_MAX, Tx};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use serde::Serialize;
@@ -309,26 +310,26 @@ fn list_lengths_are_checked_before_memory_is_reserved() {
 }
 
 #[test]
-fn largest_block_of_the_kinds_known_stays_below_the_limit_of_bytes() {
+fn largest_block_of_heartbeats_or_ballots_stays_below_the_limit_of_bytes() {
     let sample = Sample::new(&[1]);
-    let body = Body::TestReport {
-        slot: Slot(u32::MAX),
-        index: u32::MAX,
-        role: TestRole::Tested,
-        outcome: Outcome::Absent,
-        measured: u64::MAX,
-    };
     let heartbeat =
         Body::Heartbeat { version: u32::MAX, commitment: Hash([1; 32]), capacity: u16::MAX };
     let name = Name::parse("abcdefghijklmnopqrst").expect("a long name");
     let member = sample.network.address_of(&sample.keys()[0].public());
     let ballot = Body::Ballot(vec![Decision::Admit { member, name, weight: 3 }; BALLOT_MAX]);
-    for body in [body, heartbeat, ballot] {
+    for body in [heartbeat, ballot] {
         let tx = sample.tx(&sample.keys()[0], u64::MAX, body);
         let bytes = encode(&vec![tx.clone(); 1000]).len();
         assert!(bytes < BODY_BYTES_MAX, "{bytes} bytes");
         assert!(encode(&tx).len() < TX_BYTES_MAX);
     }
+}
+
+#[test]
+fn longest_list_of_reports_is_no_longer_than_a_record() {
+    let test = TestId { slot: Slot(255), index: 99 };
+    let report = TestReport { test, outcome: Outcome::Absent, took_ms: u16::MAX };
+    assert!(encode(&Body::TestReports(vec![report; REPORTS_MAX])).len() <= 1_024);
 }
 
 #[test]

@@ -6,6 +6,7 @@ use hypernode_core::rules::plan::{Plan, dial_list, is_on_dial_list};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{Hash, hash};
+use hypernode_core::types::network::TestKind;
 use proptest::collection::vec;
 use proptest::prelude::*;
 
@@ -65,7 +66,7 @@ impl Slow<'_> {
             let busy = Some(&tester) == forger || Some(&tested) == forger;
             let taken = tests.iter().any(|test| (test.0, test.1) == (tester, tested));
             if tester != tested && !busy && !taken {
-                tests.push((tester, tested, pick(&score, 2, 5)));
+                tests.push((tester, tested, pick(&score, 2, 4)));
             }
         }
         tests
@@ -111,7 +112,8 @@ proptest! {
         prop_assert_eq!(plan.jurors.len(), if weights.is_empty() { 0 } else { slots as usize });
         prop_assert_eq!(plan.tests.len(), slots as usize);
         for slot in 0..slots {
-            let kinds = &sample.network.constants.test_kinds;
+            // Without a ledger there are no ledger samples.
+            let kinds = [TestKind::Ping, TestKind::Tip, TestKind::ChainSample, TestKind::Bandwidth];
             let expected = slow.tests(slot, plan.juror(Slot(slot)));
             let made: Vec<_> = plan.tests[slot as usize]
                 .iter()

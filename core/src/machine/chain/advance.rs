@@ -146,7 +146,7 @@ impl Chain {
             let proof = match &message.body {
                 Body::Equivocation(evidence) => Some(evidence),
                 Body::Heartbeat { .. }
-                | Body::TestReport { .. }
+                | Body::TestReports(_)
                 | Body::Ballot(_)
                 | Body::Record(_) => None,
             };

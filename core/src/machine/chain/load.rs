@@ -140,8 +140,7 @@ impl Chain {
             // The first question will be about the end of a finished round, and the builder cannot go back. So the last round,
             // which may still go on, is left out.
             if header.round < last {
-                let plan = self.plan_of(&point, db).ok_or("the state of an anchor")?;
-                cached.apply(&self.network, &plan, point, (header, &body));
+                cached.apply(self, point, (header, &body), db).ok_or("the state of an anchor")?;
             }
         }
         self.cached_builder = RefCell::new(cached);

@@ -19,7 +19,7 @@ use crate::rules::sealed_state_builder::SealedStateBuilder;
 use crate::types::checkpoint::{Registered, Voter};
 use crate::types::clock::Round;
 use crate::types::header::Header;
-use crate::types::network::{Listed, Network, Parameter};
+use crate::types::network::{Listed, Parameter};
 use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
 
@@ -43,16 +43,24 @@ impl CachedBuilder {
         self.end
     }
 
-    /// Takes in the next block. `plan` is that of its round.
+    /// Takes in the next block. Nothing if the state of an anchor that it needs is missing.
     pub fn apply(
         &mut self,
-        network: &Network,
-        plan: &Plan,
+        chain: &Chain,
         point: Point,
         (header, messages): (&Header, &[Tx]),
-    ) {
-        self.builder.apply(network, plan, &point.hash, header, messages);
+        db: &dyn Reader,
+    ) -> Option<()> {
+        if !self.builder.is_in_round(header.round) {
+            let plan = chain.plans.at(&chain.tip_at(&point, db)?.anchor, header.round)?;
+            let (parent, before) =
+                (chain.parent_of(header, db)?.as_parent(), header.round.previous());
+            let plan_before = chain.plans.at(&parent.anchor_of(before), before)?;
+            self.builder.begin_round(&chain.network, &plan, plan_before);
+        }
+        self.builder.apply(&chain.network, &point.hash, header, messages);
         self.end = point;
+        Some(())
     }
 }
 
@@ -85,12 +93,6 @@ impl Chain {
     /// The plan that a round would have with this seal as its anchor. Nothing when the state of the seal is not here.
     pub fn plan_from(&self, seal: &SealRef, round: Round) -> Option<Rc<Plan>> {
         self.plans.at(seal, round)
-    }
-
-    /// The plan of the round of a block, on the block's own chain. Nothing for a block below the newest seal.
-    pub(super) fn plan_of(&self, point: &Point, db: &dyn Reader) -> Option<Rc<Plan>> {
-        let block = self.tip_at(point, db)?;
-        self.plans.at(&block.anchor, block.at?.0)
     }
 
     /// The last block before a round on the best chain, or genesis.
@@ -177,8 +179,7 @@ impl Chain {
                 path.at(height)?
             };
             let (header, messages) = self.read_block(&next, db)?;
-            let plan = self.plan_of(&next, db)?;
-            cached.apply(&self.network, &plan, next, (&header.header, &messages));
+            cached.apply(self, next, (&header.header, &messages), db)?;
         }
         (cached.end == *point).then(|| cached.builder.build(&self.network, renewed))
     }
@@ -219,8 +220,12 @@ mod tests {
         let mut next = SealedStateBuilder::new(builder.anchor.clone());
         for block in blocks {
             let (header, network) = (&block.header.header, &builder.network);
-            let plan = builder.plan(header.round);
-            next.apply(network, &plan, &block.header.hash(), header, &block.messages);
+            if !next.is_in_round(header.round) {
+                let [plan, before] =
+                    [header.round, header.round.previous()].map(|it| builder.plan(it));
+                next.begin_round(network, &plan, before);
+            }
+            next.apply(network, &block.header.hash(), header, &block.messages);
         }
         next.build(&builder.network, None)
     }

@@ -14,7 +14,7 @@ use crate::types::hash::{Hash, TxId};
 use crate::types::key::{PublicKey, Signature};
 use crate::types::record::Record;
 use crate::types::rng::Rng;
-use crate::types::tx::{Body, Outcome, TestRole, Tx};
+use crate::types::tx::{Body, Tx};
 
 const FOUNDERS: u8 = 4;
 
@@ -95,9 +95,7 @@ fn messages_of_past_rounds_leave_even_after_a_clock_was_far_ahead() {
 fn unchecked(number: u32, round: u64) -> Tx {
     let mut sender = [0; 32];
     sender[..4].copy_from_slice(&number.to_be_bytes());
-    let (slot, role) = (Slot(u32::MAX), TestRole::Tested);
-    let (outcome, measured) = (Outcome::Passed, u64::MAX);
-    let body = Body::TestReport { slot, index: u32::MAX, role, outcome, measured };
+    let body = Body::TestReports(Vec::new());
     Tx { round: Round(round), sender: PublicKey(sender), body, signature: Signature([0; 64]) }
 }
 
@@ -113,7 +111,7 @@ fn full_mempool_refuses_new_messages_and_makes_room_for_those_of_blocks() {
         test.mempool.left(&vec![unchecked(number, 5)].into());
     }
     let late = unchecked(most + 10, 5);
-    assert_eq!(test.accept(&late, test.start_of(5)), Err(Refusal::PoolFull));
+    assert_eq!(test.accept(&late, test.start_of(6)), Err(Refusal::PoolFull));
     for number in most..most + 10 {
         test.mempool.joined(&vec![unchecked(number, 5)].into());
         assert_eq!(test.mempool.held.len(), limits.messages);
@@ -121,7 +119,7 @@ fn full_mempool_refuses_new_messages_and_makes_room_for_those_of_blocks() {
     assert_eq!(test.mempool.status().messages, most, "those in the chain leave first");
     test.mempool.remove(&unchecked(0, 5).id());
     test.mempool.others.bytes = limits.message_bytes;
-    assert_eq!(test.accept(&late, test.start_of(5)), Err(Refusal::PoolFull), "bytes count too");
+    assert_eq!(test.accept(&late, test.start_of(6)), Err(Refusal::PoolFull), "bytes count too");
 }
 
 /// Or members that make thousands of pieces of evidence at once keep others from being heard.

@@ -2,6 +2,8 @@
 
 use super::Peers;
 use crate::machine::event::PeerId;
+use crate::types::clock::Monotonic;
+use crate::types::endpoint::Endpoint;
 use crate::types::key::PublicKey;
 use crate::types::point::Point;
 
@@ -9,6 +11,12 @@ impl Peers {
     /// The masternodes on our dial list.
     pub fn dial_list(&self) -> impl Iterator<Item = PublicKey> {
         self.dialler.keys()
+    }
+
+    /// Sets the members that we connect to beside the dial list, because we have tests with them in this slot.
+    pub(crate) fn set_test_partners(&mut self, partners: Vec<(PublicKey, Option<Endpoint>)>) {
+        self.dialler.set_test_partners(partners);
+        self.due = Monotonic(0);
     }
 
     /// The connection of a member; nothing while it is not connected.

@@ -1,4 +1,4 @@
-//! Whom to dial and when: the dial list of the round, again after 0.5 s doubling to 60 s with jitter.
+//! Whom to dial and when: the dial list of the round and our partners in tests, again after 0.5 s doubling to 60 s with jitter.
 
 use std::collections::BTreeMap;
 
@@ -33,6 +33,8 @@ struct Retry {
 #[derive(Debug, Default)]
 pub struct Dialler {
     targets: Vec<Target>,
+    /// Members with which we have a test in this slot. They are dialled, too, but do not count as being on the list.
+    test_partners: Vec<Target>,
     /// Endpoints of nodes that our operator has named. They are dialled while somebody on the list is missing.
     entry_points: Vec<Endpoint>,
     tried: BTreeMap<Endpoint, Retry>,
@@ -83,6 +85,17 @@ impl Dialler {
         self.targets =
             targets.into_iter().map(|(key, endpoint)| Target { key, endpoint }).collect();
         self.rotate_at = rotate_at.or(self.rotate_at);
+        self.forget_old_retries();
+    }
+
+    /// A slot has begun in which we have tests with these members.
+    pub fn set_test_partners(&mut self, partners: Vec<(PublicKey, Option<Endpoint>)>) {
+        self.test_partners =
+            partners.into_iter().map(|(key, endpoint)| Target { key, endpoint }).collect();
+        self.forget_old_retries();
+    }
+
+    fn forget_old_retries(&mut self) {
         let mut tried = std::mem::take(&mut self.tried);
         tried.retain(|endpoint, _| self.is_dialled(endpoint));
         self.tried = tried;
@@ -90,7 +103,9 @@ impl Dialler {
 
     /// Whether we dial this endpoint again and again.
     fn is_dialled(&self, endpoint: &Endpoint) -> bool {
-        self.is_target(endpoint) || self.entry_points.contains(endpoint)
+        self.is_target(endpoint)
+            || self.test_partners.iter().any(|partner| partner.endpoint == Some(*endpoint))
+            || self.entry_points.contains(endpoint)
     }
 
     /// Whether somebody on the list listens there.
@@ -138,6 +153,7 @@ impl Dialler {
         let missing = self.targets.iter().filter(|it| !keys.contains_key(&it.key)).count();
         let is_needed = |peer: &Peer| {
             self.needs_entry_points(missing) && self.entry_points.contains(&peer.endpoint)
+                || self.test_partners.iter().any(|partner| peer.key == Some(partner.key))
         };
         let old = peers.values().filter(|it| it.dialled && it.is_ready() && !it.on_dial_list);
         let old: Vec<PeerId> = old.filter(|it| !is_needed(it)).map(|peer| peer.id).collect();
@@ -168,6 +184,8 @@ impl Dialler {
             let others = self.entry_points.iter();
             due.extend(others.filter(|endpoint| !self.is_target(endpoint)));
         }
+        let partners = self.test_partners.iter().filter(|partner| !busy(&partner.key));
+        due.extend(partners.filter_map(|partner| partner.endpoint));
         due.retain(|endpoint| !connected(endpoint));
         for endpoint in due {
             let retry = self.tried.entry(endpoint).or_insert(Retry { wait_ms: 0, at: now });

@@ -191,6 +191,7 @@ impl Fixture {
             | Message::Join(_)
             | Message::Joined { .. }
             | Message::Watch(_)
+            | Message::Test(_)
             | Message::Bye(_)
             | Message::WantBodies { .. }
             | Message::Find { .. }
@@ -277,6 +278,7 @@ fn answer(builder: &ChainBuilder, nature: &Nature, message: &Message) -> Option<
         | Message::Join(_)
         | Message::Joined { .. }
         | Message::Watch(_)
+        | Message::Test(_)
         | Message::Tip(_)
         | Message::Have(_)
         | Message::Want(_)

@@ -134,6 +134,7 @@ fn open(builder: &ChainBuilder, disk: &Disk, now: Now) -> Node {
         listen: fixture::endpoint(30),
         entry_points: Vec::new(),
         contact: None,
+        is_metered: false,
     };
     Node::open(setup, now, disk).expect("the disk is whole")
 }

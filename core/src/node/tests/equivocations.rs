@@ -45,6 +45,7 @@ impl Line {
                 listen: fixture::endpoint(number),
                 entry_points: Vec::new(),
                 contact: None,
+                is_metered: false,
             };
             let disk = &line.disks[0];
             line.nodes.push(Node::open(setup, line.now(), disk).expect("the disk is empty"));

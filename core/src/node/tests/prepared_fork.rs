@@ -43,6 +43,7 @@ impl Fixture {
             listen: fixture::endpoint(1),
             entry_points: Vec::new(),
             contact: None,
+            is_metered: false,
         };
         let node = Node::open(setup, now, &disk).expect("the disk is empty");
         (Fixture { builder, node, disk, now }, at)

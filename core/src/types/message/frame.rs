@@ -11,6 +11,7 @@ use super::{
 };
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::codec::{self, CodecError};
+use crate::types::member_test::{BANDWIDTH_BYTES, TestAnswer, TestMessage};
 use crate::types::seal::{Quorum, Seal};
 use crate::types::watch::{WATCHERS_MAX, WatchMessage};
 
@@ -53,7 +54,7 @@ impl std::error::Error for FrameError {}
 /// limit.
 pub fn body_max(kind: u8) -> Result<usize, FrameError> {
     match kind {
-        1..=9 | 11..=13 | 15 | 16 | 18..=20 | 22 | 24 | 26..=29 => Ok(CONTROL_MAX),
+        1..=9 | 11..=13 | 15 | 16 | 18..=20 | 22 | 24 | 26..=30 => Ok(CONTROL_MAX),
         14 => Ok(HEADERS_BYTES_MAX),
         17 | 21 => Ok(QUORUM_BYTES_MAX),
         23 | 25 => Ok(SEALS_BYTES_MAX),
@@ -109,6 +110,7 @@ impl Message {
             Message::Join(request) => codec::encode(request),
             Message::Joined { verdict, definition } => codec::encode(&(verdict, definition)),
             Message::Watch(message) => codec::encode(message),
+            Message::Test(message) => codec::encode(message),
         };
         let mut frame = Vec::with_capacity(FRAME_HEAD + body.len());
         frame.push(self.kind());
@@ -202,6 +204,7 @@ impl Message {
             28 => codec::decode(body, max)
                 .map(|(verdict, definition)| Message::Joined { verdict, definition })?,
             29 => Message::Watch(codec::decode(body, max)?),
+            30 => Message::Test(codec::decode(body, max)?),
             _ => return Ok(None),
         }))
     }
@@ -231,7 +234,11 @@ impl Message {
                     true
                 }
             },
+            Message::Test(TestMessage::Answer { answer: TestAnswer::Solution(bytes), .. }) => {
+                bytes.len() <= BANDWIDTH_BYTES
+            }
             Message::Hello(_)
+            | Message::Test(_)
             | Message::Ping { .. }
             | Message::Pong { .. }
             | Message::Tip(_)

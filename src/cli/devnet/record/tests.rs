@@ -50,6 +50,7 @@ fn opened(network: &Network) -> Status {
         listen: network.founders[0].endpoint.unwrap(),
         entry_points: Vec::new(),
         contact: None,
+        is_metered: false,
     };
     let now = Now { wall: network.clock.origin, mono: Monotonic(0), synchronised: true };
     let node = Node::open(setup, now, &store.reader()).expect("nothing is damaged yet");

@@ -1,0 +1,261 @@
+//! Runs the tests between members in which this node takes part, on either side (`docs/protocol.md` §17).
+//!
+//! A heartbeat shows that a member's key signs. It does not show that others can reach the member, or that it keeps the chain. So the plan of
+//! each round says who tests whom in each slot. One test goes like this:
+//!
+//! 1. The slot begins. If the two are not connected, both dial, so that one closed port does not spoil the test.
+//! 2. When the block of the slot has had time to spread, the tester sends a question. The tested member answers it from its own data,
+//!    and the tester compares that with the answer from its data (`member_tests/solution.rs`).
+//! 3. The slot ends. Each side notes how the test went.
+//! 4. In the next round each side sends all its notes in one message, beside its heartbeat.
+//!
+//! Tests must not become a way to keep a node busy. So we answer only the member that the plan names, only during the slot, and only twice.
+//!
+//! Nothing here is kept on disk: a node that restarts loses the reports of that round. How the reports of the two sides become one result is
+//! in `rules/test_results.rs`.
+
+mod solution;
+
+use std::collections::BTreeMap;
+
+use super::event::PeerId;
+use super::event_context::EventContext;
+use super::peers::{Peer, Peers};
+use crate::types::address::Address;
+use crate::types::clock::{Monotonic, Round, Slot, Timestamp};
+use crate::types::hash::{Hash, hash};
+use crate::types::member_test::{
+    Outcome, Question, REPORTS_MAX, TestAnswer, TestId, TestMessage, TestReport, TestRole,
+};
+use crate::types::message::Message;
+use crate::types::network::TestKind;
+use crate::types::point::SealRef;
+use crate::types::rng::Rng;
+
+pub use solution::LocalData;
+
+/// The tester asks when so many percent of the slot have passed. The block is forged at 10 %, and clocks differ a little.
+const ASK_PERCENT: u64 = 30;
+/// How many questions one test may have. The second is for a connection that has ended before the answer came.
+const QUESTIONS_MAX: u8 = 2;
+/// A node sends the data of a bandwidth test at most once in this time, and receives it as seldom. With short slots the plan has thousands
+/// of such tests in a day.
+const BANDWIDTH_PAUSE_MS: u64 = 60 * 60_000;
+
+/// Our tests of the present slot, and our reports on earlier ones.
+pub struct MemberTests {
+    own: Address,
+    /// A secret that is hashed again for each question. From one stream of `Rng`, the tested member could work out our next questions.
+    seed: Hash,
+    slot: Option<PresentSlot>,
+    running: Vec<RunningTest>,
+    /// Our reports on this round and the one before. They are kept by round and anchor, because a fork with another anchor has other tests.
+    reports: BTreeMap<(Round, SealRef), BTreeMap<TestId, TestReport>>,
+    /// When we may next ask for the data of a bandwidth test, and when we may next send it.
+    next_download: Monotonic,
+    next_upload: Monotonic,
+}
+
+/// The slot whose tests are running.
+#[derive(Clone, Copy)]
+struct PresentSlot {
+    round: Round,
+    anchor: SealRef,
+    start: Timestamp,
+    ask_at: Timestamp,
+    end: Timestamp,
+    /// Whether we were running before it was time to ask. If not, we do not report the other side as absent.
+    is_watched_from_start: bool,
+}
+
+/// A test of the present slot.
+struct RunningTest {
+    id: TestId,
+    kind: TestKind,
+    /// Our side, and the member on the other one.
+    role: TestRole,
+    partner: Address,
+    /// How many questions we have asked or answered.
+    questions: u8,
+    /// The question whose answer we are waiting for.
+    asked: Option<OpenQuestion>,
+    report: Option<TestReport>,
+}
+
+struct OpenQuestion {
+    peer: PeerId,
+    nonce: u64,
+    at: Monotonic,
+    expected: Vec<u8>,
+}
+
+impl MemberTests {
+    /// On a metered line a node takes part in no bandwidth test.
+    pub fn new(own: Address, is_metered: bool, seed: Hash) -> MemberTests {
+        let first = Monotonic(if is_metered { u64::MAX } else { 0 });
+        MemberTests {
+            own,
+            seed,
+            slot: None,
+            running: Vec::new(),
+            reports: BTreeMap::new(),
+            next_download: first,
+            next_upload: first,
+        }
+    }
+
+    /// The members with which we have a test in the present slot.
+    pub fn partners(&self) -> impl Iterator<Item = &Address> {
+        self.running.iter().map(|test| &test.partner)
+    }
+
+    /// When the next questions are due, or else when the next slot begins. Nothing before the network has begun.
+    pub fn due(&self, now: Timestamp) -> Option<Timestamp> {
+        let slot = self.slot?;
+        Some(if now < slot.ask_at && !self.running.is_empty() { slot.ask_at } else { slot.end })
+    }
+
+    /// If another slot has begun, ends the tests of the last one and looks up the new ones. Returns whether that was so.
+    pub fn begin_slot(&mut self, now: Timestamp, peers: &Peers, data: LocalData<'_>) -> bool {
+        if self.slot.is_some_and(|slot| (slot.start..slot.end).contains(&now)) {
+            return false;
+        }
+        self.end_slot(now, peers);
+        let clock = data.chain.network().clock;
+        let Some((round, slot)) = clock.at(now) else { return false };
+        self.reports.retain(|(of, _), _| *of == round || of.next() == round);
+        let (start, end) = (clock.start_of(round, slot), clock.end_of(round, slot));
+        let ask_at = start.plus(clock.slot_ms * ASK_PERCENT / 100);
+        let (anchor, is_watched_from_start) = (data.chain.anchor_of(round).seal, now < ask_at);
+        self.slot = Some(PresentSlot { round, anchor, start, ask_at, end, is_watched_from_start });
+        self.running = self.own_tests(round, slot, data);
+        true
+    }
+
+    /// Sends the questions that are due, to those tested members that are connected.
+    pub fn ask(&mut self, ctx: &mut EventContext, peers: &Peers, data: LocalData<'_>) {
+        let Some(slot) = self.slot.filter(|slot| ctx.now.wall >= slot.ask_at) else { return };
+        // A test that we cannot run is removed, and gets no report.
+        self.running.retain_mut(|test| {
+            if !test.needs_question(peers) {
+                return true;
+            }
+            let is_download = test.kind == TestKind::Bandwidth;
+            if is_download && ctx.now.mono < self.next_download {
+                return false;
+            }
+            let Some(peer) = peers.all().find(|it| it.address == Some(test.partner)) else {
+                return true;
+            };
+            self.seed = hash("next question", &[&self.seed.0]);
+            let mut rng = Rng::new(&self.seed);
+            let Some(height) = data.choose_height(test.kind, slot.round, &mut rng) else {
+                return false;
+            };
+            let nonce = rng.next_u64();
+            let question = Question { round: slot.round, test: test.id, nonce, height };
+            let Some(expected) = data.solve(test.kind, &question, &ctx.db) else { return false };
+            if is_download {
+                self.next_download = ctx.now.mono.plus(BANDWIDTH_PAUSE_MS);
+            }
+            test.questions += 1;
+            test.asked = Some(OpenQuestion { peer: peer.id, nonce, at: ctx.now.mono, expected });
+            ctx.out.send(peer.id, Message::Test(TestMessage::Question(question)));
+            true
+        });
+    }
+
+    /// Answers a question, if the plan says that this peer tests us now. Other questions are ignored without blame: an honest peer on another
+    /// fork may have another plan.
+    pub fn answer(
+        &mut self,
+        ctx: &mut EventContext,
+        from: &Peer,
+        question: &Question,
+        data: LocalData<'_>,
+    ) {
+        let is_of_round = self.slot.is_some_and(|slot| slot.round == question.round);
+        let Some(test) = self.running.iter_mut().find(|it| it.id == question.test) else { return };
+        let is_from_tester = test.role == TestRole::Tested && from.address == Some(test.partner);
+        if !is_of_round || !is_from_tester || test.questions >= QUESTIONS_MAX {
+            return;
+        }
+        test.questions += 1;
+        let is_upload = test.kind == TestKind::Bandwidth;
+        let answer = if is_upload && ctx.now.mono < self.next_upload {
+            TestAnswer::Declined
+        } else {
+            if is_upload {
+                self.next_upload = ctx.now.mono.plus(BANDWIDTH_PAUSE_MS);
+            }
+            data.solve(test.kind, question, &ctx.db)
+                .map_or(TestAnswer::Missing, TestAnswer::Solution)
+        };
+        let has_failed = answer == TestAnswer::Missing && data.is_own_fault(test.kind, question);
+        let outcome = if has_failed { Outcome::Failed } else { Outcome::Passed };
+        test.report = Some(TestReport { test: test.id, outcome, took_ms: 0 });
+        ctx.out.send(from.id, Message::Test(TestMessage::Answer { nonce: question.nonce, answer }));
+    }
+
+    /// Judges the answer to one of our questions. Only the first answer counts.
+    pub fn judge(&mut self, now: Monotonic, from: PeerId, nonce: u64, answer: &TestAnswer) {
+        self.running.retain_mut(|test| {
+            let Some(asked) = test.asked.take_if(|it| (it.peer, it.nonce) == (from, nonce)) else {
+                return true;
+            };
+            let outcome = match answer {
+                TestAnswer::Solution(bytes) if *bytes == asked.expected => Outcome::Passed,
+                TestAnswer::Declined if test.kind == TestKind::Bandwidth => return false,
+                TestAnswer::Solution(_) | TestAnswer::Missing | TestAnswer::Declined => {
+                    Outcome::Failed
+                }
+            };
+            let took_ms = u16::try_from(now.since(asked.at)).unwrap_or(u16::MAX);
+            test.report = Some(TestReport { test: test.id, outcome, took_ms });
+            true
+        });
+    }
+
+    /// Hands over our reports on a round with this anchor, as many as one message holds. Nothing if there are none.
+    pub fn take_reports(&mut self, round: Round, anchor: SealRef) -> Option<Vec<TestReport>> {
+        let reports = self.reports.remove(&(round, anchor))?;
+        Some(reports.into_values().take(REPORTS_MAX).collect())
+    }
+
+    /// The tests of a slot in which we are on one side.
+    fn own_tests(&self, round: Round, slot: Slot, data: LocalData<'_>) -> Vec<RunningTest> {
+        let plan = data.chain.plan(round);
+        let own = plan.tests_of(slot).filter_map(|(id, test)| {
+            let role = plan.role_in(id, &self.own)?;
+            let partner = if role == TestRole::Tester { test.tested } else { test.tester };
+            let kind = test.kind;
+            Some(RunningTest { id, kind, role, partner, questions: 0, asked: None, report: None })
+        });
+        own.collect()
+    }
+
+    /// Keeps the reports on the tests of the slot that is over.
+    fn end_slot(&mut self, now: Timestamp, peers: &Peers) {
+        let Some(slot) = self.slot.take() else { return };
+        // Silence is the other side's fault only if we were listening: our line worked, our process ran, and our clock did not jump.
+        let ends_in_time = (slot.end..slot.end.plus(slot.ask_at.since(slot.start))).contains(&now);
+        let is_online = peers.ready().any(|peer| peer.masternode);
+        let was_listening = slot.is_watched_from_start && ends_in_time && is_online;
+        for test in self.running.drain(..) {
+            let absent = TestReport { test: test.id, outcome: Outcome::Absent, took_ms: 0 };
+            if let Some(report) = test.report.or(was_listening.then_some(absent)) {
+                self.reports.entry((slot.round, slot.anchor)).or_default().insert(test.id, report);
+            }
+        }
+    }
+}
+
+impl RunningTest {
+    /// Whether we are the tester and have not asked yet, or have asked on a connection that has ended since.
+    fn needs_question(&self, peers: &Peers) -> bool {
+        self.role == TestRole::Tester
+            && self.report.is_none()
+            && self.questions < QUESTIONS_MAX
+            && self.asked.as_ref().is_none_or(|asked| peers.get(asked.peer).is_none())
+    }
+}

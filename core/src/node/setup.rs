@@ -1,0 +1,55 @@
+//! What a driver hands to [`Node::open`](super::Node::open), and why that can fail.
+
+use std::fmt;
+use std::rc::Rc;
+
+use crate::machine::limits::Limits;
+use crate::types::clock::Timestamp;
+use crate::types::contact::Contact;
+use crate::types::endpoint::Endpoint;
+use crate::types::hash::Hash;
+use crate::types::key::{SecretKey, Verifier};
+use crate::types::network::Network;
+use crate::types::sign::SignState;
+
+/// What a node is made of.
+pub struct Setup {
+    pub network: Rc<Network>,
+    pub key: SecretKey,
+    /// For all random choices, such as how long to wait before dialling again.
+    pub seed: Hash,
+    /// A clock before this date is wrong.
+    pub built: Timestamp,
+    /// What our key has signed before, from the file of the sign state.
+    pub signed: SignState,
+    /// The same, as it was when the database was last written. If this is newer than the file, the file is an old copy.
+    pub seen: SignState,
+    /// Verifies signatures and remembers the valid ones; shared by the nodes of a simulation.
+    pub verifier: Verifier,
+    pub limits: Limits,
+    /// The endpoint at which the driver accepts connections.
+    pub listen: Endpoint,
+    /// Endpoints of other nodes that the operator has named. They are dialled while members are missing.
+    pub entry_points: Vec<Endpoint>,
+    /// The contact of this node's owner: its watchers send a message there when it is away.
+    pub contact: Option<Contact>,
+    /// Whether the owner pays for traffic. Then the node takes part in no bandwidth test.
+    pub is_metered: bool,
+}
+
+/// Why a node cannot start on its database.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum OpenError {
+    /// A record that must be there is missing or damaged.
+    Damaged(&'static str),
+}
+
+impl fmt::Display for OpenError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            OpenError::Damaged(what) => write!(f, "the database is damaged: {what}"),
+        }
+    }
+}
+
+impl std::error::Error for OpenError {}

@@ -1,0 +1,109 @@
+//! Counts the figures of the members (`figures.rs`) from the blocks since the last seal (`docs/protocol.md` §16, §17).
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::rc::Rc;
+
+use crate::rules::figures::{Figures, MemberFigures};
+use crate::rules::plan::Plan;
+use crate::rules::test_results::{RoundReports, TestResult};
+use crate::types::address::Address;
+use crate::types::clock::Round;
+use crate::types::header::Header;
+use crate::types::key::PublicKey;
+use crate::types::network::{Network, TestKind};
+use crate::types::tx::{Body, Tx};
+
+/// Goes on counting from a seal, block by block.
+#[derive(Debug, Clone)]
+pub struct Counter {
+    rounds: u64,
+    members: BTreeMap<Address, MemberFigures>,
+    /// The present round, and who was heard in it.
+    round: Round,
+    heard: BTreeSet<PublicKey>,
+    /// The reports in the blocks of the present round.
+    reports: Option<RoundReports>,
+}
+
+impl Counter {
+    /// Begins with the reading of the last seal, which has closed this round.
+    pub fn new(last: &Figures, round: Round) -> Counter {
+        let members = last.members.iter().map(|it| (it.address, *it)).collect();
+        Counter { rounds: last.rounds, members, round, heard: BTreeSet::new(), reports: None }
+    }
+
+    /// Called before the first block of a round, with the plans of this round and of the round before. `weight_of` gives the weights of members,
+    /// which are needed to finish the last round.
+    pub fn begin_round(
+        &mut self,
+        plan: &Plan,
+        plan_before: Rc<Plan>,
+        network: &Network,
+        weight_of: impl Fn(&Address) -> u64,
+    ) {
+        self.end_round(network, weight_of);
+        self.round = plan.round;
+        self.reports = Some(RoundReports::new(plan_before));
+        self.rounds += 1;
+        for juror in &plan.jurors {
+            self.member(*juror).slots += 1;
+        }
+    }
+
+    /// Counts a block of the present round.
+    pub fn add(&mut self, header: &Header, messages: &[Tx], network: &Network) {
+        self.member(network.address_of(&header.forger)).blocks += 1;
+        self.heard.insert(header.forger);
+        for message in messages {
+            self.heard.insert(message.sender);
+            if let (Body::TestReports(list), Some(reports)) = (&message.body, &mut self.reports) {
+                reports.add(&message.sender_address(network), list);
+            }
+        }
+    }
+
+    /// The reading after the present round, of these members.
+    pub fn read(
+        &self,
+        network: &Network,
+        weight_of: impl Fn(&Address) -> u64,
+        members: impl Iterator<Item = Address>,
+    ) -> Figures {
+        let mut all = self.clone();
+        all.end_round(network, weight_of);
+        let mut members: Vec<MemberFigures> = members.map(|it| *all.member(it)).collect();
+        members.sort_by_key(|member| member.address);
+        Figures { rounds: all.rounds, members }
+    }
+
+    fn end_round(&mut self, network: &Network, weight_of: impl Fn(&Address) -> u64) {
+        for key in std::mem::take(&mut self.heard) {
+            let address = network.address_of(&key);
+            let weight = weight_of(&address);
+            let member = self.member(address);
+            member.rounds += 1;
+            member.shares += weight;
+        }
+        let Some(reports) = self.reports.take() else { return };
+        for (test, result) in reports.results() {
+            let tested = &mut self.member(test.tested).tests;
+            match result {
+                TestResult::Passed { took_ms } => {
+                    tested.passed += 1;
+                    if test.kind == TestKind::Ping {
+                        tested.add_ping(took_ms);
+                    }
+                }
+                TestResult::Failed => tested.failed += 1,
+                TestResult::Disputed => {
+                    tested.disputed += 1;
+                    self.member(test.tester).tests.disputed_as_tester += 1;
+                }
+            }
+        }
+    }
+
+    fn member(&mut self, address: Address) -> &mut MemberFigures {
+        self.members.entry(address).or_insert(MemberFigures::new(address, self.round))
+    }
+}

@@ -1,0 +1,58 @@
+//! Turns the reports of both sides of a test into one result (`docs/protocol.md` §17).
+//!
+//! Only two members see a test, and either may lie. If the tester were always believed, one hostile member could make all others look
+//! broken. If the tested member were believed, nobody would ever fail. So a test counts as failed only when the tested member does not
+//! contradict the tester. If it does, the test is *disputed*, and both get it in their figures. The rules cannot tell who is right, but
+//! a reader can: a liar has disputes with everybody, and an honest member only with the liar.
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use crate::rules::plan::{Plan, Test};
+use crate::types::address::Address;
+use crate::types::member_test::{Outcome, TestId, TestReport, TestRole};
+
+/// What counts of a test.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum TestResult {
+    Passed { took_ms: u16 },
+    Failed,
+    Disputed,
+}
+
+/// The reports on the tests of one round. All of them are in the blocks of the round after it.
+#[derive(Debug, Clone)]
+pub struct RoundReports {
+    plan: Rc<Plan>,
+    reports: BTreeMap<(TestId, TestRole), TestReport>,
+}
+
+impl RoundReports {
+    /// Begins to collect the reports on the tests of this plan.
+    pub fn new(plan: Rc<Plan>) -> RoundReports {
+        RoundReports { plan, reports: BTreeMap::new() }
+    }
+
+    /// Adds the reports of one member.
+    pub fn add(&mut self, sender: &Address, reports: &[TestReport]) {
+        for report in reports {
+            if let Some(role) = self.plan.role_in(report.test, sender) {
+                self.reports.insert((report.test, role), *report);
+            }
+        }
+    }
+
+    /// The result of each test on which its tester has reported. The others count for nobody.
+    pub fn results(&self) -> impl Iterator<Item = (&Test, TestResult)> {
+        let of_testers = self.reports.iter().filter(|((_, role), _)| *role == TestRole::Tester);
+        of_testers.filter_map(|((id, _), tester)| {
+            let tested = self.reports.get(&(*id, TestRole::Tested)).map(|report| report.outcome);
+            let result = match (tester.outcome, tested) {
+                (Outcome::Passed, _) => TestResult::Passed { took_ms: tester.took_ms },
+                (_, None | Some(Outcome::Failed)) => TestResult::Failed,
+                (_, Some(Outcome::Passed | Outcome::Absent)) => TestResult::Disputed,
+            };
+            Some((self.plan.test(*id)?, result))
+        })
+    }
+}

@@ -1,0 +1,133 @@
+//! Members test each other while one or two of them are broken or hostile (`docs/protocol.md` §17). What do the figures show then?
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use hypernode_core::machine::event::{Effect, Event};
+use hypernode_core::rules::figures::MemberFigures;
+use hypernode_core::types::clock::Round;
+use hypernode_core::types::member_test::{
+    BANDWIDTH_BYTES, Outcome, TestAnswer, TestMessage, TestRole,
+};
+use hypernode_core::types::message::Message;
+
+use super::honest_network::{honest_network, small, state_of};
+use crate::checks::Violation;
+use crate::script::{ObservedEvent, Scene, Script};
+use crate::world::World;
+
+/// With three on each dial list, many of them have to connect for their tests.
+pub const NODES: usize = 12;
+const ROUNDS: u64 = 6;
+
+/// What host 0 does. All others are honest, unless it says otherwise.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Behaviour {
+    Honest,
+    /// Its owner pays for traffic.
+    Metered,
+    /// It has no power from round 1 on.
+    Off,
+    /// It answers only hosts with even numbers.
+    AnswersSome,
+    /// It makes its answers up.
+    Guesses,
+    /// It declines tests of every kind.
+    Declines,
+    /// It sends each of its questions fifty times, and to everybody.
+    Pesters,
+    /// It reports that everybody whom it has tested has failed.
+    Slanders,
+    /// Hosts 0 and 1 answer nobody, and report that all their tests were passed.
+    PraiseEachOther,
+}
+
+/// What came of it.
+#[derive(Debug)]
+pub struct Tested {
+    /// The figures of the last seal, by host.
+    pub figures: Vec<MemberFigures>,
+    pub answers: Vec<Answered>,
+    pub violations: Vec<Violation>,
+}
+
+/// An answer that a host has received.
+#[derive(Debug, Clone, Copy)]
+pub struct Answered {
+    pub from: usize,
+    pub to: usize,
+    pub nonce: u64,
+    pub has_bandwidth_data: bool,
+}
+
+impl Script for Behaviour {
+    fn hides(&mut self, event: &Event, scene: &Scene) -> bool {
+        let Event::Received { peer, message, .. } = event else { return false };
+        let is_odd = scene.view.net.host_of(*peer) % 2 == 1;
+        matches!(**message, Message::Test(TestMessage::Question(_)))
+            && (*self == Behaviour::PraiseEachOther || *self == Behaviour::AnswersSome && is_odd)
+    }
+
+    fn bend(&mut self, _event: &Event, mut effects: Vec<Effect>, scene: &Scene) -> Vec<Effect> {
+        for effect in &mut effects {
+            let Effect::Send { peers, message } = effect else { continue };
+            let Message::Test(test) = Rc::make_mut(message) else { continue };
+            match (*self, test) {
+                (Behaviour::Pesters, TestMessage::Question(_)) => *peers = scene.ready.repeat(50),
+                (Behaviour::Guesses, TestMessage::Answer { answer, .. }) => {
+                    *answer = TestAnswer::Solution(vec![0; 32]);
+                }
+                (Behaviour::Declines, TestMessage::Answer { answer, .. }) => {
+                    *answer = TestAnswer::Declined;
+                }
+                _ => {}
+            }
+        }
+        effects
+    }
+}
+
+/// Runs the network for less than an hour. Its links take 30 to 36 ms one way.
+pub fn tested(seed: &str, behaviour: Behaviour) -> Tested {
+    let mut shape = small(NODES);
+    (shape.slots, shape.slot_seconds, shape.dial_count) = (5, 10, 3);
+    let mut world = honest_network(seed, &shape);
+    world.net.level(30);
+    world.hosts[0].is_metered = behaviour == Behaviour::Metered;
+    let scripted = if behaviour == Behaviour::PraiseEachOther { 2 } else { 1 };
+    (0..scripted).for_each(|host| world.corrupt(host, Box::new(behaviour)));
+    let received = Rc::new(RefCell::new(Vec::new()));
+    let noted = received.clone();
+    world.event_observer = Some(Box::new(move |seen: &ObservedEvent| {
+        let Event::Received { peer, message, bytes } = seen.event else { return };
+        if let Message::Test(TestMessage::Answer { nonce, .. }) = **message {
+            noted.borrow_mut().push((*peer, seen.host, nonce, *bytes as usize > BANDWIDTH_BYTES));
+        }
+    }));
+    for round in 0..ROUNDS {
+        world.run_until(world.start_of(round + 1) - 1_000);
+        if behaviour == Behaviour::Off {
+            world.switch_off(0);
+        } else if behaviour == Behaviour::Slanders {
+            lie(&mut world, 0, Round(round), Outcome::Failed);
+        } else if behaviour == Behaviour::PraiseEachOther {
+            (0..2).for_each(|host| lie(&mut world, host, Round(round), Outcome::Passed));
+        }
+    }
+    let state = state_of(&world, NODES - 1).expect("rounds were sealed");
+    let addresses =
+        world.hosts.iter().map(|it| world.participants.network.address_of(&it.public()));
+    let figures = addresses.filter_map(|address| state.figures.of(&address).copied()).collect();
+    let answers = received.take().into_iter().map(|(peer, to, nonce, has_bandwidth_data)| {
+        Answered { from: world.net.host_of(peer), to, nonce, has_bandwidth_data }
+    });
+    Tested { figures, answers: answers.collect(), violations: world.checks.violations }
+}
+
+/// A host reports this outcome for everybody whom it had to test, and that it has passed all tests itself.
+fn lie(world: &mut World, host: usize, round: Round, of_others: Outcome) {
+    world.submit_reports(host, round, |role| match role {
+        TestRole::Tester => (of_others, 1),
+        TestRole::Tested => (Outcome::Passed, 0),
+    });
+}

@@ -1,0 +1,124 @@
+//! Two ways to abuse records (`docs/protocol.md` §7): one member writes as much as it may, or a third of the members tries to keep the
+//! records of another out of the chain.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use hypernode_core::machine::event::{Effect, Event};
+use hypernode_core::machine::limits::Limits;
+use hypernode_core::machine::tables;
+use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::message::Message;
+use hypernode_core::types::tx::{Statement, TxKey};
+
+use super::honest_network::{all_sealed_round, end_of_forging, honest_network, small};
+use crate::checks::Violation;
+use crate::script::{Scene, Script};
+
+/// A network in which one member writes.
+#[derive(Debug)]
+pub struct Crowded {
+    /// Records in the chain, and orders that the writer's node has refused because its share was used up.
+    pub records: usize,
+    pub refused: usize,
+    /// The slot in which each heartbeat, list of reports and ballot came into the chain.
+    pub statements: BTreeMap<Statement, (Round, Slot)>,
+    /// Whether all hosts had each seal within two seconds after the last slot of its round.
+    pub are_seals_prompt: bool,
+    pub violations: Vec<Violation>,
+}
+
+/// One of five members orders so many records before each round. Its share is larger than all blocks of a round, and than a mempool.
+pub fn crowded(seed: &str, orders: usize) -> Crowded {
+    const NODES: usize = 5;
+    let mut shape = small(NODES);
+    (shape.slots, shape.messages_max, shape.record_bytes) = (3, 16, 8_000);
+    let mut world = honest_network(seed, &shape);
+    world.net.level(30);
+    world.limits = Limits { messages: 40, ..Limits::default() };
+    let (rounds, mut are_seals_prompt) = (1..5, true);
+    for round in rounds.clone() {
+        world.run_until(world.start_of(round) - 10_000);
+        world.write_texts(0, Round(round - 1), orders);
+        world.run_until(world.start_of(round) + 30_000);
+        world.vote_on_a_name(1, Round(round), 2);
+        world.run_until(end_of_forging(&world, round) + 2_000);
+        are_seals_prompt &= all_sealed_round(&world, 0..NODES, round);
+    }
+    let chain = world.checks.oracle.chain(&world.checks.tips[1].hash);
+    let statements = chain.iter().flat_map(|block| {
+        block.keys.iter().filter_map(TxKey::statement).map(|it| (it, (block.round, block.slot)))
+    });
+    Crowded {
+        records: chain.iter().map(|block| block.records.len()).sum(),
+        refused: orders * rounds.count() - world.checks.promised.len(),
+        statements: statements.collect(),
+        are_seals_prompt,
+        violations: world.checks.violations,
+    }
+}
+
+/// What became of the records of a member whom others want to silence.
+#[derive(Debug)]
+pub struct Censored {
+    /// For each record: the round in which it was ordered, and that of the block which holds it in the end.
+    pub records: Vec<(Round, Option<Round>)>,
+    /// The rounds in which more of the jurors were honest than hostile. A juror with several slots counts once.
+    pub honest_rounds: BTreeSet<Round>,
+    pub violations: Vec<Violation>,
+}
+
+/// Takes no message and no block from honest members, unless a seal forces it to. So the attackers build a fork of their own in each round,
+/// without the records. If that fork is the better one, honest members follow it.
+struct Censor {
+    attackers: usize,
+}
+
+impl Script for Censor {
+    fn hides(&mut self, event: &Event, scene: &Scene) -> bool {
+        let Event::Received { peer, message, .. } = event else { return false };
+        if scene.view.net.host_of(*peer) < self.attackers {
+            return false;
+        }
+        if let Message::Tip(tip) = &**message {
+            let (network, disk) = (&scene.view.participants.network, scene.view.disk);
+            let is_known = tip.seal == 0 || tables::seal(disk, tip.seal).is_some();
+            return is_known && !network.clock.is_finished(tip.round, scene.view.now.wall);
+        }
+        matches!(**message, Message::Have(_) | Message::NewBlock { .. })
+    }
+
+    fn bend(&mut self, _event: &Event, effects: Vec<Effect>, _scene: &Scene) -> Vec<Effect> {
+        effects
+    }
+}
+
+/// Just under a third of so many members are hostile. The last member orders a record in the middle of each round.
+pub fn censored(seed: &str, nodes: usize, slots: u32, rounds: u64) -> Censored {
+    let (attackers, victim) = ((nodes - 1) / 3, nodes - 1);
+    let mut shape = small(nodes);
+    (shape.slots, shape.slot_seconds, shape.record_bytes) = (slots, 10, 65_536);
+    let mut world = honest_network(seed, &shape);
+    (0..attackers).for_each(|host| world.corrupt(host, Box::new(Censor { attackers })));
+    for round in 1..rounds {
+        world.run_until((world.start_of(round) + end_of_forging(&world, round)) / 2);
+        world.write_texts(victim, Round(round), 1);
+    }
+    world.run_until(world.start_of(rounds + 1));
+    let network = &world.participants.network;
+    let hostile: BTreeSet<_> =
+        world.hosts[..attackers].iter().map(|host| network.address_of(&host.public())).collect();
+    let sealed = world.checks.seals.adopted(victim).expect("rounds were sealed");
+    let (tip, last) = (sealed.block, sealed.round);
+    let honest_rounds = (0..=last.0).map(Round).filter(|round| {
+        let draw = world.checks.oracle.draw(&tip, *round).expect("its anchor is sealed");
+        let jurors: BTreeSet<_> = draw.jurors.iter().copied().collect();
+        2 * jurors.intersection(&hostile).count() < jurors.len()
+    });
+    let honest_rounds = honest_rounds.collect();
+    let chain = world.checks.oracle.chain(&tip);
+    let records = world.checks.promised.iter().map(|(_, ordered, text)| {
+        let block = chain.iter().find(|block| block.records.iter().any(|it| it.text == *text));
+        (*ordered, block.map(|block| block.round))
+    });
+    Censored { records: records.collect(), honest_rounds, violations: world.checks.violations }
+}
