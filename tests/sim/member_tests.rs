@@ -9,7 +9,7 @@ use hypernode_sim::scenario::{Trial, late_registry, sealing};
 /// Runs the network. Also returns the test figures of each host.
 #[allow(clippy::print_stdout, reason = "the figures are what the documents describe")]
 fn run(behaviour: Behaviour) -> (Tested, Vec<TestFigures>) {
-    let run = tested("tests", behaviour);
+    let run = tested("tests", behaviour, (5, 10));
     assert_eq!((&run.violations[..], run.figures.len()), (&[][..], NODES));
     let tests: Vec<TestFigures> = run.figures.iter().map(|member| member.tests).collect();
     let counts = tests.iter().map(|it| [it.passed, it.failed, it.disputed, it.disputed_as_tester]);
@@ -89,6 +89,19 @@ fn slanderer_makes_nobody_fail_gains_no_share_and_has_most_disputes() {
     let disputes = |it: &TestFigures| it.disputed + it.disputed_as_tester;
     assert!(tests[1..].iter().all(|victim| 2 * disputes(victim) < disputes(&tests[0])));
     assert!(run.figures.iter().all(|member| member.shares == run.figures[0].shares));
+}
+
+#[test]
+fn slanderer_makes_nobody_fail_who_has_more_reports_than_a_message_holds() {
+    let run = tested("many", Behaviour::Slanders, (11, 90));
+    assert!(run.figures[0].tests.disputed_as_tester > 0);
+    assert!(run.figures.iter().all(|member| member.tests.failed == 0));
+}
+
+#[test]
+fn member_whose_clock_is_behind_is_asked_again_and_passes() {
+    let (_, tests) = run(Behaviour::ClockBehind);
+    assert!(tests[0].passed > 2 * (tests[0].failed + tests[0].disputed));
 }
 
 #[test]

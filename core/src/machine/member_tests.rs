@@ -1,6 +1,6 @@
 //! Runs the tests between members in which this node takes part, on either side (`docs/protocol.md` §17).
 //!
-//! A heartbeat shows that a member's key signs. It does not show that others can reach the member, or that it keeps the chain. So the plan of
+//! A heartbeat shows that a member's key signs. It does not show that others can reach the member, or that it can deliver the chain. So the plan of
 //! each round says who tests whom in each slot. One test goes like this:
 //!
 //! 1. The slot begins. If the two are not connected, both dial, so that one closed port does not spoil the test.
@@ -11,8 +11,8 @@
 //!
 //! Tests must not become a way to keep a node busy. So we answer only the member that the plan names, only during the slot, and only twice.
 //!
-//! Nothing here is kept on disk: a node that restarts loses the reports of that round. How the reports of the two sides become one result is
-//! in `rules/test_results.rs`.
+//! Nothing here is kept on disk. A node that restarts loses its reports on that round, so for these tests only the word of its testers counts.
+//! How the reports of the two sides become one result is in `rules/test_results.rs`.
 
 mod solution;
 
@@ -36,7 +36,9 @@ pub use solution::LocalData;
 
 /// The tester asks when so many percent of the slot have passed. The block is forged at 10 %, and clocks differ a little.
 const ASK_PERCENT: u64 = 30;
-/// How many questions one test may have. The second is for a connection that has ended before the answer came.
+/// If there is no answer by then, the tester asks again. The connection may have ended, or the slot had not begun by the other clock.
+const ASK_AGAIN_PERCENT: u64 = 70;
+/// How many questions one test may have.
 const QUESTIONS_MAX: u8 = 2;
 /// A node sends the data of a bandwidth test at most once in this time, and receives it as seldom. With short slots the plan has thousands
 /// of such tests in a day.
@@ -49,9 +51,10 @@ pub struct MemberTests {
     seed: Hash,
     slot: Option<PresentSlot>,
     running: Vec<RunningTest>,
-    /// Our reports on this round and the one before. They are kept by round and anchor, because a fork with another anchor has other tests.
-    reports: BTreeMap<(Round, SealRef), BTreeMap<TestId, TestReport>>,
-    /// When we may next ask for the data of a bandwidth test, and when we may next send it.
+    /// Our reports on this round and the one before. They are kept by round and by anchor, the seal from which the plan was drawn: a fork
+    /// with another anchor has other tests.
+    reports: BTreeMap<(Round, SealRef), BTreeMap<(TestRole, TestId), TestReport>>,
+    /// When we may next ask for the data of a bandwidth test, and when we may next send it. On a metered line that time never comes.
     next_download: Monotonic,
     next_upload: Monotonic,
 }
@@ -63,6 +66,7 @@ struct PresentSlot {
     anchor: SealRef,
     start: Timestamp,
     ask_at: Timestamp,
+    ask_again_at: Timestamp,
     end: Timestamp,
     /// Whether we were running before it was time to ask. If not, we do not report the other side as absent.
     is_watched_from_start: bool,
@@ -80,6 +84,8 @@ struct RunningTest {
     /// The question whose answer we are waiting for.
     asked: Option<OpenQuestion>,
     report: Option<TestReport>,
+    /// We are the tester and cannot run the test, so we do not report on it.
+    is_skipped: bool,
 }
 
 struct OpenQuestion {
@@ -112,11 +118,12 @@ impl MemberTests {
     /// When the next questions are due, or else when the next slot begins. Nothing before the network has begun.
     pub fn due(&self, now: Timestamp) -> Option<Timestamp> {
         let slot = self.slot?;
-        Some(if now < slot.ask_at && !self.running.is_empty() { slot.ask_at } else { slot.end })
+        let questions = self.running.iter().filter_map(|test| test.next_question_at(&slot));
+        Some(questions.filter(|at| *at > now).min().unwrap_or(slot.end))
     }
 
-    /// If another slot has begun, ends the tests of the last one and looks up the new ones. Returns whether that was so.
-    pub fn begin_slot(&mut self, now: Timestamp, peers: &Peers, data: LocalData<'_>) -> bool {
+    /// If another slot has begun, ends the tests of the last one and looks up the new ones. Returns whether our partners may have changed.
+    pub fn follow_clock(&mut self, now: Timestamp, peers: &Peers, data: LocalData<'_>) -> bool {
         if self.slot.is_some_and(|slot| (slot.start..slot.end).contains(&now)) {
             return false;
         }
@@ -125,44 +132,55 @@ impl MemberTests {
         let Some((round, slot)) = clock.at(now) else { return false };
         self.reports.retain(|(of, _), _| *of == round || of.next() == round);
         let (start, end) = (clock.start_of(round, slot), clock.end_of(round, slot));
-        let ask_at = start.plus(clock.slot_ms * ASK_PERCENT / 100);
+        let [ask_at, ask_again_at] = [ASK_PERCENT, ASK_AGAIN_PERCENT]
+            .map(|percent| start.plus(clock.slot_ms * percent / 100));
         let (anchor, is_watched_from_start) = (data.chain.anchor_of(round).seal, now < ask_at);
-        self.slot = Some(PresentSlot { round, anchor, start, ask_at, end, is_watched_from_start });
+        self.slot = Some(PresentSlot {
+            round,
+            anchor,
+            start,
+            ask_at,
+            ask_again_at,
+            end,
+            is_watched_from_start,
+        });
         self.running = self.own_tests(round, slot, data);
         true
     }
 
     /// Sends the questions that are due, to those tested members that are connected.
     pub fn ask(&mut self, ctx: &mut EventContext, peers: &Peers, data: LocalData<'_>) {
-        let Some(slot) = self.slot.filter(|slot| ctx.now.wall >= slot.ask_at) else { return };
-        // A test that we cannot run is removed, and gets no report.
-        self.running.retain_mut(|test| {
-            if !test.needs_question(peers) {
-                return true;
+        let Some(slot) = self.slot else { return };
+        for test in &mut self.running {
+            if test.next_question_at(&slot).is_none_or(|at| ctx.now.wall < at) {
+                continue;
             }
             let is_download = test.kind == TestKind::Bandwidth;
             if is_download && ctx.now.mono < self.next_download {
-                return false;
+                test.is_skipped = true;
+                continue;
             }
             let Some(peer) = peers.all().find(|it| it.address == Some(test.partner)) else {
-                return true;
+                continue;
             };
             self.seed = hash("next question", &[&self.seed.0]);
             let mut rng = Rng::new(&self.seed);
-            let Some(height) = data.choose_height(test.kind, slot.round, &mut rng) else {
-                return false;
-            };
             let nonce = rng.next_u64();
-            let question = Question { round: slot.round, test: test.id, nonce, height };
-            let Some(expected) = data.solve(test.kind, &question, &ctx.db) else { return false };
+            let prepared = data.choose_height(test.kind, slot.round, &mut rng).and_then(|height| {
+                let question = Question { round: slot.round, test: test.id, nonce, height };
+                Some((question, data.solve(test.kind, &question, &test.partner, &ctx.db)?))
+            });
+            let Some((question, expected)) = prepared else {
+                test.is_skipped = true;
+                continue;
+            };
             if is_download {
                 self.next_download = ctx.now.mono.plus(BANDWIDTH_PAUSE_MS);
             }
             test.questions += 1;
             test.asked = Some(OpenQuestion { peer: peer.id, nonce, at: ctx.now.mono, expected });
             ctx.out.send(peer.id, Message::Test(TestMessage::Question(question)));
-            true
-        });
+        }
     }
 
     /// Answers a question, if the plan says that this peer tests us now. Other questions are ignored without blame: an honest peer on another
@@ -188,9 +206,10 @@ impl MemberTests {
             if is_upload {
                 self.next_upload = ctx.now.mono.plus(BANDWIDTH_PAUSE_MS);
             }
-            data.solve(test.kind, question, &ctx.db)
+            data.solve(test.kind, question, &self.own, &ctx.db)
                 .map_or(TestAnswer::Missing, TestAnswer::Solution)
         };
+        // From this side, `Passed` only means that we admit no fault.
         let has_failed = answer == TestAnswer::Missing && data.is_own_fault(test.kind, question);
         let outcome = if has_failed { Outcome::Failed } else { Outcome::Passed };
         test.report = Some(TestReport { test: test.id, outcome, took_ms: 0 });
@@ -199,27 +218,29 @@ impl MemberTests {
 
     /// Judges the answer to one of our questions. Only the first answer counts.
     pub fn judge(&mut self, now: Monotonic, from: PeerId, nonce: u64, answer: &TestAnswer) {
-        self.running.retain_mut(|test| {
+        for test in &mut self.running {
             let Some(asked) = test.asked.take_if(|it| (it.peer, it.nonce) == (from, nonce)) else {
-                return true;
+                continue;
             };
-            let outcome = match answer {
-                TestAnswer::Solution(bytes) if *bytes == asked.expected => Outcome::Passed,
-                TestAnswer::Declined if test.kind == TestKind::Bandwidth => return false,
-                TestAnswer::Solution(_) | TestAnswer::Missing | TestAnswer::Declined => {
-                    Outcome::Failed
-                }
-            };
+            if *answer == TestAnswer::Declined && test.kind == TestKind::Bandwidth {
+                // No data has come, so we may ask somebody else.
+                (test.is_skipped, self.next_download) = (true, now);
+                continue;
+            }
+            let is_right = *answer == TestAnswer::Solution(asked.expected);
+            let outcome = if is_right { Outcome::Passed } else { Outcome::Failed };
             let took_ms = u16::try_from(now.since(asked.at)).unwrap_or(u16::MAX);
             test.report = Some(TestReport { test: test.id, outcome, took_ms });
-            true
-        });
+        }
     }
 
     /// Hands over our reports on a round with this anchor, as many as one message holds. Nothing if there are none.
     pub fn take_reports(&mut self, round: Round, anchor: SealRef) -> Option<Vec<TestReport>> {
         let reports = self.reports.remove(&(round, anchor))?;
-        Some(reports.into_values().take(REPORTS_MAX).collect())
+        // Our reports as the tested member are the last in the map. They are kept first: where one is missing, any accusation stands.
+        let mut kept: Vec<TestReport> = reports.into_values().rev().take(REPORTS_MAX).collect();
+        kept.sort_by_key(|report| report.test);
+        Some(kept)
     }
 
     /// The tests of a slot in which we are on one side.
@@ -229,7 +250,16 @@ impl MemberTests {
             let role = plan.role_in(id, &self.own)?;
             let partner = if role == TestRole::Tester { test.tested } else { test.tester };
             let kind = test.kind;
-            Some(RunningTest { id, kind, role, partner, questions: 0, asked: None, report: None })
+            Some(RunningTest {
+                id,
+                kind,
+                role,
+                partner,
+                questions: 0,
+                asked: None,
+                report: None,
+                is_skipped: false,
+            })
         });
         own.collect()
     }
@@ -238,24 +268,28 @@ impl MemberTests {
     fn end_slot(&mut self, now: Timestamp, peers: &Peers) {
         let Some(slot) = self.slot.take() else { return };
         // Silence is the other side's fault only if we were listening: our line worked, our process ran, and our clock did not jump.
-        let ends_in_time = (slot.end..slot.end.plus(slot.ask_at.since(slot.start))).contains(&now);
+        let grace_ms = slot.end.since(slot.start) / 4;
+        let ends_in_time = (slot.end..slot.end.plus(grace_ms)).contains(&now);
         let is_online = peers.ready().any(|peer| peer.masternode);
         let was_listening = slot.is_watched_from_start && ends_in_time && is_online;
-        for test in self.running.drain(..) {
+        for test in self.running.drain(..).filter(|test| !test.is_skipped) {
             let absent = TestReport { test: test.id, outcome: Outcome::Absent, took_ms: 0 };
             if let Some(report) = test.report.or(was_listening.then_some(absent)) {
-                self.reports.entry((slot.round, slot.anchor)).or_default().insert(test.id, report);
+                self.reports
+                    .entry((slot.round, slot.anchor))
+                    .or_default()
+                    .insert((test.role, test.id), report);
             }
         }
     }
 }
 
 impl RunningTest {
-    /// Whether we are the tester and have not asked yet, or have asked on a connection that has ended since.
-    fn needs_question(&self, peers: &Peers) -> bool {
-        self.role == TestRole::Tester
-            && self.report.is_none()
-            && self.questions < QUESTIONS_MAX
-            && self.asked.as_ref().is_none_or(|asked| peers.get(asked.peer).is_none())
+    /// When our next question is due, if there is to be one. The data of a bandwidth test is asked for only once.
+    fn next_question_at(&self, slot: &PresentSlot) -> Option<Timestamp> {
+        let is_open = self.role == TestRole::Tester && self.report.is_none() && !self.is_skipped;
+        let most = if self.kind == TestKind::Bandwidth { 1 } else { QUESTIONS_MAX };
+        let at = if self.questions == 0 { slot.ask_at } else { slot.ask_again_at };
+        (is_open && self.questions < most).then_some(at)
     }
 }

@@ -12,7 +12,7 @@ impl Node {
     /// Dials our partners when a slot has begun, and asks the questions that are due.
     pub(super) fn run_member_tests(&mut self, ctx: &mut EventContext) {
         let data = LocalData { chain: &self.chain, ledger: &self.ledger };
-        if self.member_tests.begin_slot(ctx.now.wall, &self.peers, data) {
+        if self.member_tests.follow_clock(ctx.now.wall, &self.peers, data) {
             let state = &self.chain.sealed().state;
             let partners =
                 self.member_tests.partners().filter_map(|it| self.dial_target(state, it));

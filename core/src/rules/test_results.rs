@@ -2,8 +2,8 @@
 //!
 //! Only two members see a test, and either may lie. If the tester were always believed, one hostile member could make all others look
 //! broken. If the tested member were believed, nobody would ever fail. So a test counts as failed only when the tested member does not
-//! contradict the tester. If it does, the test is *disputed*, and both get it in their figures. The rules cannot tell who is right, but
-//! a reader can: a liar has disputes with everybody, and an honest member only with the liar.
+//! contradict the tester: it admits the failure, or says nothing, as a member does that is off. If it contradicts, the test is *disputed*, and
+//! both get it in their figures. The rules cannot tell who is right. A single liar stands out, because it is a side in every dispute.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

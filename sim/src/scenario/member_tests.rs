@@ -11,8 +11,9 @@ use hypernode_core::types::member_test::{
 };
 use hypernode_core::types::message::Message;
 
-use super::honest_network::{honest_network, small, state_of};
+use super::honest_network::{honest_network, state_of};
 use crate::checks::Violation;
+use crate::participants::Shape;
 use crate::script::{ObservedEvent, Scene, Script};
 use crate::world::World;
 
@@ -26,6 +27,8 @@ pub enum Behaviour {
     Honest,
     /// Its owner pays for traffic.
     Metered,
+    /// Its clock is four tenths of a slot behind.
+    ClockBehind,
     /// It has no power from round 1 on.
     Off,
     /// It answers only hosts with even numbers.
@@ -87,13 +90,16 @@ impl Script for Behaviour {
     }
 }
 
-/// Runs the network for less than an hour. Its links take 30 to 36 ms one way.
-pub fn tested(seed: &str, behaviour: Behaviour) -> Tested {
-    let mut shape = small(NODES);
-    (shape.slots, shape.slot_seconds, shape.dial_count) = (5, 10, 3);
+/// Runs the network for less than an hour, with so many slots and tests in each of them. Its links take 30 to 36 ms one way.
+pub fn tested(seed: &str, behaviour: Behaviour, (slots, tests_per_slot): (u32, u32)) -> Tested {
+    let shape =
+        Shape { slots, slot_seconds: 10, dial_count: 3, tests_per_slot, ..Shape::new(NODES) };
     let mut world = honest_network(seed, &shape);
     world.net.level(30);
     world.hosts[0].is_metered = behaviour == Behaviour::Metered;
+    if behaviour == Behaviour::ClockBehind {
+        world.hosts[0].clock.step(-4_000);
+    }
     let scripted = if behaviour == Behaviour::PraiseEachOther { 2 } else { 1 };
     (0..scripted).for_each(|host| world.corrupt(host, Box::new(behaviour)));
     let received = Rc::new(RefCell::new(Vec::new()));
@@ -124,10 +130,10 @@ pub fn tested(seed: &str, behaviour: Behaviour) -> Tested {
     Tested { figures, answers: answers.collect(), violations: world.checks.violations }
 }
 
-/// A host reports this outcome for everybody whom it had to test, and that it has passed all tests itself.
+/// A host reports this outcome for everybody whom it had to test. If that is praise, it also reports that it has passed its own tests.
 fn lie(world: &mut World, host: usize, round: Round, of_others: Outcome) {
     world.submit_reports(host, round, |role| match role {
-        TestRole::Tester => (of_others, 1),
-        TestRole::Tested => (Outcome::Passed, 0),
+        TestRole::Tester => Some((of_others, 1)),
+        TestRole::Tested => (of_others == Outcome::Passed).then_some((Outcome::Passed, 0)),
     });
 }

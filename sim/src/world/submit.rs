@@ -19,26 +19,27 @@ impl World {
         let host = rng.index(self.participants.nodes);
         self.submit_reports(host, round, |_| {
             let outcome = [Outcome::Passed, Outcome::Failed, Outcome::Absent][rng.index(3)];
-            (outcome, u16::try_from(rng.below(600)).expect("small"))
+            let took_ms = u16::try_from(rng.below(600)).expect("small");
+            (!rng.one_in(4)).then_some((outcome, took_ms))
         });
     }
 
-    /// A client submits reports on all tests of its host in a round. `say` gives the outcome and the time of each.
+    /// A client submits reports on the tests of its host in a round. `say` gives the outcome and the time of each, or leaves it out.
     pub fn submit_reports(
         &mut self,
         host: usize,
         round: Round,
-        mut say: impl FnMut(TestRole) -> (Outcome, u16),
+        mut say: impl FnMut(TestRole) -> Option<(Outcome, u16)>,
     ) {
         let Some(tip) = self.best_honest() else { return };
         let Some(plan) = self.checks.oracle.draw(&tip.hash, round) else { return };
         let Participants { network, keys, verifier, .. } = &*self.participants;
         let address = network.address_of(&keys[host].public());
         let tests = plan.all_tests().filter(|(id, _)| plan.is_in(&address, *id));
-        let reports = tests.map(|(id, test)| {
+        let reports = tests.filter_map(|(id, test)| {
             let role = if test.tester == address { TestRole::Tester } else { TestRole::Tested };
-            let (outcome, took_ms) = say(role);
-            TestReport { test: id, outcome, took_ms }
+            let (outcome, took_ms) = say(role)?;
+            Some(TestReport { test: id, outcome, took_ms })
         });
         let tx =
             Tx::sign(round, Body::TestReports(reports.collect()), &keys[host], network, verifier);

@@ -1,10 +1,14 @@
 //! The five kinds of tests: which block a tester asks about, and what the right answer is (`docs/protocol.md` §17).
 //!
+//! A *ping* asks for nothing, and *bandwidth* for a long answer. *Tip* is about a new block, a *chain sample* about any sealed block with its
+//! messages, and a *ledger sample* about a block of the PoW ledger.
+//!
 //! Both sides compute the answer with the same function, each from its own data. The tester compares the two.
 
 use crate::machine::chain::Chain;
 use crate::machine::ledger::LedgerFollower;
 use crate::machine::tables::{self, Reader, Table};
+use crate::types::address::Address;
 use crate::types::clock::{Height, Round};
 use crate::types::hash::hash;
 use crate::types::member_test::{BANDWIDTH_BYTES, Question};
@@ -40,10 +44,18 @@ impl LocalData<'_> {
         }
     }
 
-    /// The right answer according to our data. Nothing if we do not have the block.
-    pub fn solve(&self, kind: TestKind, question: &Question, db: &dyn Reader) -> Option<Vec<u8>> {
-        let digest =
-            |data: &[u8]| hash("answer", &[&question.nonce.to_be_bytes(), data]).0.to_vec();
+    /// The right answer according to our data. Nothing if we do not have the block. The address of the tested member goes into it, or that
+    /// member could put the same question to somebody else and pass the answer on.
+    pub fn solve(
+        &self,
+        kind: TestKind,
+        question: &Question,
+        tested: &Address,
+        db: &dyn Reader,
+    ) -> Option<Vec<u8>> {
+        let digest = |data: &[u8]| {
+            hash("answer", &[&question.nonce.to_be_bytes(), &tested.0, data]).0.to_vec()
+        };
         let height = Height(question.height);
         Some(match kind {
             TestKind::Ping => digest(&[]),

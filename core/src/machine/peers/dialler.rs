@@ -68,11 +68,11 @@ impl Dialler {
         self.targets.iter().any(|target| target.key == *key)
     }
 
-    /// Whether this key may answer there: nobody on the list listens there, or it is one of those who say so. Two can, when both are
+    /// Whether this key may answer there: nobody whom we dial listens there, or it is one of those who say so. Two can, when both are
     /// behind one router, or when one of them lies.
     pub fn may_answer(&self, endpoint: &Endpoint, key: &PublicKey) -> bool {
-        let mut there =
-            self.targets.iter().filter(|target| target.endpoint == Some(*endpoint)).peekable();
+        let all = self.targets.iter().chain(&self.test_partners);
+        let mut there = all.filter(|target| target.endpoint == Some(*endpoint)).peekable();
         there.peek().is_none() || there.any(|target| target.key == *key)
     }
 
@@ -207,6 +207,14 @@ mod tests {
     use crate::machine::event::Effect;
     use crate::machine::fixture::{endpoint, key};
     use crate::machine::tables::Batch;
+
+    #[test]
+    fn test_partner_cannot_have_us_connect_to_another_member() {
+        let mut dialler = Dialler::default();
+        dialler.set_test_partners(vec![(key(2).public(), Some(endpoint(3)))]);
+        assert!(dialler.may_answer(&endpoint(3), &key(2).public()));
+        assert!(!dialler.may_answer(&endpoint(3), &key(3).public()));
+    }
 
     #[test]
     fn entry_points_are_dialled_while_somebody_is_missing() {
