@@ -2,7 +2,8 @@
 //!
 //! Most boards never see a screen or a keyboard. Raspberry Pi Imager asks whoever flashes a card for the name of the board, a user, an
 //! SSH key and the wifi, and writes the answers to `rpi-preseed.toml` on the boot partition. Every computer can read that partition, so
-//! the file can also be written by hand. It has a section of our own, `[hypernode]`, which says what network to join.
+//! the file can also be written by hand. It has two sections of our own: `[hypernode]` says what network to join, and `[update]` where
+//! new versions come from.
 //!
 //! The board runs this command whenever it starts and the file is there:
 //!

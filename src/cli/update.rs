@@ -34,7 +34,7 @@ mod machine;
 mod memory;
 mod package;
 pub mod release;
-mod settings;
+pub mod settings;
 mod show;
 mod source;
 mod system;

@@ -12,9 +12,10 @@ use toml::{Table, Value};
 
 use super::change::Change;
 use super::join::Wish;
+use crate::cli::update::settings::{self, Settings};
 
 /// The sections that we know, in the order in which they are taken in: a user has to be there before his SSH key.
-const KNOWN: [&str; 6] = ["system", "locale", "user", "ssh", "wlan", "hypernode"];
+const KNOWN: [&str; 7] = ["system", "locale", "user", "ssh", "wlan", "hypernode", "update"];
 /// Sections that only Raspberry Pi OS knows.
 const FOREIGN: [&str; 9] = [
     "boot",
@@ -133,6 +134,7 @@ pub fn meaning(name: &str, section: Value, accounts: &Accounts) -> Result<Meanin
         "ssh" => read::<Ssh>(section)?.changes(accounts),
         "wlan" => read::<Wlan>(section)?.changes(),
         "hypernode" => read::<Wish>(section)?.changes(),
+        "update" => update(&read(section)?),
         _ if FOREIGN.contains(&name) => return Ok(Meaning::Nothing),
         _ => Err(format!("is no section: there are {}", KNOWN.join(", "))),
     };
@@ -158,6 +160,14 @@ fn read<T: DeserializeOwned>(section: Value) -> Result<T, String> {
     });
     let key = wrong.next().map_or("key", String::as_str);
     Err(format!("{key}: a text has to be in quotes, and a list in brackets: {key} = \"…\""))
+}
+
+/// The section `[update]` becomes the settings of `hypernode update`, word for word.
+fn update(section: &Table) -> Result<Vec<Change>, String> {
+    let text = section.to_string();
+    // The lines before the last one point into a file that the owner has never seen.
+    Settings::parse(&text).map_err(|why| why.lines().last().unwrap_or_default().to_owned())?;
+    Ok(vec![Change::file(settings::FILE, text)])
 }
 
 impl Accounts {

@@ -109,6 +109,8 @@ fn mistake_is_named_with_its_section_and_what_is_due() {
         ("[hypernode]\nnetwork = \"a b\"", "[hypernode] network: \"a b\" has to be of letters"),
         ("[hypernode]\nnetwork = \"a\"\nname = \"a b\"", "[hypernode] name: "),
         ("[hypernode]\njoin = \"hn1abc\"", "[hypernode] join: this is no invitation: a character"),
+        ("[update]\nsource = \"/stick\"", "[update] missing field `keys`"),
+        ("[update]\nsource = \"/stick\"\nkeys = [\"a\"]", "[update] keys: \"a\" is no public key"),
         ("[hypernod]\njoin = \"hn1abc\"", "[hypernod] is no section: there are system, locale"),
     ];
     for (text, expected) in cases {

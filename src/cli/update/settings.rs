@@ -136,7 +136,8 @@ impl Settings {
         })
     }
 
-    fn parse(text: &str) -> Result<Settings, String> {
+    /// Reads the text of such a file, or describes the mistake in it.
+    pub fn parse(text: &str) -> Result<Settings, String> {
         let written: Written = toml::from_str(text).map_err(|error| error.to_string())?;
         let Written { source, keys, channel, policy, window, trial } = written;
         let trial = trial.map_or(Ok(TRIAL), |trial| duration::parse(&trial));
