@@ -21,9 +21,6 @@ const ALL_DAY: u64 = 90;
 struct History<'a> {
     #[serde(flatten)]
     member: &'a FigureDocument,
-    /// Rounds with blocks; `rounds` is taken by those in which the member was there.
-    #[serde(rename = "of_rounds")]
-    rounds: u64,
     /// The oldest first. Null for days before the network or the member.
     days: Vec<Option<Day>>,
 }
@@ -53,13 +50,10 @@ fn of_days(api: &Api, status: &Status, (from, to): (u64, u64)) -> Option<Figures
 
 /// For the list: how much of the time a member was there, how many of its slots it has used, how many tests it has passed, and its latency.
 pub fn columns(figures: Option<&FiguresDocument>, address: &str) -> [String; 4] {
-    let found = figures.and_then(|figures| {
-        let member = figures.members.iter().find(|member| member.address == address)?;
-        Some((figures.rounds, member))
-    });
-    let Some((rounds, member)) = found else { return ["-"; 4].map(str::to_owned) };
+    let found = figures.and_then(|it| it.members.iter().find(|member| member.address == address));
+    let Some(member) = found else { return ["-"; 4].map(str::to_owned) };
     [
-        percent(member.rounds, rounds),
+        percent(member.rounds, member.of_rounds),
         format!("{} of {}", member.blocks, member.slots),
         percent(member.tests_passed, times_tested(member)),
         member.median_latency_ms.map_or_else(|| "-".to_owned(), latency),
@@ -122,18 +116,18 @@ pub fn print(api: &Api, who: &str, json: bool, out: &mut Output) -> Outcome {
     let days = (0..DAYS).rev().map(|day| {
         let figures = of_days(api, &status, (day + 1, day))?;
         let member = figures.members.iter().find(|it| it.address == member.address)?;
-        Some((figures.rounds, member.rounds))
+        Some((member.of_rounds, member.rounds))
     });
     let days: Vec<Option<(u64, u64)>> = days.collect();
     if json {
         let days = days.into_iter().map(|day| day.map(|(rounds, there)| Day { rounds, there }));
-        out.json("member", &History { member, rounds: month.rounds, days: days.collect() })?;
+        out.json("member", &History { member, days: days.collect() })?;
         return Ok(Exit::Done);
     }
     let marks: String = days.into_iter().map(mark).collect();
     let called = title(member.name, &member.address);
     let FigureDocument { rounds, blocks, slots, .. } = member;
-    let all = month.rounds;
+    let all = member.of_rounds;
     out.line(format_args!(
         "{called} in the last {DAYS} days\n\n{marks}  today\n■ there all day  ▪ a part of it  · away\n\n\
          It was there in {rounds} of {all} rounds ({}), and has forged {blocks} blocks in its {slots} slots.",

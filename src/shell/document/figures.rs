@@ -28,8 +28,9 @@ pub struct FigureDocument {
     pub address: String,
     /// Where its owner wants rewards, on the PoW ledger; null without one, and if it has left the registry.
     pub reward: Option<String>,
-    /// In how many rounds it was heard.
+    /// In how many rounds it was heard, and of how many. Rounds before it became a member do not count.
     pub rounds: u64,
+    pub of_rounds: u64,
     /// In how many slots it could forge, and how many blocks it has forged.
     pub slots: u64,
     pub blocks: u64,
@@ -72,6 +73,7 @@ impl FiguresDocument {
                 address: member.address.to_string(),
                 reward: entry.map(|entry| entry.reward.to_string()),
                 rounds: member.rounds,
+                of_rounds: rounds.min(last.next().0.saturating_sub(member.since.0)),
                 slots: member.slots,
                 blocks: member.blocks,
                 shares: member.shares,

@@ -50,7 +50,8 @@ impl Drop for Newcomer {
 #[test]
 fn newcomer_forges_when_it_is_admitted_and_leaves_when_it_is_dropped() {
     let mut net = Devnet::start(&["--nodes", "1", "--slot", "1s", "--slots", "3"]);
-    net.wait_for_height(1, 1);
+    // The founder is alone for more than a round.
+    net.wait_for_height(1, 4);
     let newcomer = Newcomer::join(&net);
     let config = net.config(1);
     let members = |words: &[&str]| {
@@ -65,6 +66,8 @@ fn newcomer_forges_when_it_is_admitted_and_leaves_when_it_is_dropped() {
         newcomer.status().filter(|status| status["duties"]["forged"].as_u64() > Some(0))
     });
     assert_eq!(status["masternode"], true);
+    let [new, founder] = ["cleo", "node-1"].map(|name| members(&[name])["of_rounds"].as_u64());
+    assert!(new.is_some() && new < founder, "rounds before the admission do not count");
     let names = |answer: &Value| -> Vec<String> {
         let list = answer["members"].as_array().expect("a list");
         let mut names: Vec<String> =
