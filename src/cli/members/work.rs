@@ -44,7 +44,7 @@ fn of_days(api: &Api, status: &Status, (from, to): (u64, u64)) -> Option<Figures
     let rounds = |days: u64| days * DAY_MS / status.round_ms;
     let to = last.checked_sub(rounds(to))?;
     // The first of these days may begin before the network.
-    let from = last.saturating_sub(rounds(from)) + 1;
+    let from = (last + 1).saturating_sub(rounds(from));
     api.value(&format!("/v1/figures?from={}&to={to}", from.min(to))).ok()
 }
 
