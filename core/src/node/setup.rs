@@ -1,4 +1,4 @@
-//! What a driver hands to [`Node::open`](super::Node::open), and why that can fail.
+//! The arguments and the error of [`Node::open`](super::Node::open).
 
 use std::fmt;
 use std::rc::Rc;
@@ -12,7 +12,7 @@ use crate::types::key::{SecretKey, Verifier};
 use crate::types::network::Network;
 use crate::types::sign::SignState;
 
-/// What a node is made of.
+/// The key, network and settings with which a node starts.
 pub struct Setup {
     pub network: Rc<Network>,
     pub key: SecretKey,

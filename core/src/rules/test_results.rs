@@ -12,7 +12,7 @@ use crate::rules::plan::{Plan, Test};
 use crate::types::address::Address;
 use crate::types::member_test::{Outcome, TestId, TestReport, TestRole};
 
-/// What counts of a test.
+/// The result of a test, which follows from the reports of its two sides.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum TestResult {
     Passed { took_ms: u16 },

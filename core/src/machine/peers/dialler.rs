@@ -1,4 +1,5 @@
-//! Whom to dial and when: the dial list of the round and our partners in tests, again after 0.5 s doubling to 60 s with jitter.
+//! Dials the members on the dial list of the round, and our partners in tests. A failed dial is repeated after 0.5 s; that wait doubles up
+//! to 60 s, with jitter.
 
 use std::collections::BTreeMap;
 
