@@ -211,6 +211,11 @@ impl Presence {
 
     /// Checks whether so many active members are missing at once that our own internet connection is the more likely cause.
     fn judge_own_line(&mut self, now: Now, peers: &Peers, state: &SealedState) {
+        if self.members.values().all(|member| member.absence.is_none()) {
+            // This is the usual case, and saves going through hundreds of members.
+            self.cut_off = None;
+            return;
+        }
         let absence = |key: &PublicKey| self.members.get(key)?.absence;
         // Away are those that were reported before. Missing are those that we have searched for, and have not found yet.
         let is_away = |it: &Absence| it.is_away;
@@ -337,9 +342,12 @@ impl Presence {
             return false;
         }
         let is_sought = member.passed_on.take().is_some_and(|at| ctx.now.mono < at.plus(ANSWER_MS));
-        let is_news = is_sought
-            || member.absence.is_some()
-            || !member.sign.as_ref().is_some_and(says_the_same);
+        // A first life sign that only says "I am online" is no news. If it were, every greeting would cross every connection of the network.
+        let has_changed = match &member.sign {
+            Some(held) => !says_the_same(held),
+            None => sign.is_leaving || sign.can_tell,
+        };
+        let is_news = is_sought || member.absence.is_some() || has_changed;
         member.sign = Some(*sign);
         if !sign.is_leaving {
             self.found(ctx, &sign.member, sign.at);
