@@ -82,10 +82,12 @@ async fn stay(mut tcp: Tcp, network: Rc<Network>, nodes: Vec<Endpoint>, key: Sec
                 None
             }
             Event::Disconnected { peer, .. } => peers.remove(&peer),
-            Event::DialFailed { endpoint } => Some(endpoint),
-            Event::Wake | Event::Ledger(_) | Event::LedgerSummary(_) | Event::Request { .. } => {
-                None
-            }
+            Event::DialFailed { endpoint, .. } => Some(endpoint),
+            Event::Wake
+            | Event::Ledger(_)
+            | Event::LedgerSummary(_)
+            | Event::Discovery(_)
+            | Event::Request { .. } => None,
         };
         due.extend(lost.map(|node| (Instant::now() + RETURNS_AFTER, node)));
     }

@@ -45,7 +45,6 @@ mod network;
 mod new_node;
 mod number;
 mod output;
-mod own_address;
 mod peers;
 mod ping;
 mod pow_ledger;

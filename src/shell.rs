@@ -7,6 +7,7 @@ pub mod connection;
 pub mod connection_limits;
 pub mod crash;
 pub mod directory;
+pub mod discovery;
 pub mod document;
 pub mod driver;
 pub mod engine;

@@ -170,6 +170,7 @@ fn open(sample: &Sample, dir: &Path, wall: Timestamp) -> Duration {
         verifier: Verifier::default(),
         limits: Limits::default(),
         listen: sample.network.founders[0].endpoint.expect("it has one"),
+        public: None,
         entry_points: Vec::new(),
         contact: None,
         is_metered: false,

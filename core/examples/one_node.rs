@@ -71,7 +71,8 @@ fn main() {
         seen: signed,
         verifier: Verifier::default(),
         limits: Limits::default(),
-        listen: Endpoint { ip: Ipv4Addr::LOCALHOST, port: 6969 },
+        listen: Endpoint { ip: Ipv4Addr::LOCALHOST.into(), port: 6969 },
+        public: None,
         entry_points: Vec::new(),
         contact: None,
         is_metered: false,
@@ -99,6 +100,7 @@ fn main() {
                 Effect::Stop(reason) => return println!("{reason:?}"),
                 // Nobody else is there to dial, to hear us or to ask.
                 Effect::Dial { .. }
+                | Effect::Resolve { .. }
                 | Effect::Send { .. }
                 | Effect::Close { .. }
                 | Effect::Reply { .. } => {}

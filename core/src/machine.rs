@@ -1,11 +1,12 @@
 //! State machines: (now, input) in, effects out. They do no IO and do not know each other; `node` joins them.
 
-pub(crate) mod address_book;
+pub mod address_book;
 pub mod ballot;
 pub mod certificates;
 pub mod chain;
 pub mod conflicting_certificates;
 pub mod consensus;
+pub mod discovery;
 pub(crate) mod double_sign;
 pub(crate) mod duty;
 pub mod event;
@@ -27,6 +28,7 @@ pub mod own_records;
 pub mod peers;
 pub mod presence;
 pub mod proofs;
+pub(crate) mod reachability;
 pub(crate) mod relay;
 pub(crate) mod serve;
 pub mod status;

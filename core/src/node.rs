@@ -57,6 +57,7 @@ use crate::machine::note::ClockDistrust;
 use crate::machine::own_records::OwnRecords;
 use crate::machine::peers::Peers;
 use crate::machine::presence::Presence;
+use crate::machine::reachability::Reachability;
 use crate::machine::relay::Relay;
 use crate::machine::serve::RequestQueue;
 use crate::machine::sync::{self, Sync};
@@ -70,7 +71,7 @@ use crate::types::clock::{Monotonic, Now, Round, Timestamp};
 use crate::types::hash::TxId;
 use crate::types::key::{SecretKey, Verifier};
 use crate::types::message::{ByeReason, Message};
-use crate::types::network::{Network, Source};
+use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 use crate::types::rng::Rng;
 use crate::types::sign::SignState;
@@ -104,6 +105,7 @@ pub struct Node {
     sync: Sync,
     duty: DutyKeeper,
     address_book: AddressBook,
+    reachability: Reachability,
     join_requests: JoinRequests,
     ballot: BallotKeeper,
     own_records: OwnRecords,
@@ -116,6 +118,9 @@ pub struct Node {
     round: Option<Round>,
     /// The anchor of the plan from which we have taken our dial list.
     dialled: SealRef,
+    /// When `review_addresses` has last run, and whether we have heard something about addresses since.
+    addresses_reviewed: Monotonic,
+    has_address_news: bool,
     /// Blocks that came before their slot has begun by our clock, or before the seal that they name.
     early: VecDeque<Announced>,
     /// Messages that clients have submitted, and our heartbeats, each with its round. They are on disk until that is over.
@@ -149,7 +154,7 @@ impl Node {
             DoubleSignProtection::open(public, known.0, known.1, tip, (&mut signed, &seen), db);
         let rng = Rng::new(&seed).fork("peers");
         let mut peers = Peers::new(network.clone(), key.clone(), verifier.clone(), limits, rng);
-        peers.set_entry_points(setup.entry_points);
+        peers.set_entry_points([setup.entry_points, network.peers.clone()].concat());
         let mut node = Node {
             duty: DutyKeeper::open(own, &network, now, db),
             consensus: Consensus::new(network.clone(), key.clone(), verifier.clone()),
@@ -161,7 +166,10 @@ impl Node {
             timekeeper: Timekeeper::default(),
             round: None,
             dialled: chain.sealed().seal,
-            address_book: AddressBook::open(key.public(), setup.listen, &network, db),
+            address_book: AddressBook::open(&network, db),
+            reachability: Reachability::new(setup.listen, setup.public),
+            addresses_reviewed: Monotonic(0),
+            has_address_news: true,
             join_requests: JoinRequests::open(db),
             ballot: BallotKeeper::open(key.public(), db),
             own_records: OwnRecords::open(db),
@@ -206,6 +214,10 @@ impl Node {
         for note in notes {
             ctx.out.note(note);
         }
+        if !steady {
+            // Our record may have waited for a clock that we can trust.
+            self.addresses_reviewed = Monotonic(0);
+        }
         if steady && matches!(event, Event::Wake) && now.mono < self.quiet_until {
             self.next_wake = self.quiet_until.min(now.mono.plus(WAKE_MS));
             return Vec::new();
@@ -216,7 +228,8 @@ impl Node {
             Event::Connected { peer, endpoint, dialled, channel } => {
                 self.peers.connected(&mut ctx, peer, endpoint, dialled, channel);
             }
-            Event::DialFailed { endpoint } => self.peers.dial_failed(now, endpoint),
+            Event::DialFailed { endpoint, why } => self.peers.dial_failed(&mut ctx, endpoint, why),
+            Event::Discovery(discovery) => self.discovered(now, &discovery),
             Event::Received { peer, message, bytes } => {
                 if self.peers.spend(&mut ctx, peer, &message, bytes) {
                     self.received(&mut ctx, peer, &message, bytes);
@@ -312,9 +325,7 @@ impl Node {
                 self.receive_votes(ctx.now.mono, from, message);
             }
             Message::Seals { request, seals } => self.sealed(ctx, from, *request, seals, bytes),
-            Message::Endpoints { yours, records } => {
-                self.learn_endpoints(ctx, from, *yours, records)
-            }
+            Message::Addresses(message) => self.receive_addresses(ctx, from, message),
             Message::Join(request) => self.join(ctx, from, request),
             Message::Watch(message) => self.receive_watch(ctx, from, message),
             Message::Test(message) => self.receive_test(ctx, from, message),
@@ -348,11 +359,7 @@ impl Node {
         self.relay.tick(ctx, &self.mempool, &mut self.peers);
         let inputs = sync::SyncInputs { chain: &self.chain, relay: &self.relay };
         self.sync.tick(ctx, &inputs, &mut self.peers);
-        if self.network.source == Source::Members && self.timekeeper.distrust().is_none() {
-            let sealed = self.chain.sealed().clone();
-            let known = (&self.peers, &*self.network);
-            self.address_book.tick(ctx, &sealed.state, known, (&self.key, &self.verifier));
-        }
+        self.review_addresses(ctx);
         self.watch_members(ctx);
         self.peers.tick(ctx);
         for closed in self.peers.take_closed() {
@@ -371,6 +378,7 @@ impl Node {
         let mut due = self.peers.due().min(self.sync.due()).min(self.certificates.due());
         due = due.min(self.consensus.due());
         due = self.relay.due().map_or(due, |at| due.min(at));
+        due = self.addresses_due().map_or(due, |at| due.min(at));
         due = self.requests.due().map_or(due, |at| due.min(at));
         due = due.min(now.mono.plus(self.duty.due_in_ms(now.wall)));
         due = due.min(self.early_due(now));
@@ -394,7 +402,7 @@ impl Node {
         if self.round == Some(round) {
             // A block that came late may have named another seal, and with it other jurors.
             if self.chain.state().anchor_of(round) != self.dialled {
-                self.dial_anew(round, Some(ctx.now));
+                self.dial_anew(round, ctx.now);
                 self.recognise_members(ctx);
             }
             return;
@@ -402,7 +410,7 @@ impl Node {
         let before = self.round.replace(round);
         self.introduce_to_all(ctx);
         self.greet_all_watchers(ctx);
-        self.dial_anew(round, Some(ctx.now));
+        self.dial_anew(round, ctx.now);
         self.recognise_members(ctx);
         // If the clock jumps ahead for a moment, we must not drop messages that we have promised to clients to keep. So with a
         // clock that may be ahead, and has skipped a round, nothing expires.

@@ -12,6 +12,7 @@ pub mod evidence;
 pub mod hash;
 pub mod header;
 pub mod hex;
+pub mod host_port;
 pub mod invitation;
 pub mod key;
 pub mod member_test;

@@ -114,7 +114,7 @@ impl Bench {
         let guard = SignStateFile::begin(&folder, network.id(), key.public()).expect("a new one");
         let clock = SystemClock::start();
         let (built, limits) = (Timestamp(0), Limits::default());
-        let listen = Endpoint { ip: Ipv4Addr::LOCALHOST, port: 1 };
+        let listen = Endpoint { ip: Ipv4Addr::LOCALHOST.into(), port: 1 };
         let entry_points = Vec::new();
         let parts = Parts {
             network,
@@ -124,6 +124,7 @@ impl Bench {
             guard,
             limits,
             listen,
+            public: None,
             entry_points,
             contact: None,
             is_metered: false,

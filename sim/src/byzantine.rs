@@ -151,6 +151,7 @@ impl Byzantine {
             | Event::Disconnected { .. }
             | Event::Ledger(_)
             | Event::LedgerSummary(_)
+            | Event::Discovery(_)
             | Event::Request { .. } => Vec::new(),
         }
     }
@@ -173,6 +174,7 @@ impl Byzantine {
                 Effect::Guard(_)
                 | Effect::Persist(_)
                 | Effect::Dial { .. }
+                | Effect::Resolve { .. }
                 | Effect::Close { .. }
                 | Effect::Reply { .. }
                 | Effect::Stop(_)

@@ -346,7 +346,8 @@ impl Checks {
             | ByeReason::Full
             | ByeReason::Rotation
             | ByeReason::Timeout
-            | ByeReason::Banned => false,
+            | ByeReason::Banned
+            | ByeReason::Probe => false,
         };
         if wrong {
             let what = format!("blames honest host {other}: {reason}");

@@ -9,6 +9,7 @@ use hypernode_core::node::Node;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::message::Message;
 use hypernode_core::types::network::Network;
@@ -25,7 +26,12 @@ use super::script::Script;
 /// A simulated machine.
 pub struct Host {
     pub key: SecretKey,
+    /// Where others dial it.
     pub endpoint: Endpoint,
+    /// Whether their dials arrive.
+    pub is_port_open: bool,
+    /// `public` in its configuration.
+    pub public_host: Option<HostPort>,
     pub disk: Disk,
     /// Its network file, when that is not the one of all.
     pub network: Option<Rc<Network>>,
@@ -94,6 +100,8 @@ impl Host {
         Host {
             key,
             endpoint,
+            is_port_open: true,
+            public_host: None,
             disk: Disk::default(),
             network: None,
             clock,
@@ -220,6 +228,7 @@ fn is_forging(effect: &Effect, own: &PublicKey) -> bool {
         )
         | Effect::Persist(_)
         | Effect::Dial { .. }
+        | Effect::Resolve { .. }
         | Effect::Close { .. }
         | Effect::Reply { .. }
         | Effect::Stop(_)
@@ -236,6 +245,7 @@ fn is_voting(effect: &Effect, own: &PublicKey) -> bool {
         )
         | Effect::Persist(_)
         | Effect::Dial { .. }
+        | Effect::Resolve { .. }
         | Effect::Close { .. }
         | Effect::Reply { .. }
         | Effect::Stop(_)
@@ -252,6 +262,7 @@ fn is_locking(effect: &Effect) -> bool {
         Effect::Guard(_)
         | Effect::Send { .. }
         | Effect::Dial { .. }
+        | Effect::Resolve { .. }
         | Effect::Close { .. }
         | Effect::Reply { .. }
         | Effect::Stop(_)

@@ -81,10 +81,15 @@ impl Shape {
     }
 }
 
-/// Where a host listens: each in an address block of its own.
-pub fn endpoint(host: usize) -> Endpoint {
+/// The address of a host: each in an address block of its own.
+pub fn ip(host: usize) -> Ipv4Addr {
     let [_, high, middle, low] = u32::try_from(host).expect("few hosts").to_be_bytes();
-    Endpoint { ip: Ipv4Addr::new(10 + high, middle, low, 1), port: PORT }
+    Ipv4Addr::new(10 + high, middle, low, 1)
+}
+
+/// Where a host listens.
+pub fn endpoint(host: usize) -> Endpoint {
+    Endpoint { ip: ip(host).into(), port: PORT }
 }
 
 impl Participants {

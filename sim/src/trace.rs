@@ -35,7 +35,7 @@ impl Trace {
         let (kind, detail) = match event {
             Event::Wake => (0, 0),
             Event::Connected { peer, dialled, .. } => (1, peer.0 << 1 | u64::from(*dialled)),
-            Event::DialFailed { endpoint } => (2, u64::from(u32::from(endpoint.ip))),
+            Event::DialFailed { why, .. } => (2, *why as u64),
             Event::Received { .. } => (3, frame),
             Event::Disconnected { peer, fault } => {
                 let fault = match fault {
@@ -46,7 +46,7 @@ impl Trace {
                 (4, peer.0 << 2 | fault)
             }
             Event::Request { id, .. } => (5, id.0),
-            Event::Ledger(_) | Event::LedgerSummary(_) => (6, 0),
+            Event::Ledger(_) | Event::LedgerSummary(_) | Event::Discovery(_) => (6, 0),
         };
         self.head(kind, time, host);
         self.number(detail);
@@ -80,8 +80,12 @@ impl Trace {
                 }
             }
             Effect::Dial { endpoint } => {
-                self.head(19, u64::from(endpoint.port), host);
-                self.buffer.extend_from_slice(&endpoint.ip.octets());
+                self.head(19, 0, host);
+                self.bytes(&codec::encode(endpoint));
+            }
+            Effect::Resolve { name, .. } => {
+                self.head(24, 0, host);
+                self.bytes(name.as_str().as_bytes());
             }
             Effect::Close { peer, reason } => {
                 self.head(20, peer.0, host);

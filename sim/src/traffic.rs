@@ -87,7 +87,7 @@ impl Traffic {
             | Message::Seals { .. }
             | Message::WantState { .. }
             | Message::State { .. }
-            | Message::Endpoints { .. }
+            | Message::Addresses(_)
             | Message::Join(_)
             | Message::Joined { .. }
             | Message::Watch(_)

@@ -221,6 +221,7 @@ impl World {
                 verifier: self.participants.verifier.clone(),
                 limits: Limits::default(),
                 listen: host.endpoint,
+                public: None,
                 entry_points: Vec::new(),
                 contact: None,
                 is_metered: false,

@@ -12,14 +12,17 @@ mod submit;
 mod trouble;
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 use std::rc::Rc;
 
+use hypernode_core::machine::discovery::{DialFailure, Discovery};
 use hypernode_core::machine::event::{Event, Fault as Breach, PeerId, RequestId};
 use hypernode_core::machine::limits::Limits;
 use hypernode_core::machine::status::Status;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
+use hypernode_core::types::host_port::HostName;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::rng::Rng;
 
@@ -48,6 +51,7 @@ pub enum Task {
     /// The dialling end of a connection stands.
     Open {
         peer: PeerId,
+        endpoint: Endpoint,
     },
     /// The accepting end stands.
     Accept {
@@ -57,6 +61,12 @@ pub enum Task {
         host: usize,
         life: u32,
         endpoint: Endpoint,
+        why: DialFailure,
+    },
+    /// The name server answers.
+    Resolved {
+        host: usize,
+        name: HostName,
     },
     Arrive {
         peer: PeerId,
@@ -138,6 +148,8 @@ pub struct World {
     pub event_observer: Option<EventObserver>,
     /// What every node may hold.
     pub limits: Limits,
+    /// The addresses that the name server knows.
+    pub names: BTreeMap<HostName, Vec<IpAddr>>,
 }
 
 impl World {
@@ -190,6 +202,7 @@ impl World {
             storms: vec![(0, 0); hosts.len()],
             event_observer: None,
             limits: Limits::default(),
+            names: BTreeMap::new(),
             participants,
             hosts,
             rng,
@@ -273,12 +286,16 @@ impl World {
     fn perform_task(&mut self, task: Task) {
         match task {
             Task::Start { host, life } => self.start(host, life),
-            Task::Open { peer } => self.open(peer),
+            Task::Open { peer, endpoint } => self.open(peer, endpoint),
             Task::Accept { peer } => self.accept(peer),
-            Task::DialFailed { host, life, endpoint } => {
+            Task::DialFailed { host, life, endpoint, why } => {
                 if self.hosts[host].life == life {
-                    self.deliver(host, Event::DialFailed { endpoint }, 0);
+                    self.deliver(host, Event::DialFailed { endpoint, why }, 0);
                 }
+            }
+            Task::Resolved { host, name } => {
+                let ips = self.names.get(&name).cloned().unwrap_or_default();
+                self.deliver(host, Event::Discovery(Discovery::Resolved { name, ips }), 0);
             }
             Task::Arrive { peer, frame } => self.arrive(peer, frame),
             Task::Gone { peer, fault } => self.gone(peer, fault),

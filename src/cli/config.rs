@@ -2,11 +2,11 @@
 //!
 //! Relative paths count from the directory of the configuration file, so that a directory can be moved as a whole.
 
-use std::net::SocketAddrV4;
 use std::path::{Path, PathBuf};
 
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::host_port::{HostPort, PEERS_MAX};
 use hypernode_core::types::network::Network;
 use log::LevelFilter;
 
@@ -15,6 +15,7 @@ use super::exit::Exit;
 use super::failure::Failure;
 use super::number::{positive, whole};
 use crate::shell::api::SOCKET_PATH_MAX;
+use crate::shell::discovery::DiscoveryOptions;
 use crate::shell::memory::{Bounds, MemoryClass};
 use crate::shell::store::MAP_MAX_BYTES;
 use fault::Fault;
@@ -36,10 +37,8 @@ pub const DATA_DIR: &str = "/var/lib/hypernode";
 pub const SIGN_DIR: &str = "/var/lib/hypernode-sign";
 /// The port of the protocol.
 pub const PORT: u16 = 6969;
-/// Where a node listens: at every address.
-const LISTEN: &str = "0.0.0.0:6969";
-/// The most peers that a configuration can name.
-const PEERS_MAX: usize = 16;
+/// Where a node listens: at every address, IPv4 and IPv6.
+const LISTEN: &str = "[::]:6969";
 /// What the machine decides.
 const AUTO: &str = "auto";
 
@@ -50,7 +49,10 @@ pub struct Config {
     pub key: PathBuf,
     pub listen: Endpoint,
     /// Where other nodes listen, for a node that knows nobody yet.
-    pub peers: Vec<Endpoint>,
+    pub peers: Vec<HostPort>,
+    /// Where other members can reach this node, if the operator says so.
+    pub public: Option<HostPort>,
+    pub discovery: DiscoveryOptions,
     /// Where the owner wants to be told when the node is away.
     pub contact: Option<Contact>,
     /// Whether the owner pays for traffic.
@@ -75,6 +77,12 @@ impl Config {
             (Key::Secret, self.key == other.key),
             (Key::Listen, self.listen == other.listen),
             (Key::Peers, self.peers == other.peers),
+            (Key::Public, self.public == other.public),
+            (Key::PortMapping, self.discovery.port_mapping == other.discovery.port_mapping),
+            (
+                Key::LocalDiscovery,
+                self.discovery.local_discovery == other.discovery.local_discovery,
+            ),
             (Key::Contact, self.contact == other.contact),
             (Key::Line, self.is_metered == other.is_metered),
             (Key::DataDir, self.data_dir == other.data_dir),
@@ -174,6 +182,11 @@ impl Layers {
             key: self.key(),
             listen: self.value(Key::Listen, endpoint)?,
             peers: self.value(Key::Peers, peers)?,
+            public: self.value(Key::Public, public)?,
+            discovery: DiscoveryOptions {
+                port_mapping: self.value(Key::PortMapping, is_on)?,
+                local_discovery: self.value(Key::LocalDiscovery, is_on)?,
+            },
             contact: self.value(Key::Contact, contact)?,
             is_metered: self.value(Key::Line, is_metered)?,
             data_dir: self.data_dir(),
@@ -194,6 +207,8 @@ impl Layers {
                 Key::Network => self.network().err(),
                 Key::Listen => self.value(key, endpoint).err(),
                 Key::Peers => self.value(key, peers).err(),
+                Key::Public => self.value(key, public).err(),
+                Key::PortMapping | Key::LocalDiscovery => self.value(key, is_on).err(),
                 Key::Contact => self.value(key, contact).err(),
                 Key::Line => self.value(key, is_metered).err(),
                 Key::ApiSocket => self.api_socket().err(),
@@ -225,6 +240,9 @@ impl Layers {
             Key::Ledger => self.ledger().map(path),
             Key::Listen
             | Key::Peers
+            | Key::Public
+            | Key::PortMapping
+            | Key::LocalDiscovery
             | Key::Contact
             | Key::Line
             | Key::Memory
@@ -277,23 +295,42 @@ fn built_in(key: Key) -> Option<&'static str> {
         Key::Memory | Key::MapSize => Some(AUTO),
         Key::Line => Some("unmetered"),
         Key::Log => Some("info"),
-        Key::Peers | Key::Contact | Key::Ledger | Key::LivesWith => None,
+        Key::PortMapping | Key::LocalDiscovery => Some("on"),
+        Key::Peers | Key::Public | Key::Contact | Key::Ledger | Key::LivesWith => None,
     }
 }
 
 fn endpoint(text: &str) -> Result<Endpoint, String> {
-    let address: SocketAddrV4 =
-        text.parse().map_err(|_| format!("{text:?} is not IP:PORT, such as 0.0.0.0:{PORT}"))?;
-    if address.port() == 0 {
+    let endpoint: Endpoint = text
+        .parse()
+        .map_err(|_| format!("{text:?} is not IP:PORT, such as {LISTEN} or 0.0.0.0:{PORT}"))?;
+    if endpoint.port == 0 {
         return Err("0 is no port".to_owned());
     }
-    Ok(Endpoint { ip: *address.ip(), port: address.port() })
+    Ok(endpoint)
 }
 
-/// Endpoints with commas between them; an empty text is none.
-fn peers(text: &str) -> Result<Vec<Endpoint>, String> {
+fn host(text: &str) -> Result<HostPort, String> {
+    text.parse().map_err(|error| format!("{text:?}: {error}"))
+}
+
+/// Where this node can be reached; with an empty text it finds that out itself.
+fn public(text: &str) -> Result<Option<HostPort>, String> {
+    (!text.is_empty()).then(|| host(text)).transpose()
+}
+
+fn is_on(text: &str) -> Result<bool, String> {
+    match text {
+        "on" => Ok(true),
+        "off" => Ok(false),
+        _ => Err(format!("{text:?}: write on or off")),
+    }
+}
+
+/// Hosts with commas between them; an empty text is none.
+fn peers(text: &str) -> Result<Vec<HostPort>, String> {
     let list = text.split(',').map(str::trim).filter(|text| !text.is_empty());
-    let list: Vec<Endpoint> = list.map(endpoint).collect::<Result<_, _>>()?;
+    let list: Vec<HostPort> = list.map(host).collect::<Result<_, _>>()?;
     if list.len() > PEERS_MAX {
         return Err(format!("{} peers are given, and {PEERS_MAX} are possible", list.len()));
     }
@@ -373,7 +410,7 @@ fn lives_with(text: &str) -> Result<Option<u32>, String> {
 
 #[cfg(test)]
 mod tests {
-    use std::net::Ipv4Addr;
+    use std::net::{Ipv4Addr, Ipv6Addr};
 
     use super::*;
 
@@ -381,12 +418,12 @@ mod tests {
     fn values_are_read_strictly() {
         assert_eq!(
             endpoint("127.0.0.1:6969"),
-            Ok(Endpoint { ip: Ipv4Addr::LOCALHOST, port: 6969 })
+            Ok(Endpoint { ip: Ipv4Addr::LOCALHOST.into(), port: 6969 })
         );
-        for bad in ["127.0.0.1", "127.0.0.1:+6969", "127.0.0.1:0", "localhost:1", "[::1]:1", ""] {
+        for bad in ["127.0.0.1", "127.0.0.1:+6969", "127.0.0.1:0", "localhost:1", "::1:1", ""] {
             assert!(endpoint(bad).is_err(), "{bad:?}");
         }
-        let two = peers("127.0.0.1:1, 127.0.0.2:1").map(|list| list.len());
+        let two = peers("[::1]:1, anna.local:1").map(|list| list.len());
         assert_eq!((two, peers("")), (Ok(2), Ok(Vec::new())));
         assert!(peers("127.0.0.1:1 127.0.0.2:1").is_err());
         assert_eq!(map_size("512MiB"), Ok(Some(512 << 20)));
@@ -409,7 +446,7 @@ mod tests {
     fn built_in_configuration_is_valid() {
         let layers = Layers { raw: Raw::default(), file: None, base: "/".into() };
         let config = layers.validate().expect("it is right");
-        assert_eq!(config.listen, Endpoint { ip: Ipv4Addr::UNSPECIFIED, port: PORT });
+        assert_eq!(config.listen, Endpoint { ip: Ipv6Addr::UNSPECIFIED.into(), port: PORT });
         assert_eq!(config.memory, MemoryClass::of_machine());
         assert_eq!(config.bounds, config.memory.bounds());
         assert_eq!(layers.faults(), Vec::new());

@@ -1,13 +1,14 @@
 //! The line of text with which a friend joins a network: what is in it, and how it is written.
 //!
 //! People send it through chats, which break long lines, and read it from photos. So it is one word of small letters and digits with a
-//! checksum (bech32m, BIP 350), and white space in it is ignored. At most 300 characters fit into a message everywhere.
+//! checksum (bech32m, BIP 350), and white space in it is ignored. With IPv4 addresses it has at most 300 characters, which fit
+//! into a message everywhere. Each IPv6 address or name makes it about 20 longer.
 
 use bech32::primitives::decode::CheckedHrpstring;
 use bech32::{Bech32m, Hrp};
 use hypernode_core::types::codec;
-use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::{Hash, hash};
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::Voucher;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::point::SealRef;
@@ -33,7 +34,7 @@ pub struct Invitation {
     pub secret: [u8; 16],
     pub voucher: Voucher,
     /// Where members listen.
-    pub endpoints: Vec<Endpoint>,
+    pub endpoints: Vec<HostPort>,
 }
 
 impl Invitation {
@@ -81,7 +82,7 @@ mod tests {
     use hypernode_core::types::key::Signature;
 
     fn invitation() -> Invitation {
-        let endpoint = |number| Endpoint { ip: [203, 0, 113, number].into(), port: 65_535 };
+        let endpoint = |number| format!("203.0.113.{number}:65535").parse().unwrap();
         Invitation {
             network_id: Hash([0xa5; 32]),
             seal: SealRef { index: u64::from(u32::MAX), checkpoint: Hash([0x5a; 32]) },
@@ -96,13 +97,20 @@ mod tests {
     }
 
     #[test]
-    fn longest_invitation_fits_into_a_message_and_survives_a_chat() {
+    fn ipv4_invitation_fits_into_a_message_and_survives_a_chat() {
         let text = invitation().to_text();
         assert!(text.len() <= 300, "{} characters", text.len());
         assert!(text.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit()));
         let (first, second) = text.split_at(100);
         assert_eq!(Invitation::parse(&format!(" {first}\n  {second}\n")), Ok(invitation()));
         assert_eq!(Invitation::parse(&text.to_uppercase()), Ok(invitation()));
+    }
+
+    #[test]
+    fn invitation_holds_the_longest_names() {
+        let name = format!("{}ab:65535", "a.".repeat(63)).parse().unwrap();
+        let long = Invitation { endpoints: vec![name; ENDPOINTS_MAX], ..invitation() };
+        assert_eq!(Invitation::parse(&long.to_text()), Ok(long));
     }
 
     #[test]

@@ -4,7 +4,8 @@ use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::endpoint::is_public;
+use hypernode_core::types::host_port::HostPort;
 use serde::Serialize;
 
 use super::api::Api;
@@ -13,7 +14,6 @@ use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
 use super::output::{Output, note};
-use super::own_address::{is_private, reachable};
 use super::secret;
 use crate::shell::clock::SystemClock;
 use crate::shell::document::InvitationDocument;
@@ -30,9 +30,9 @@ pub struct Invite {
     #[argh(option)]
     pub api: Option<PathBuf>,
 
-    /// where your friend reaches this node, such as 203.0.113.1:6969, if the node does not know it itself
+    /// where your friend reaches this node, such as anna.example.org:6969 or 203.0.113.1:6969, if the node does not know it itself
     #[argh(option)]
-    pub address: Option<Endpoint>,
+    pub address: Option<HostPort>,
 
     /// print one JSON object
     #[argh(switch)]
@@ -45,7 +45,7 @@ struct Report {
     /// Until when it can be used, in Unix seconds.
     until: u64,
     /// Where the friend looks for members.
-    endpoints: Vec<Endpoint>,
+    endpoints: Vec<HostPort>,
 }
 
 impl Invite {
@@ -59,9 +59,14 @@ impl Invite {
             Failure::new(Exit::Unreachable, "malformed", "the node's answer is not understood")
                 .action("use the same version for commands and node")
         })?;
-        let own = self.address.or_else(|| reachable(answer.own));
-        let mut endpoints: Vec<Endpoint> = own.into_iter().collect();
-        endpoints.extend(answer.others.into_iter().filter(|other| Some(*other) != own));
+        let mut endpoints = self.address.clone().map_or(answer.own, |given| vec![given]);
+        // One place is for another member, in case our port is closed.
+        endpoints.truncate(ENDPOINTS_MAX - 1);
+        for other in answer.others {
+            if !endpoints.contains(&other) {
+                endpoints.push(other);
+            }
+        }
         endpoints.truncate(ENDPOINTS_MAX);
         if endpoints.is_empty() {
             return Err(Failure::new(
@@ -72,7 +77,8 @@ impl Invite {
             .action("say it with --address, such as --address 192.168.1.11:6969"));
         }
         let (network_id, seal) = (answer.network_id, answer.seal);
-        let is_private = endpoints.iter().all(|endpoint| is_private(endpoint.ip));
+        let is_private =
+            endpoints.iter().all(|host| host.endpoint().is_some_and(|it| !is_public(it.ip)));
         let report = Report {
             until: answer.until,
             endpoints: endpoints.clone(),
@@ -90,11 +96,10 @@ impl Invite {
         out.flush()?;
         note("your friend types: hypernode join LINE --name NAME");
         if is_private && self.address.is_none() {
-            let endpoint = report.endpoints[0];
+            let port = report.endpoints[0].port();
             note(format_args!(
-                "it works for friends in the same home network. For others, forward port {} to this machine in your \
-                 router, and name your public address: --address ADDRESS:{}",
-                endpoint.port, endpoint.port
+                "it works for friends in the same home network. For others, forward port {port} to this machine in your \
+                 router, and name your public address: --address ADDRESS:{port}"
             ));
         }
         Ok(Exit::Done)

@@ -44,7 +44,7 @@ pub struct Join {
     #[argh(option)]
     pub dir: Option<PathBuf>,
 
-    /// address and port to listen on; 0.0.0.0:6969 by default, which is all addresses of the machine
+    /// address and port to listen on; [::]:6969 by default, which is all addresses of the machine
     #[argh(option)]
     pub listen: Option<Endpoint>,
 
@@ -156,11 +156,10 @@ fn print(
 /// behind.
 fn ask(invitation: &Invitation, applicant: PublicKey, name: Name) -> Result<Told, Failure> {
     let mut failures: Vec<Failure> = Vec::new();
-    for endpoint in &invitation.endpoints {
-        let text = endpoint.to_string();
+    for host in &invitation.endpoints {
         let talk =
             async |visitor: &mut Visitor<'_>| converse(visitor, invitation, applicant, name).await;
-        match visit(invitation.network_id, &text, *endpoint, talk) {
+        match visit(invitation.network_id, host, talk) {
             Ok(told) => return Ok(told),
             Err(failure) => failures.push(failure),
         }

@@ -21,6 +21,7 @@ use crate::shell::document::{
     RequestDocument, VoteOrder, WantedDecision,
 };
 
+mod hosts;
 mod work;
 
 /// List the members of the network and what they are deciding; show the last 30 days of one of them; or vote: members admit, drop, rename, parameter, void, unvoid.
@@ -42,6 +43,10 @@ pub struct Members {
     /// print one JSON object (each second with --watch)
     #[argh(switch)]
     pub json: bool,
+
+    /// print their present IP addresses, as lines for /etc/hosts
+    #[argh(switch)]
+    pub hosts: bool,
 
     /// name or address of a member, to see its last 30 days
     #[argh(positional)]
@@ -154,6 +159,15 @@ impl Members {
     /// Prints them, or votes.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+        if self.hosts {
+            if self.watch || self.json || self.member.is_some() || self.vote.is_some() {
+                return Err(Failure::usage(
+                    "--hosts stands alone; `members --json` has the same addresses",
+                ));
+            }
+            out.line(hosts::text(&api.value("/v1/members")?))?;
+            return Ok(Exit::Done);
+        }
         let Some(vote) = self.vote else {
             if let Some(member) = &self.member {
                 return work::print(&api, member, self.json, out);

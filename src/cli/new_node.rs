@@ -6,7 +6,8 @@
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
-use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::endpoint::{Endpoint, Family};
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 
@@ -113,7 +114,7 @@ impl NewNode {
         network: &Network,
         choice: &str,
         listen: Endpoint,
-        peers: &[Endpoint],
+        peers: &[HostPort],
     ) -> Result<(), Failure> {
         if !self.key_kept {
             sign_state::begin(&self.sign_dir, network, self.public_key)?;
@@ -122,7 +123,7 @@ impl NewNode {
     }
 
     /// The configuration. Paths beside it are relative, so that the directory can be moved.
-    fn text(&self, choice: &str, listen: Endpoint, peers: &[Endpoint]) -> String {
+    fn text(&self, choice: &str, listen: Endpoint, peers: &[HostPort]) -> String {
         let folder = directory::folder_of(&self.config);
         let beside =
             |path: &Path| path.strip_prefix(folder).unwrap_or(path).to_string_lossy().into_owned();
@@ -135,7 +136,7 @@ impl NewNode {
             ("api_socket", beside(&self.api_socket)),
         ];
         if !peers.is_empty() {
-            let peers: Vec<String> = peers.iter().map(Endpoint::to_string).collect();
+            let peers: Vec<String> = peers.iter().map(HostPort::to_string).collect();
             values.push(("peers", peers.join(", ")));
         }
         let mut text = "# A hypernode (`hypernode run --config` this file).\n".to_owned();
@@ -149,7 +150,7 @@ impl NewNode {
 
 /// Where a node listens that is told nothing else: at all addresses of the machine.
 pub fn anywhere(port: u16) -> Endpoint {
-    Endpoint { ip: [0, 0, 0, 0].into(), port }
+    Endpoint { ip: Family::V6.unspecified(), port }
 }
 
 /// A path that does not depend on the current directory.

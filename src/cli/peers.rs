@@ -4,13 +4,14 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::machine::status::{BannedPeer, EndedPeer};
+use hypernode_core::machine::status::{BannedPeer, EndedPeer, UnreachedMember};
 
 use super::api::Api;
 use super::duration::words;
 use super::exit::Exit;
 use super::failure::Outcome;
 use super::output::Output;
+use super::status::reach;
 use super::table::Table;
 use crate::shell::document::PeersDocument;
 
@@ -77,6 +78,10 @@ impl Peers {
             table.row(row);
         }
         out.line(table.text())?;
+        if !answer.unreached.is_empty() {
+            let text = unreached(&answer.unreached, out);
+            out.line(format_args!("\n{text}"))?;
+        }
         if !answer.ended.is_empty() {
             let text = ended(&answer.ended, out);
             out.line(format_args!("\n{text}"))?;
@@ -87,6 +92,17 @@ impl Peers {
         }
         Ok(Exit::Done)
     }
+}
+
+/// Members that the node cannot reach, and why not.
+fn unreached(list: &[UnreachedMember], out: &Output) -> String {
+    let mut table = Table::new(&["unreached", "why"]);
+    for member in list {
+        for reason in reach::reasons(member) {
+            table.row(vec![out.member(member.name, &member.address), reason]);
+        }
+    }
+    table.text()
 }
 
 /// Connections that are over, and why.

@@ -1,11 +1,11 @@
 //! `ping`: speaks the peer protocol with a node, as an observer that nobody knows.
 
-use std::net::{SocketAddr, SocketAddrV4, ToSocketAddrs};
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::{Hello, Message, Tip};
 use hypernode_core::types::network::Network;
@@ -92,12 +92,15 @@ impl Ping {
             (Some(network), None) => choice::load(network)?,
             (None, config) => Layers::read(config.as_deref())?.network()?,
         };
-        let endpoint = resolve(&self.node)?;
+        let host = self.node.parse::<HostPort>().map_err(|error| {
+            Failure::new(Exit::Usage, "endpoint", format!("{} is no HOST:PORT", self.node))
+                .action(error.to_string())
+        })?;
         let ping = async |visitor: &mut Visitor<'_>| {
             let said = converse(visitor, count).await?;
-            Ok(Answer::new(&network, endpoint, &visitor.hello, &said))
+            Ok(Answer::new(&network, visitor.endpoint, &visitor.hello, &said))
         };
-        let answer = visit(network.id(), &self.node, endpoint, ping)?;
+        let answer = visit(network.id(), &host, ping)?;
         if self.json {
             out.json("ping", &answer)?;
         } else {
@@ -105,25 +108,6 @@ impl Ping {
         }
         Ok(Exit::Done)
     }
-}
-
-/// The address of a host and port; names are looked up.
-fn resolve(text: &str) -> Result<Endpoint, Failure> {
-    let wrong = |message: String| {
-        Failure::new(Exit::Usage, "endpoint", message)
-            .action("give a name or an IPv4 address and a port, such as 192.0.2.1:6969")
-    };
-    let found = text
-        .to_socket_addrs()
-        .map_err(|error| wrong(format!("{text} is no HOST:PORT that is known")).because(&error))?;
-    let v4 = found.filter_map(|address| match address {
-        SocketAddr::V4(v4) => Some(v4),
-        SocketAddr::V6(_) => None,
-    });
-    let first: Option<SocketAddrV4> = v4.into_iter().next();
-    let no_address = || wrong(format!("{text} has no IPv4 address, which is what nodes speak"));
-    let first = first.ok_or_else(no_address)?;
-    Ok(Endpoint { ip: *first.ip(), port: first.port() })
 }
 
 /// Pings a node so many times.
@@ -215,17 +199,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn invalid_endpoint_is_refused_with_reason() {
-        assert_eq!(
-            resolve("127.0.0.1:6969").ok(),
-            Some(Endpoint { ip: [127, 0, 0, 1].into(), port: 6969 })
-        );
-        for bad in ["127.0.0.1", "127.0.0.1:", "127.0.0.1:65536", ":", "", "[::1]:6969"] {
-            assert!(resolve(bad).is_err(), "{bad:?}");
-        }
-    }
-
-    #[test]
     fn clock_offset_is_taken_from_the_fastest_ping() {
         let (network, mut said) = (Network::test(), Said::default());
         let (key, channel) = (SecretKey::from_seed([3; 32]), Hash([4; 32]));
@@ -239,7 +212,7 @@ mod tests {
             let is_pong = matches!(message, Message::Pong { .. });
             assert_eq!(said.hear(&message, wall, Duration::from_millis(ms)), is_pong);
         }
-        let answer = Answer::new(&network, resolve("127.0.0.1:1").unwrap(), &hello, &said);
+        let answer = Answer::new(&network, "127.0.0.1:1".parse().unwrap(), &hello, &said);
         assert_eq!(answer.clock_offset_ms, Some(-50));
         assert_eq!(answer.round_trip_us, [900_000, 4_000]);
         assert!(answer.text(&network).contains("round trip  900.000 ms median, 4.000 ms to"));

@@ -109,6 +109,8 @@ fn options(config: Config) -> RunOptions {
         key_file: config.key,
         listen: config.listen,
         peers: config.peers,
+        public: config.public,
+        discovery: config.discovery,
         contact: config.contact,
         is_metered: config.is_metered,
         data_dir: config.data_dir,

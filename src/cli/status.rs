@@ -25,6 +25,7 @@ use crate::shell::clock::SystemClock;
 use crate::shell::document::StatusDocument;
 
 mod ledger;
+pub mod reach;
 
 /// Duties shown; more do not fit on one screen.
 const DUTIES_SHOWN: usize = 6;
@@ -138,17 +139,7 @@ fn screen(answer: &StatusDocument, style: Style) -> String {
     for duty in report.duties.recent.iter().rev().take(DUTIES_SHOWN) {
         put("", super::duties::line(duty, style));
     }
-    let peers = report.peers;
-    put("peers", format!("{} dialled, {} accepted", peers.dialled, peers.accepted));
-    let banned = match peers.banned {
-        0 => String::new(),
-        banned => style.warn(format_args!(", {banned} banned")),
-    };
-    let PeerCounts { to_dial, dial_list, sharing_tip, .. } = peers;
-    put(
-        "",
-        format!("{dial_list} of {to_dial} to dial connected, {sharing_tip} share our tip{banned}"),
-    );
+    connections(report, style, &mut put);
     let pool = report.mempool;
     let messages = count(u64::from(pool.messages), "message");
     put("mempool", format!("{messages}, {}", count(pool.bytes, "byte")));
@@ -169,6 +160,40 @@ fn screen(answer: &StatusDocument, style: Style) -> String {
     let writes = a_day(answer.bytes_written, answer.process_ms);
     put("uptime", words(report.uptime_ms) + &writes);
     lines.join("\n")
+}
+
+/// The lines about peers, about members that are missing among them, and about our own port.
+fn connections(report: &Report, style: Style, put: &mut impl FnMut(&str, String)) {
+    let peers = report.peers;
+    put("peers", format!("{} dialled, {} accepted", peers.dialled, peers.accepted));
+    let banned = match peers.banned {
+        0 => String::new(),
+        banned => style.warn(format_args!(", {banned} banned")),
+    };
+    let PeerCounts { to_dial, dial_list, sharing_tip, .. } = peers;
+    put(
+        "",
+        format!("{dial_list} of {to_dial} to dial connected, {sharing_tip} share our tip{banned}"),
+    );
+    let members = report.unreached.iter().map(|member| {
+        format!(
+            "{}: {}",
+            title(member.name, &shortened(&member.address)),
+            reach::reasons(member).join("; ")
+        )
+    });
+    let named =
+        report.unreached_peers.iter().map(|it| format!("in `peers`: {}", reach::reason(it)));
+    for text in members.chain(named) {
+        for (at, line) in wrapped(&text).iter().enumerate() {
+            put(if at == 0 { "unreached" } else { "" }, style.warn(line));
+        }
+    }
+    for port in &report.ports {
+        for (at, line) in wrapped(&reach::port(port)).into_iter().enumerate() {
+            put(if at == 0 { "port" } else { "" }, line);
+        }
+    }
 }
 
 /// How much the process writes in a day. Its first hour says little about that.

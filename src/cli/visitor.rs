@@ -1,11 +1,13 @@
 //! Speaks the peer protocol with a node, as somebody whom nobody knows: with a new key each time.
 
+use std::net::ToSocketAddrs;
 use std::rc::Rc;
 use std::time::Duration;
 
 use hypernode_core::machine::event::{Event, PeerId};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::Verifier;
 use hypernode_core::types::message::{Hello, Message};
 use smol::future::FutureExt;
@@ -19,6 +21,8 @@ use crate::shell::tcp::Tcp;
 
 /// A whole visit is over within this time, connecting included.
 const PATIENCE: Duration = Duration::from_secs(15);
+/// The most addresses of one name that are tried.
+const ENDPOINTS_MAX: usize = 4;
 /// What there is to do about a node that does not answer like one.
 pub const BUSY: &str = "try again later; whoever runs it finds the reason in its log";
 
@@ -28,11 +32,33 @@ pub struct Visitor<'a> {
     peer: PeerId,
     /// What the user calls the node.
     name: &'a str,
+    pub endpoint: Endpoint,
     pub hello: Hello,
 }
 
-/// Connects with a node of a network, and talks with it. `name` is what the user calls the node.
+/// Connects with a node of a network, and talks with it. The addresses of a name are tried one after the other.
 pub fn visit<T>(
+    network_id: Hash,
+    host: &HostPort,
+    talk: impl AsyncFn(&mut Visitor) -> Result<T, Failure>,
+) -> Result<T, Failure> {
+    let name = host.to_string();
+    let action = "check the spelling, and whether this machine has a name server";
+    let mut failure = None;
+    for address in name.to_socket_addrs().into_iter().flatten().take(ENDPOINTS_MAX) {
+        match visit_at(network_id, &name, address.into(), &talk) {
+            // The system puts the most promising address first, so its failure says most.
+            Err(silence) if silence.exit() == Exit::Unreachable => {
+                failure = failure.or(Some(silence))
+            }
+            answered => return answered,
+        }
+    }
+    Err(failure.unwrap_or_else(|| unreachable(&name, "no address was found for this name", action)))
+}
+
+/// The same at one endpoint. `name` is what the user calls the node.
+fn visit_at<T>(
     network_id: Hash,
     name: &str,
     endpoint: Endpoint,
@@ -79,12 +105,16 @@ async fn greet<'a>(
             Event::Received { peer, message, .. } => {
                 if let Message::Hello(hello) = &*message {
                     let hello = hello.clone();
-                    return Ok(Visitor { tcp, peer, name, hello });
+                    return Ok(Visitor { tcp, peer, name, endpoint, hello });
                 }
                 check_bye(name, &message)?;
             }
             Event::Disconnected { .. } => return Err(closed(name)),
-            Event::Wake | Event::Ledger(_) | Event::LedgerSummary(_) | Event::Request { .. } => {}
+            Event::Wake
+            | Event::Ledger(_)
+            | Event::LedgerSummary(_)
+            | Event::Discovery(_)
+            | Event::Request { .. } => {}
         }
     }
 }
@@ -109,6 +139,7 @@ impl Visitor<'_> {
                 | Event::Wake
                 | Event::Ledger(_)
                 | Event::LedgerSummary(_)
+                | Event::Discovery(_)
                 | Event::Request { .. } => {}
             }
         }
@@ -139,6 +170,10 @@ fn why(code: Option<&str>) -> (&'static str, &'static str) {
                 "look at whether the node runs, and at the port in its firewall and router";
             ("nothing accepts connections there", action)
         }
+        Some("no_route") => (
+            "this machine has no route there",
+            "look at its line; an IPv6 address needs IPv6 at both ends",
+        ),
         Some("wrong_magic") => ("what answers there is no hypernode", "look at the port"),
         Some("wrong_network") => (
             "it is a node of another network",

@@ -18,7 +18,7 @@
 //! is enough for a masternode that comes from another address than the registered one, over a slow line (0.3 s for a round trip)
 //! and on a slow board: it needs some 0.7 s. If they finish the handshake and say no hello, T is 0.7 s with a limit of 64 and
 //! 0.3 s with 32, for what takes no round trip. If they come back at once, 1,280 connections a second leave 0.2 s; a
-//! masternode that fails tries again after 0.5 s, then 1 s, up to once a minute. Masternodes that come from their registered
+//! masternode that fails tries again after 0.5 s, then 1 s, up to every 30 s. Masternodes that come from their registered
 //! address do not depend on any of this.
 //!
 //! Dialled connections are counted apart, so that nobody outside can use up what we need to reach others.
@@ -27,7 +27,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::convert::Infallible;
 use std::fmt;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::rc::Rc;
 
 use hypernode_core::machine::peers::{
@@ -55,7 +55,7 @@ pub struct ConnectionLimits {
     dialled_max: u32,
     dialled: Cell<u32>,
     /// By number, so the oldest first. When a sender is dropped, its handshake is given up.
-    pending: RefCell<BTreeMap<u64, (Ipv4Addr, Sender<Infallible>)>>,
+    pending: RefCell<BTreeMap<u64, (IpAddr, Sender<Infallible>)>>,
     last_pending: Cell<u64>,
     members: RefCell<MemberAddresses>,
     turns: HandshakeQueue,
@@ -68,7 +68,7 @@ pub struct DialSlot(Rc<ConnectionLimits>);
 pub struct PendingHandshake {
     limits: Rc<ConnectionLimits>,
     number: u64,
-    ip: Ipv4Addr,
+    ip: IpAddr,
     stands: Receiver<Infallible>,
 }
 
@@ -117,7 +117,7 @@ impl ConnectionLimits {
     }
 
     /// Counts a handshake that this address began. When there are too many, one of them is given up.
-    pub fn begin_handshake(self: &Rc<ConnectionLimits>, ip: Ipv4Addr) -> PendingHandshake {
+    pub fn begin_handshake(self: &Rc<ConnectionLimits>, ip: IpAddr) -> PendingHandshake {
         let number = self.last_pending.get() + 1;
         self.last_pending.set(number);
         let (sender, stands) = smol::channel::bounded(1);
@@ -213,7 +213,7 @@ mod tests {
 
     /// One handshake from each of so many addresses, no two of them in one /24.
     fn begin(limits: &Rc<ConnectionLimits>, count: u32) -> Vec<PendingHandshake> {
-        (0..count).map(|at| limits.begin_handshake(Ipv4Addr::from((at << 8) | 1))).collect()
+        (0..count).map(|at| limits.begin_handshake(IpAddr::V4(((at << 8) | 1).into()))).collect()
     }
 
     fn is_evicted(handshake: &PendingHandshake) -> bool {
@@ -244,7 +244,7 @@ mod tests {
     #[test]
     fn handshake_from_registered_address_outlasts_a_flood() {
         let limits = limits();
-        let member = Ipv4Addr::new(9, 9, 9, 9);
+        let member = IpAddr::from([9; 4]);
         limits.set_members(Rc::new(BTreeMap::from([(member, 1)])));
         let (member, stranger) =
             (limits.begin_handshake(member), limits.begin_handshake([8, 8, 8, 8].into()));

@@ -4,7 +4,9 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::machine::health::{self, Verdict};
-use hypernode_core::machine::status::{BannedPeer, EndedPeer, PeerStatus, PoolEntry, Status};
+use hypernode_core::machine::status::{
+    BannedPeer, EndedPeer, PeerStatus, PoolEntry, Status, UnreachedMember,
+};
 use hypernode_core::machine::tables::{self, Reader};
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::block::genesis;
@@ -85,6 +87,9 @@ pub struct PeersDocument {
     /// Banned peers, the newest ban first: the last 64.
     #[serde(default)]
     pub banned: Vec<BannedPeer>,
+    /// The members that the node dials and is not connected with.
+    #[serde(default)]
+    pub unreached: Vec<UnreachedMember>,
 }
 
 /// `hypernode.mempool/1`.

@@ -13,6 +13,7 @@ use hypernode_core::machine::event::{Answer, Event, RequestId, StopReason};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::network::{Network, Source};
 use smol::channel::{Receiver, Sender};
@@ -21,6 +22,7 @@ use smol::{LocalExecutor, Timer};
 
 use super::api::{self, Api, ApiContext, Submission};
 use super::clock::SystemClock;
+use super::discovery::{Discoverer, DiscoveryOptions};
 use super::engine::{Engine, Outward, Parts, Step};
 use super::key_file;
 use super::ledger::Watch;
@@ -31,7 +33,7 @@ use super::process::{Control, ControlSignals, Tie};
 use super::service_manager::ServiceManager;
 use super::sign_state_file::SignStateFile;
 use super::store::Store;
-use super::tcp::Tcp;
+use super::tcp::{self, Tcp};
 
 mod error;
 mod reload;
@@ -60,7 +62,10 @@ pub struct RunOptions {
     pub key_file: PathBuf,
     pub listen: Endpoint,
     /// Where other nodes listen.
-    pub peers: Vec<Endpoint>,
+    pub peers: Vec<HostPort>,
+    /// Where other members can reach this node, if the operator says so.
+    pub public: Option<HostPort>,
+    pub discovery: DiscoveryOptions,
     /// Where the owner wants to be told when this node is away.
     pub contact: Option<Contact>,
     /// Whether the owner pays for traffic.
@@ -137,6 +142,7 @@ struct Driver {
     clock: Rc<SystemClock>,
     engine: Rc<RefCell<Engine>>,
     tcp: Tcp,
+    discoverer: Discoverer,
     api: Api,
     service: ServiceManager,
     reporter: Reporter,
@@ -183,15 +189,17 @@ impl Driver {
         let socket = api::bind(&options.api_socket).map_err(RunError::Socket)?;
         let clock = Rc::new(SystemClock::start());
         let address = network.address_of(&key.public());
-        let (built, limits) = (options.built, options.bounds.limits);
+        let identity = (network.id(), key.public());
+        let discoverer = Discoverer::start(executor, options.discovery, options.listen, identity);
         let parts = Parts {
             network: Rc::clone(&network),
             key,
-            built,
+            built: options.built,
             store,
             guard,
-            limits,
+            limits: options.bounds.limits,
             listen: options.listen,
+            public: options.public,
             entry_points: options.peers,
             contact: options.contact,
             is_metered: options.is_metered,
@@ -215,16 +223,13 @@ impl Driver {
             Watch::new(&path, &options.data_dir, network.clock.slot_ms)
         });
         log::info!("uses at most {} MiB of memory", options.bounds.bytes() >> 20);
-        log::info!(
-            "{address} on network {} listens on {}, answers on {}",
-            network.name,
-            options.listen,
-            options.api_socket.display()
-        );
+        let (name, at, socket) = (&network.name, options.listen, options.api_socket.display());
+        log::info!("{address} on network {name} listens on {at}, answers on {socket}");
         Ok(Driver {
             clock,
             engine,
             tcp,
+            discoverer,
             api,
             service,
             reporter: Reporter::default(),
@@ -274,7 +279,8 @@ impl Driver {
         let now = self.clock.now().mono;
         let wait = Duration::from_millis(self.engine.borrow().next_wake().since(now));
         let may_be_next = self.woke || !wait.is_zero();
-        if may_be_next && self.control.is_empty() && self.submissions.is_empty() {
+        let is_asked = !self.control.is_empty() || !self.submissions.is_empty();
+        if may_be_next && !is_asked && !self.discoverer.has_result() {
             // No timer is made for what is here already.
             if let Some(event) = self.tcp.try_next() {
                 return Input::Event(event);
@@ -303,7 +309,8 @@ impl Driver {
             Input::Ledger
         };
         let event = async { Input::Event(self.tcp.next().await) };
-        let asked = control.or(submitted);
+        let discovery = async { Input::Event(Event::Discovery(self.discoverer.next().await)) };
+        let asked = control.or(submitted).or(discovery);
         match self.woke {
             true => asked.or(event).or(wake).or(ledger).await,
             false => asked.or(wake).or(event).or(ledger).await,
@@ -340,6 +347,7 @@ impl Driver {
             | Event::Disconnected { .. }
             | Event::Ledger(_)
             | Event::LedgerSummary(_)
+            | Event::Discovery(_)
             | Event::Request { .. } => None,
         };
         let step = self.engine.borrow_mut().handle(self.clock.now(), event);
@@ -349,6 +357,7 @@ impl Driver {
             match effect {
                 Outward::Send { peers, message } => self.tcp.send(&peers, &message),
                 Outward::Dial { endpoint } => self.tcp.dial(endpoint),
+                Outward::Resolve { name, member } => self.discoverer.resolve(name, member),
                 Outward::Close { peer, reason: _ } => self.tcp.close(peer),
                 Outward::Reply { id, answer } => {
                     if let Some(waiting) = self.waiting.remove(&id) {
@@ -396,7 +405,7 @@ impl Driver {
 }
 
 fn listen(at: Endpoint) -> Result<std::net::TcpListener, RunError> {
-    std::net::TcpListener::bind((at.ip, at.port)).map_err(|error| RunError::Listen { at, error })
+    tcp::bind(at).map_err(|error| RunError::Listen { at, error })
 }
 
 #[cfg(test)]

@@ -20,6 +20,7 @@ use hypernode_core::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
+use hypernode_core::types::host_port::{HostName, HostPort};
 use hypernode_core::types::key::{PublicKey, SecretKey, Verifier};
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::name::Name;
@@ -47,8 +48,10 @@ pub struct Parts {
     pub limits: Limits,
     /// The endpoint at which the driver accepts connections.
     pub listen: Endpoint,
-    /// Endpoints of other nodes that the operator has named.
-    pub entry_points: Vec<Endpoint>,
+    /// Where other members can reach this node, if the operator says so.
+    pub public: Option<HostPort>,
+    /// Hosts of other nodes that the operator has named.
+    pub entry_points: Vec<HostPort>,
     /// Where the owner wants to be told when this node is away.
     pub contact: Option<Contact>,
     /// Whether the owner pays for traffic.
@@ -91,6 +94,7 @@ pub struct Failure {
 pub enum Outward {
     Send { peers: Vec<PeerId>, message: Rc<Message> },
     Dial { endpoint: Endpoint },
+    Resolve { name: HostName, member: Option<PublicKey> },
     Close { peer: PeerId, reason: ByeReason },
     Reply { id: RequestId, answer: Answer },
 }
@@ -166,6 +170,9 @@ impl Engine {
                     step.outward.push(Outward::Send { peers, message });
                 }
                 Effect::Dial { endpoint } => step.outward.push(Outward::Dial { endpoint }),
+                Effect::Resolve { name, member } => {
+                    step.outward.push(Outward::Resolve { name, member });
+                }
                 Effect::Close { peer, reason } => {
                     step.outward.push(Outward::Close { peer, reason });
                 }
@@ -339,6 +346,7 @@ fn open_node(parts: &Parts, verifier: &Verifier, now: Now) -> Result<Node, Engin
         verifier: verifier.clone(),
         limits: parts.limits,
         listen: parts.listen,
+        public: parts.public.clone(),
         entry_points: parts.entry_points.clone(),
         contact: parts.contact.clone(),
         is_metered: parts.is_metered,

@@ -76,7 +76,7 @@ impl Owed {
             | Message::Prepared(_)
             | Message::Seals { .. }
             | Message::State { .. }
-            | Message::Endpoints { .. }
+            | Message::Addresses(_)
             | Message::Join(_)
             | Message::Joined { .. }
             | Message::Watch(_)

@@ -7,7 +7,7 @@
 //!
 //! When more wait, who is next must not depend on who asks most:
 //!
-//! 1. first from the group that has had the fewest turns lately: a /24, or the address of a registered masternode;
+//! 1. first from the group that has had the fewest turns lately: a /24 or /56, or the address of a registered masternode;
 //! 2. of these a masternode's;
 //! 3. of these one drawn by lot. By age it would be the same ones again and again who lose: the oldest have given up when their turn
 //!    comes, and of the newest there is always another.
@@ -15,10 +15,11 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::hash::{BuildHasher, RandomState};
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use hypernode_core::machine::peers::MemberAddresses;
+use hypernode_core::types::endpoint::subnet;
 use smol::Timer;
 use smol::channel::{Receiver, Sender};
 
@@ -29,13 +30,13 @@ const TURNS: Rate = Rate { units_per_second: 20, burst: 100 };
 /// How long turns are remembered. No more groups are remembered than there are turns in this time.
 const LATELY: Duration = Duration::from_secs(300);
 
-/// Addresses that share their turns: a registered masternode's is a group of its own, all others are grouped by their /24.
-type AddressGroup = (bool, Ipv4Addr);
+/// Addresses that share their turns: a registered masternode's is a group of its own, all others are grouped by their /24 or /56.
+type AddressGroup = (bool, IpAddr);
 
 /// Handshakes that wait to be computed.
 pub struct HandshakeQueue {
     /// By the number of the connection.
-    waiting: RefCell<BTreeMap<u64, (Ipv4Addr, Sender<()>)>>,
+    waiting: RefCell<BTreeMap<u64, (IpAddr, Sender<()>)>>,
     /// Turns that each group has had lately.
     had: RefCell<BTreeMap<AddressGroup, u32>>,
     /// Gives each connection its lot, which nobody can foresee.
@@ -53,7 +54,7 @@ impl Default for HandshakeQueue {
 
 impl HandshakeQueue {
     /// Waits for the turn of a connection. Whoever stops waiting calls [`HandshakeQueue::leave`].
-    pub async fn wait(&self, number: u64, ip: Ipv4Addr) {
+    pub async fn wait(&self, number: u64, ip: IpAddr) {
         let (sender, turn) = smol::channel::bounded(1);
         self.waiting.borrow_mut().insert(number, (ip, sender));
         // It rings already when it is full.
@@ -87,9 +88,9 @@ impl HandshakeQueue {
     }
 
     fn next(&self, members: &MemberAddresses) -> Option<Sender<()>> {
-        let group = |ip: &Ipv4Addr| match (members.contains_key(ip), ip.octets()) {
-            (true, _) => (true, *ip),
-            (false, [a, b, c, _]) => (false, Ipv4Addr::new(a, b, c, 0)),
+        let group = |ip: &IpAddr| match members.contains_key(ip) {
+            true => (true, *ip),
+            false => (false, subnet(*ip)),
         };
         let (mut waiting, mut had) = (self.waiting.borrow_mut(), self.had.borrow_mut());
         let next = waiting.iter().map(|(number, (ip, _))| (*number, group(ip)));
@@ -110,11 +111,11 @@ mod tests {
 
     /// The order in which these get their turns, of connections numbered from 0.
     fn order(turns: &HandshakeQueue, waiting: &[[u8; 4]], members: &[[u8; 4]]) -> Vec<usize> {
-        let members = Rc::new(members.iter().map(|ip| (Ipv4Addr::from(*ip), 1)).collect());
+        let members = Rc::new(members.iter().map(|ip| (IpAddr::from(*ip), 1)).collect());
         let mut receivers = Vec::new();
         for (number, ip) in waiting.iter().enumerate() {
             let (sender, receiver) = smol::channel::bounded(1);
-            turns.waiting.borrow_mut().insert(number as u64, (Ipv4Addr::from(*ip), sender));
+            turns.waiting.borrow_mut().insert(number as u64, (IpAddr::from(*ip), sender));
             receivers.push(receiver);
         }
         let turn = |_| {

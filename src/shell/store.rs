@@ -62,7 +62,7 @@ static ZEROS: [u8; 16 * 1024] = [0; 16 * 1024];
 const DATA: &str = "data.mdb";
 
 /// Version of the layout and of what is in it.
-pub const FORMAT: u32 = 3;
+pub const FORMAT: u32 = 4;
 const FORMAT_NAME: &str = "format";
 const NETWORK_NAME: &str = "network";
 const CLEAN_NAME: &str = "clean";

@@ -5,13 +5,13 @@
 
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
-use std::fmt;
 use std::io;
-use std::net::{Ipv4Addr, SocketAddr, SocketAddrV4};
+use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
 use async_net::{TcpListener, TcpStream};
+use hypernode_core::machine::discovery::DialFailure;
 use hypernode_core::machine::event::{Event, Fault, PeerId};
 use hypernode_core::machine::peers::MemberAddresses;
 use hypernode_core::types::endpoint::Endpoint;
@@ -25,12 +25,16 @@ use smol::{Async, LocalExecutor, Task, Timer};
 use super::connection::{Connection, ConnectionEvent, Frame, QueuedBytes};
 use super::connection_limits::{ConnectionLimits, DialSlot, PendingHandshake, Refused};
 use super::memory::Bounds;
-use super::noise::{Channel, Handshake, NoiseError, Preamble, RECORD_PLAIN_MAX, Role, StaticKey};
+use super::noise::{Channel, Handshake, Preamble, RECORD_PLAIN_MAX, Role, StaticKey};
 use super::read_rate_limit::{PeerClass, ReadRateLimit, Strangers};
 
-mod dial;
+mod setup_error;
+mod socket;
 #[cfg(test)]
 mod tests;
+
+use setup_error::SetupError;
+pub use socket::bind;
 
 /// A handshake is done within this time.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(5);
@@ -44,8 +48,6 @@ pub const CONNECTION_EVENTS_BYTES: usize = CONNECTION_EVENTS_MAX * QUORUM_BYTES_
 pub const ANSWER_BYTES: usize = 2 * BODIES_BYTES_MAX;
 /// Connections that stand or failed, and wait for the driver.
 const SETUP_EVENTS_MAX: usize = 16;
-/// Connections that the system accepts before we look at them: a flood that comes at once must not fill this list.
-const BACKLOG: i32 = 1024;
 /// Connections that we are closing, each for up to a second so that the peer hears why. When there are more, the oldest is
 /// closed at once.
 const CLOSING_MAX: usize = 64;
@@ -61,7 +63,7 @@ pub struct Tcp {
     limits: Rc<ConnectionLimits>,
     /// The address from which we dial other nodes on loopback: there the system would take 127.0.0.1 for all nodes of a
     /// devnet. Elsewhere the system knows best.
-    loopback: Option<Ipv4Addr>,
+    loopback: Option<IpAddr>,
     /// Connections being made.
     attempts: Vec<Task<()>>,
     setup_events: Receiver<SetupEvent>,
@@ -90,19 +92,20 @@ struct HandshakeContext {
 
 /// A step on the way to a connection.
 enum SetupEvent {
-    Accepted { from: SocketAddrV4, stream: TcpStream },
-    Connected { endpoint: Endpoint, stream: TcpStream, channel: Channel, slot: Option<DialSlot> },
-    Failed { endpoint: Endpoint },
-}
-
-/// Why a connection comes to nothing.
-#[derive(Debug)]
-enum SetupError {
-    Noise(NoiseError),
-    Io(io::Error),
-    Late,
-    /// Too many handshakes were under way.
-    Evicted,
+    Accepted {
+        from: Endpoint,
+        stream: TcpStream,
+    },
+    Connected {
+        endpoint: Endpoint,
+        stream: TcpStream,
+        channel: Box<Channel>,
+        slot: Option<DialSlot>,
+    },
+    Failed {
+        endpoint: Endpoint,
+        why: DialFailure,
+    },
 }
 
 impl Tcp {
@@ -138,11 +141,8 @@ impl Tcp {
 
     /// Accepts connections from now on.
     pub fn listen(&mut self, listener: std::net::TcpListener) -> io::Result<()> {
-        rustix::net::listen(&listener, BACKLOG)?;
-        self.loopback = match listener.local_addr()? {
-            SocketAddr::V4(at) if at.ip().is_loopback() => Some(*at.ip()),
-            SocketAddr::V4(_) | SocketAddr::V6(_) => None,
-        };
+        rustix::net::listen(&listener, socket::BACKLOG)?;
+        self.loopback = Some(listener.local_addr()?.ip()).filter(IpAddr::is_loopback);
         let listener = TcpListener::from(Async::new(listener)?);
         let setup_events = self.context.setup_events.clone();
         let turns = Rc::clone(&self.limits).give_turns();
@@ -214,10 +214,12 @@ impl Tcp {
     pub fn dial(&mut self, endpoint: Endpoint) {
         match self.limits.dial() {
             Some(slot) => {
-                let from = self.loopback.filter(|_| endpoint.ip.is_loopback());
+                let from = self.loopback.filter(|ip| {
+                    endpoint.ip.is_loopback() && ip.is_ipv4() == endpoint.ip.is_ipv4()
+                });
                 self.attempt(dial(Rc::clone(&self.context), from, endpoint, slot));
             }
-            None => self.due.push_back(Event::DialFailed { endpoint }),
+            None => self.due.push_back(Event::DialFailed { endpoint, why: DialFailure::Busy }),
         }
     }
 
@@ -288,7 +290,7 @@ impl Tcp {
     fn setup_event(&mut self, event: SetupEvent) -> Option<Event> {
         Some(match event {
             SetupEvent::Accepted { from, stream } => {
-                let pending = self.limits.begin_handshake(*from.ip());
+                let pending = self.limits.begin_handshake(from.ip);
                 self.attempt(admit(Rc::clone(&self.context), stream, from, pending));
                 return None;
             }
@@ -303,7 +305,7 @@ impl Tcp {
                 let connection = Connection::start(
                     &self.executor,
                     peer,
-                    (stream, channel),
+                    (stream, *channel),
                     events,
                     waiting,
                     rate_limit,
@@ -311,7 +313,7 @@ impl Tcp {
                 self.connections.insert(peer, (connection, slot));
                 Event::Connected { peer, endpoint, dialled, channel: hash }
             }
-            SetupEvent::Failed { endpoint } => Event::DialFailed { endpoint },
+            SetupEvent::Failed { endpoint, why } => Event::DialFailed { endpoint, why },
         })
     }
 
@@ -344,6 +346,7 @@ fn is_of(event: &Event, of: PeerId) -> bool {
         | Event::DialFailed { .. }
         | Event::Ledger(_)
         | Event::LedgerSummary(_)
+        | Event::Discovery(_)
         | Event::Request { .. } => false,
     }
 }
@@ -353,14 +356,13 @@ async fn accept(listener: TcpListener, setup_events: Sender<SetupEvent>) {
     let mut failures: u64 = 0;
     loop {
         match listener.accept().await {
-            Ok((stream, SocketAddr::V4(from))) => {
+            Ok((stream, from)) => {
+                let from = from.into();
                 failures = 0;
                 if setup_events.send(SetupEvent::Accepted { from, stream }).await.is_err() {
                     return;
                 }
             }
-            // We listen on IPv4 only.
-            Ok((_, SocketAddr::V6(_))) => {}
             Err(error) => {
                 failures += 1;
                 if failures.is_power_of_two() {
@@ -380,10 +382,9 @@ async fn close(connection: Connection, slot: Option<DialSlot>) {
 async fn admit(
     context: Rc<HandshakeContext>,
     stream: TcpStream,
-    from: SocketAddrV4,
+    endpoint: Endpoint,
     pending: PendingHandshake,
 ) {
-    let endpoint = Endpoint { ip: *from.ip(), port: from.port() };
     // It is pending until the driver takes it: then the core counts it.
     let connected = async {
         let channel = shake(&context, Role::Acceptor, &stream, Some(&pending)).await?;
@@ -403,21 +404,21 @@ async fn admit(
 
 async fn dial(
     context: Rc<HandshakeContext>,
-    from: Option<Ipv4Addr>,
+    from: Option<IpAddr>,
     endpoint: Endpoint,
     slot: DialSlot,
 ) {
-    let event = match dial::connect(from, endpoint).await {
+    let event = match socket::connect(from, endpoint).await {
         Ok(stream) => match shake(&context, Role::Dialler, &stream, None).await {
             Ok(channel) => SetupEvent::Connected { endpoint, stream, channel, slot: Some(slot) },
             Err(error) => {
                 context.refused.count(error.code(), &error, endpoint, true);
-                SetupEvent::Failed { endpoint }
+                SetupEvent::Failed { endpoint, why: error.dial_failure() }
             }
         },
         Err(error) => {
             context.refused.count(error.code(), &error, endpoint, true);
-            SetupEvent::Failed { endpoint }
+            SetupEvent::Failed { endpoint, why: error }
         }
     };
     // The driver is gone when nobody listens.
@@ -430,14 +431,14 @@ async fn shake(
     role: Role,
     stream: &TcpStream,
     pending: Option<&PendingHandshake>,
-) -> Result<Channel, SetupError> {
+) -> Result<Box<Channel>, SetupError> {
     stream.set_nodelay(true).map_err(SetupError::Io)?;
     let late = async {
         Timer::after(HANDSHAKE_TIME).await;
         Err(SetupError::Late)
     };
     let handshake = Handshake::new(role, context.ours, context.key.clone());
-    exchange(handshake, stream.clone(), pending).or(late).await
+    exchange(handshake, stream.clone(), pending).or(late).await.map(Box::new)
 }
 
 async fn exchange(
@@ -459,28 +460,6 @@ async fn exchange(
         }
         if let Some(pending) = pending.take() {
             pending.turn().await;
-        }
-    }
-}
-
-impl SetupError {
-    fn code(&self) -> &'static str {
-        match self {
-            SetupError::Noise(error) => error.code(),
-            SetupError::Io(_) => "io",
-            SetupError::Late => "timeout",
-            SetupError::Evicted => "full",
-        }
-    }
-}
-
-impl fmt::Display for SetupError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            SetupError::Noise(error) => error.fmt(f),
-            SetupError::Io(error) => error.fmt(f),
-            SetupError::Late => f.write_str("no handshake in time"),
-            SetupError::Evicted => f.write_str("too many handshakes at once"),
         }
     }
 }

@@ -1,228 +1,288 @@
-//! Finds out where the other members listen when the registry does not say it (`docs/protocol.md` §11).
+//! Keeps the newest peer record of each member, and exchanges these with other members (`docs/protocol.md` §18).
 //!
-//! On a ledger network the registration has an endpoint, and nothing here is used. A member that was admitted by a vote has none,
-//! because its endpoint was not known then, and home lines get new IP addresses. So each such member signs a *peer record* that
-//! says where it listens, and the members pass the newest record of each on to each other. They are told to members only, since an
-//! IP address tells where somebody lives.
+//! Home lines get new IP addresses, so the chain cannot say for long where a member is. Each member signs a *peer record* that says it, and
+//! the newest one counts. Records are told to members only, since an IP address tells where somebody lives.
 //!
-//! A node behind a router does not know its own IP address. But its peers see where its connections come from, and tell it. The
-//! node believes what more than half of the connected members say. Those who have not said anything yet count in the total, too.
-//! Otherwise the first one to answer could decide alone.
+//! A new record is passed on to all connected members. A node that was offline has missed some. Sending it all records would take 60 kB on
+//! each new connection in a network of 500. So the records are sorted into 16 buckets, a node sends a digest of each bucket, and its peer
+//! asks for the buckets that differ.
+//!
+//! A record proves only what a member says, which may be the address of a victim. So the book also remembers at which of these addresses we
+//! have met the member. `peers/dialler.rs` tries the other ones rarely. Our own addresses come from `reachability.rs`.
 
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
 
 use super::event::PeerId;
 use super::event_context::EventContext;
-use super::peers::{Peer, Peers};
-use super::tables::{self, Overlay, Reader, Table};
+use super::peers::{Peer, Peers, Target};
+use super::tables::{self, Reader, Table};
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::endpoint::Endpoint;
+use crate::types::hash::hash;
+use crate::types::host_port::HostPort;
 use crate::types::key::{PublicKey, SecretKey, Verifier};
-use crate::types::message::{Message, RECORDS_MAX};
-use crate::types::network::{Network, Source};
-use crate::types::peer_record::PeerRecord;
+use crate::types::message::Message;
+use crate::types::network::Network;
+use crate::types::peer_record::{AddressMessage, BUCKETS, PeerRecord, RECORDS_MAX};
 
 /// The least time between two records of one member. Others ignore one that comes sooner, so nobody can keep all members busy
 /// with records of itself.
 const RENEWAL_MS: u64 = 10_000;
-/// Records dated further than this ahead of our clock are ignored.
-const AHEAD_MS: u64 = 60_000;
+/// The clocks of two members may differ by this much. Records dated further ahead are ignored.
+const SKEW_MS: u64 = 60_000;
 
 /// The newest record of each member.
 pub struct AddressBook {
-    own: PublicKey,
-    /// Our own endpoint. The IP address is unspecified (0.0.0.0) if we listen on all of this machine.
-    listen: Endpoint,
-    /// The endpoints of founders in the network file. We use them until the founders tell us their endpoints themselves.
+    /// The endpoints of founders in the network file.
     founders: BTreeMap<PublicKey, Endpoint>,
-    records: BTreeMap<PublicKey, PeerRecord>,
+    entries: BTreeMap<PublicKey, Entry>,
+    /// The addresses of the keys in both. They are kept because each takes a hash.
+    keys: BTreeMap<Address, PublicKey>,
     /// When we took in the last record of a member, by our own clock: it can write any date into its records.
     taken_at: BTreeMap<PublicKey, Monotonic>,
+    /// Members whose new record we have not passed on yet, each with the peer that has brought it.
+    unsent: BTreeMap<PublicKey, Option<PeerId>>,
+    digests: [u32; BUCKETS],
+}
+
+/// A member in the book, as it is stored.
+#[derive(Debug, Serialize, Deserialize)]
+pub struct Entry {
+    pub record: PeerRecord,
+    /// Those addresses of the record at which the member has proven its key to us, whoever dialled.
+    met_at: Vec<IpAddr>,
 }
 
 impl AddressBook {
-    /// The records that the database has.
-    pub fn open(
-        own: PublicKey,
-        listen: Endpoint,
-        network: &Network,
-        db: &dyn Reader,
-    ) -> AddressBook {
-        let (mut records, mut from) = (BTreeMap::new(), Vec::new());
+    /// Reads the records from the database.
+    pub fn open(network: &Network, db: &dyn Reader) -> AddressBook {
+        let (mut entries, mut from) = (BTreeMap::new(), Vec::new());
         while let Some((key, value)) = db.next(Table::Endpoints, &from) {
-            if let Some(record) = tables::parse::<PeerRecord>(&value) {
-                records.insert(record.key, record);
+            if let Some(entry) = tables::parse::<Entry>(&value) {
+                entries.insert(entry.record.key, entry);
             }
             from = key;
             from.push(0);
         }
-        let founders = network.founders.iter();
-        let founders = founders.filter_map(|it| Some((it.public_key, it.endpoint?))).collect();
-        AddressBook { own, listen, founders, records, taken_at: BTreeMap::new() }
-    }
-
-    /// The endpoint of a member: on a ledger network the registered one, elsewhere the one that it says itself. Nothing else is known
-    /// of a founder at first than what the network file says.
-    pub fn endpoint_of(
-        &self,
-        hn: &Registered,
-        key: &PublicKey,
-        network: &Network,
-    ) -> Option<Endpoint> {
-        let registered = Some(hn.endpoint()).filter(|endpoint| endpoint.port > 0);
-        let said = self.records.get(key).map(|record| record.endpoint);
-        let known = match network.source {
-            Source::Ledger => registered.or(said),
-            Source::Members => said,
-        };
-        known.or_else(|| self.founders.get(key).copied())
-    }
-
-    /// The keys of members that have said where they listen, and of founders.
-    pub fn keys(&self) -> impl Iterator<Item = PublicKey> {
-        self.founders.keys().chain(self.records.keys()).copied()
-    }
-
-    /// Our endpoint in the last record that we have signed. If we have signed none, the one in our configuration.
-    pub fn own_endpoint_so_far(&self) -> Endpoint {
-        self.endpoint_said_by(&self.own).unwrap_or(self.listen)
-    }
-
-    /// The endpoint that a member has told in its last record.
-    pub fn endpoint_said_by(&self, key: &PublicKey) -> Option<Endpoint> {
-        self.records.get(key).map(|record| record.endpoint)
-    }
-
-    /// The IP addresses of members that no registry tells, by the addresses of their keys.
-    pub fn ips(&self, network: &Network) -> BTreeMap<Address, Ipv4Addr> {
-        let said = self.records.values().map(|record| (&record.key, &record.endpoint));
-        let known = self.founders.iter().chain(said);
-        known.map(|(key, endpoint)| (network.address_of(key), endpoint.ip)).collect()
-    }
-
-    /// Sends a member all records, and the IP address at which we see it. Nothing if there are no records but its own, and that one
-    /// is right.
-    pub fn greet(&self, ctx: &mut EventContext, peer: &Peer) {
-        let yours = peer.endpoint.ip;
-        let known = peer.key.and_then(|key| self.records.get(&key));
-        let mut records: Vec<PeerRecord> = self.records.values().copied().collect();
-        let is_news = known.is_none_or(|known| known.endpoint.ip != yours);
-        while !records.is_empty() || is_news {
-            let rest = records.split_off(records.len().min(RECORDS_MAX));
-            ctx.out.send(peer.id, Message::Endpoints { yours, records });
-            if rest.is_empty() {
-                break;
-            }
-            records = rest;
+        let founders = network.founders.iter().filter_map(|it| Some((it.public_key, it.endpoint?)));
+        let founders: BTreeMap<PublicKey, Endpoint> = founders.collect();
+        let keys = founders.keys().chain(entries.keys());
+        let keys = keys.map(|key| (network.address_of(key), *key)).collect();
+        let digests = digests(&entries);
+        AddressBook {
+            founders,
+            entries,
+            keys,
+            taken_at: BTreeMap::new(),
+            unsent: BTreeMap::new(),
+            digests,
         }
     }
 
-    /// A member sends records. Takes in the new ones of other members and passes them on. Returns whose endpoint has changed;
-    /// nothing when a signature is wrong, which is the fault of the sender.
-    pub fn received(
+    /// Where to dial a member: first at its registered endpoint, then where its record says, last where the network file says.
+    pub(crate) fn target(&self, member: &Registered, key: PublicKey) -> Target {
+        let registered = Some(member.endpoint()).filter(Endpoint::is_dialable);
+        let founder = self.founders.get(&key).copied();
+        let mut target = Target::at(key, registered);
+        for host in self.hosts_of(&key).iter().cloned().chain(founder.map(HostPort::Ip)) {
+            if !target.hosts.contains(&host) {
+                target.hosts.push(host);
+            }
+        }
+        target.trusted.extend(founder.map(|endpoint| endpoint.ip));
+        target.trusted.extend(self.entries.get(&key).iter().flat_map(|entry| &entry.met_at));
+        target
+    }
+
+    /// The keys of members that have a record, and of founders, by their addresses.
+    pub fn keys(&self) -> &BTreeMap<Address, PublicKey> {
+        &self.keys
+    }
+
+    /// The hosts in the newest record of a member. None if we have no record of it.
+    pub fn hosts_of(&self, key: &PublicKey) -> &[HostPort] {
+        self.entries.get(key).map_or(&[], |entry| &entry.record.hosts)
+    }
+
+    /// The IP addresses that a member has at present, as far as we know.
+    pub fn ips_of(&self, member: &Registered) -> Vec<IpAddr> {
+        let key = self.keys.get(&member.address);
+        let mut ips: Vec<IpAddr> = match key.and_then(|key| self.entries.get(key)) {
+            Some(entry) => entry.record.ips().collect(),
+            None => key.and_then(|key| self.founders.get(key)).iter().map(|it| it.ip).collect(),
+        };
+        let registered = member.endpoint();
+        if registered.is_dialable() && !ips.contains(&registered.ip) {
+            ips.insert(0, registered.ip);
+        }
+        ips
+    }
+
+    /// Tells a member which records we have, and at which IP address we see it.
+    pub(crate) fn greet(&self, ctx: &mut EventContext, peer: &Peer) {
+        let summary = AddressMessage::Summary { yours: peer.endpoint.ip, digests: self.digests };
+        ctx.out.send(peer.id, Message::Addresses(summary));
+    }
+
+    /// Asks a member for the buckets in which it has other records than we.
+    pub(crate) fn compare(&self, ctx: &mut EventContext, with: PeerId, theirs: &[u32; BUCKETS]) {
+        let differs = |bucket: &usize| ![0, self.digests[*bucket]].contains(&theirs[*bucket]);
+        let buckets: u16 = (0..BUCKETS).filter(differs).map(|bucket| 1 << bucket).sum();
+        if buckets != 0 {
+            ctx.out.send(with, Message::Addresses(AddressMessage::Want { buckets }));
+        }
+    }
+
+    /// Sends a member the records in these buckets.
+    pub(crate) fn send_buckets(&self, ctx: &mut EventContext, to: PeerId, buckets: u16) {
+        let records = self.entries.values().map(|entry| &entry.record);
+        send(ctx, to, records.filter(|record| buckets & (1 << record.bucket()) != 0));
+    }
+
+    /// Takes in the new ones of the records that a member sends. Returns false if a signature is wrong, which is the fault of the sender.
+    pub(crate) fn received(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
         records: &[PeerRecord],
         state: &SealedState,
         (peers, network, verifier): (&Peers, &Network, &Verifier),
-    ) -> Option<Vec<PublicKey>> {
-        let mut new = Vec::new();
+    ) -> bool {
         for record in records {
-            let is_member = state.registered(&network.address_of(&record.key)).is_some();
-            let is_later = self
-                .records
-                .get(&record.key)
-                .is_none_or(|held| record.signed_at >= held.signed_at.plus(RENEWAL_MS));
-            let last = self.taken_at.get(&record.key);
-            let is_too_soon = last.is_some_and(|last| ctx.now.mono < last.plus(RENEWAL_MS / 2));
-            let is_ahead = record.signed_at > ctx.now.wall.plus(AHEAD_MS);
-            if !is_member || !is_later || is_too_soon || is_ahead {
+            let is_later = record.signed_at >= self.signed_at(&record.key).plus(RENEWAL_MS);
+            let is_ahead = record.signed_at > ctx.now.wall.plus(SKEW_MS);
+            // The dates limit how many records a member can sign for the present. For the past it can sign millions.
+            let is_past = record.signed_at.plus(SKEW_MS) < ctx.now.wall;
+            let is_too_soon = || {
+                self.taken_at.get(&record.key).is_some_and(|at| ctx.now.mono < at.plus(RENEWAL_MS))
+            };
+            if !is_later || is_ahead || is_past && is_too_soon() {
+                continue;
+            }
+            if state.member(&network.address_of(&record.key)).is_none() {
                 continue;
             }
             ctx.budget.spend(1);
-            if record.endpoint.port == 0 || !record.is_signed(network, verifier) {
-                return None;
+            if !record.is_signed(network, verifier) {
+                return false;
             }
-            self.taken_at.insert(record.key, ctx.now.mono);
-            self.store(&mut ctx.db, *record);
-            new.push(*record);
-        }
-        if !new.is_empty() {
-            let others = peers.ready().filter(|peer| peer.masternode && peer.id != from);
-            for peer in others {
-                let message = Message::Endpoints { yours: peer.endpoint.ip, records: new.clone() };
-                ctx.out.send(peer.id, message);
+            self.store(ctx, record.clone(), Some(from), network);
+            // `tick` would do this, too, but with a second write to the disk.
+            if let Some(peer) = peers.member(&record.key).and_then(|id| peers.get(id)) {
+                self.note_meeting(ctx, peer);
             }
         }
-        Some(new.iter().map(|record| record.key).collect())
+        true
     }
 
-    /// Signs a new record of our own when our last one is out of date, and sends it to all connected members.
-    pub fn tick(
+    /// Signs a new record of our own if the last one names other hosts. While we know of none, the last record stays.
+    pub(crate) fn announce(
         &mut self,
         ctx: &mut EventContext,
-        state: &SealedState,
-        (peers, network): (&Peers, &Network),
-        (key, verifier): (&SecretKey, &Verifier),
+        hosts: Vec<HostPort>,
+        (key, network, verifier): (&SecretKey, &Network, &Verifier),
     ) {
-        let last = self.records.get(&self.own);
-        let Some(endpoint) = self.own_endpoint(peers) else { return };
-        if last.is_some_and(|last| last.endpoint == endpoint)
-            || state.registered(&network.address_of(&self.own)).is_none()
-        {
-            return;
+        let last = self.signed_at(&key.public());
+        // A record from a time when our clock was ahead has been ignored by all others.
+        let is_ignored = last > ctx.now.wall.plus(SKEW_MS);
+        let is_due = self.hosts_of(&key.public()) != hosts && ctx.now.wall >= last.plus(RENEWAL_MS);
+        if !hosts.is_empty() && (is_due || is_ignored) {
+            let record = PeerRecord::sign(key, hosts, ctx.now.wall, network, verifier);
+            self.store(ctx, record, None, network);
         }
-        let last = last.map_or(Timestamp(0), |record| record.signed_at);
-        // One from a time when our clock was ahead has been ignored by all others.
-        let is_ignored = last > ctx.now.wall.plus(AHEAD_MS);
-        if ctx.now.wall < last.plus(RENEWAL_MS) && !is_ignored {
-            return;
+    }
+
+    /// Passes new records on, together, and notes where members are connected. Returns whether a [`Target`] has changed since the last call.
+    pub(crate) fn tick(&mut self, ctx: &mut EventContext, peers: &Peers) -> bool {
+        let unsent = std::mem::take(&mut self.unsent);
+        let mut has_changed = !unsent.is_empty();
+        if has_changed {
+            self.digests = digests(&self.entries);
         }
-        let record = PeerRecord::sign(key, endpoint, ctx.now.wall, network, verifier);
-        self.store(&mut ctx.db, record);
         for peer in peers.ready().filter(|peer| peer.masternode) {
-            let message = Message::Endpoints { yours: peer.endpoint.ip, records: vec![record] };
-            ctx.out.send(peer.id, message);
+            let lacking = unsent.iter().filter(|(_, from)| **from != Some(peer.id));
+            send(ctx, peer.id, lacking.filter_map(|(key, _)| Some(&self.entries.get(key)?.record)));
+            has_changed |= self.note_meeting(ctx, peer);
         }
+        has_changed
+    }
+
+    /// Notes that a member is connected at an address of its record. Returns whether that is new.
+    fn note_meeting(&mut self, ctx: &mut EventContext, peer: &Peer) -> bool {
+        let Some(entry) = peer.key.and_then(|key| self.entries.get_mut(&key)) else { return false };
+        let ip = peer.endpoint.ip;
+        let is_new = !entry.met_at.contains(&ip) && entry.record.ips().any(|said| said == ip);
+        if is_new {
+            entry.met_at.push(ip);
+            ctx.db.put(Table::Endpoints, entry.record.key.0.to_vec(), entry);
+        }
+        is_new
     }
 
     /// Deletes the records of former members.
-    pub fn retain(&mut self, ctx: &mut EventContext, state: &SealedState, network: &Network) {
-        let gone =
-            self.records.keys().filter(|key| state.member(&network.address_of(key)).is_none());
-        for key in gone.copied().collect::<Vec<_>>() {
-            self.records.remove(&key);
-            self.taken_at.remove(&key);
-            ctx.db.delete(Table::Endpoints, key.0.to_vec());
-        }
-    }
-
-    /// The endpoint at which others can reach us; nothing until more than half of the connected members say the same.
-    fn own_endpoint(&self, peers: &Peers) -> Option<Endpoint> {
-        let Endpoint { ip, port } = self.listen;
-        if !ip.is_unspecified() {
-            return Some(self.listen);
-        }
-        let mut seen: BTreeMap<Ipv4Addr, usize> = BTreeMap::new();
-        let mut total = 0;
-        for peer in peers.ready().filter(|peer| peer.masternode) {
-            total += 1;
-            if let Some(ip) = peer.sees_us_at {
-                *seen.entry(ip).or_default() += 1;
+    pub(crate) fn retain(&mut self, ctx: &mut EventContext, state: &SealedState) {
+        let count = self.entries.len();
+        self.keys.retain(|address, key| {
+            let is_member = state.member(address).is_some();
+            if !is_member && self.entries.remove(key).is_some() {
+                self.taken_at.remove(key);
+                ctx.db.delete(Table::Endpoints, key.0.to_vec());
             }
+            is_member || self.founders.contains_key(key)
+        });
+        if self.entries.len() < count {
+            self.digests = digests(&self.entries);
         }
-        let ip = seen.into_iter().find(|(_, count)| 2 * count > total)?.0;
-        Some(Endpoint { ip, port })
     }
 
-    fn store(&mut self, db: &mut Overlay, record: PeerRecord) {
-        db.put(Table::Endpoints, record.key.0.to_vec(), &record);
-        self.records.insert(record.key, record);
+    fn signed_at(&self, key: &PublicKey) -> Timestamp {
+        self.entries.get(key).map_or(Timestamp(0), |entry| entry.record.signed_at)
+    }
+
+    fn store(
+        &mut self,
+        ctx: &mut EventContext,
+        record: PeerRecord,
+        from: Option<PeerId>,
+        network: &Network,
+    ) {
+        let key = record.key;
+        let before = self.entries.remove(&key).map(|entry| entry.met_at).unwrap_or_default();
+        let entry =
+            Entry { met_at: record.ips().filter(|ip| before.contains(ip)).collect(), record };
+        ctx.db.put(Table::Endpoints, key.0.to_vec(), &entry);
+        self.entries.insert(key, entry);
+        self.keys.insert(network.address_of(&key), key);
+        self.taken_at.insert(key, ctx.now.mono);
+        self.unsent.insert(key, from);
+    }
+}
+
+/// For each bucket, the first four bytes of a hash of its keys and dates. The hosts are left out: a member could sign two records for one
+/// date, and those who hold different ones would ask each other for ever.
+fn digests(entries: &BTreeMap<PublicKey, Entry>) -> [u32; BUCKETS] {
+    let mut buckets: [Vec<u8>; BUCKETS] = Default::default();
+    for Entry { record, .. } in entries.values() {
+        buckets[record.bucket()]
+            .extend(record.key.0.iter().chain(&record.signed_at.0.to_be_bytes()));
+    }
+    buckets.map(|bytes| {
+        let [a, b, c, d, ..] = hash("records", &[&bytes]).0;
+        if bytes.is_empty() { 0 } else { u32::from_be_bytes([a, b, c, d]) }
+    })
+}
+
+fn send<'a>(ctx: &mut EventContext, to: PeerId, records: impl Iterator<Item = &'a PeerRecord>) {
+    let mut records = records.cloned().peekable();
+    while records.peek().is_some() {
+        let some = records.by_ref().take(RECORDS_MAX).collect();
+        ctx.out.send(to, Message::Addresses(AddressMessage::Records(some)));
     }
 }
 
@@ -232,21 +292,44 @@ mod tests {
     use crate::machine::fixture::{self, ChainBuilder, Disk, endpoint, key};
 
     #[test]
-    fn member_cannot_keep_others_busy_with_records_of_earlier_days() {
+    fn record_is_taken_only_if_it_is_newer_and_does_not_come_too_soon() {
         let builder = ChainBuilder::new(fixture::network(4, &[]));
         let (network, disk) = (&builder.network, Disk::default());
-        let (peers, state) = (builder.peers(), &builder.anchor.state);
-        let mut book = AddressBook::open(key(1).public(), endpoint(1), network, &disk);
-        let mut taken = |ms: u64, day: u64| {
+        let mut book = AddressBook::open(network, &disk);
+        let mut is_taken = |ms: u64, age_s: u64| {
             let mut ctx = fixture::event_context(network, ms, &disk);
-            let signed_at = Timestamp(day * 24 * 60 * 60 * 1000);
-            let record =
-                PeerRecord::sign(&key(2), endpoint(7), signed_at, network, &builder.verifier);
-            let known = (&peers, &**network, &builder.verifier);
-            book.received(&mut ctx, PeerId(3), &[record], state, known).expect("it is signed").len()
+            let signed_at = Timestamp(ctx.now.wall.0 - age_s * 1000);
+            let hosts = vec![HostPort::Ip(endpoint(7))];
+            let record = PeerRecord::sign(&key(2), hosts, signed_at, network, &builder.verifier);
+            let known = (&builder.peers(), &**network, &builder.verifier);
+            assert!(book.received(&mut ctx, PeerId(3), &[record], &builder.anchor.state, known));
+            book.signed_at(&key(2).public()) == signed_at
         };
-        let at_once: usize = (1..100).map(|day| taken(0, day)).sum();
-        assert_eq!(at_once, 1);
-        assert_eq!((taken(RENEWAL_MS, 100), taken(RENEWAL_MS + 1, 101)), (1, 0));
+        assert_eq!((10..100).rev().filter(|minutes| is_taken(0, minutes * 60)).count(), 1);
+        assert!(is_taken(RENEWAL_MS, 200) && !is_taken(RENEWAL_MS + 1, 100));
+        assert!(
+            is_taken(RENEWAL_MS + 2, 0),
+            "old records do not keep out that of a member who moves now"
+        );
+        assert!(!is_taken(RENEWAL_MS + 3, 0));
+        assert!(!is_taken(5 * RENEWAL_MS, 50), "an older record is replayed");
+    }
+
+    #[test]
+    fn registered_endpoint_is_dialled_before_those_of_the_record() {
+        let builder = ChainBuilder::new(fixture::network(4, &[]));
+        let (network, disk) = (&builder.network, Disk::default());
+        let mut book = AddressBook::open(network, &disk);
+        let mut ctx = fixture::event_context(network, 0, &disk);
+        book.announce(
+            &mut ctx,
+            vec![HostPort::Ip(endpoint(7))],
+            (&key(9), network, &builder.verifier),
+        );
+        let member =
+            Registered { ip: [10, 0, 0, 8].into(), port: 1, ..builder.anchor.state.registry[0] };
+        let target = book.target(&member, key(9).public());
+        assert_eq!(target.hosts, [endpoint(8), endpoint(7)].map(HostPort::Ip));
+        assert_eq!(target.trusted, [endpoint(8).ip]);
     }
 }

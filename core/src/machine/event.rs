@@ -12,6 +12,7 @@ use std::rc::Rc;
 
 use serde::Serialize;
 
+use super::discovery::{DialFailure, Discovery};
 use super::ledger_news::LedgerNews;
 use super::note::Note;
 use super::tables::Batch;
@@ -19,6 +20,8 @@ use crate::rules::refusal::Refusal;
 use crate::types::decision::Decision;
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{Hash, TxId};
+use crate::types::host_port::HostName;
+use crate::types::key::PublicKey;
 use crate::types::message::{ByeReason, Message};
 pub use crate::types::peer::PeerId;
 use crate::types::sign::SignRecord;
@@ -38,7 +41,9 @@ pub enum Event {
     /// dialled, or where an accepted connection came from.
     Connected { peer: PeerId, endpoint: Endpoint, dialled: bool, channel: Hash },
     /// A dial asked for by an effect did not lead to a connection.
-    DialFailed { endpoint: Endpoint },
+    DialFailed { endpoint: Endpoint, why: DialFailure },
+    /// News about names, neighbours or our own line.
+    Discovery(Discovery),
     /// A peer has sent a message; `bytes` is the length of its frame.
     Received { peer: PeerId, message: Rc<Message>, bytes: u32 },
     /// The connection is gone; not sent for those that the core closed.
@@ -128,6 +133,8 @@ pub enum Effect {
     Send { peers: Vec<PeerId>, message: Rc<Message> },
     /// Open a connection. `Connected` or `DialFailed` follows.
     Dial { endpoint: Endpoint },
+    /// Look up a host name that this member has given, or our operator if there is no member. `Discovery::Resolved` may follow.
+    Resolve { name: HostName, member: Option<PublicKey> },
     /// Send what is queued, as far as it goes at once, and close.
     Close { peer: PeerId, reason: ByeReason },
     /// Answer a client.
@@ -184,6 +191,7 @@ impl Outbox {
             Effect::Guard(_)
             | Effect::Persist(_)
             | Effect::Dial { .. }
+            | Effect::Resolve { .. }
             | Effect::Close { .. }
             | Effect::Reply { .. }
             | Effect::Note(_)
@@ -195,6 +203,11 @@ impl Outbox {
     /// Opens a connection.
     pub fn dial(&mut self, endpoint: Endpoint) {
         self.rest.push(Effect::Dial { endpoint });
+    }
+
+    /// Has a host name looked up.
+    pub(crate) fn resolve(&mut self, name: HostName, member: Option<PublicKey>) {
+        self.rest.push(Effect::Resolve { name, member });
     }
 
     /// Answers a client.

@@ -7,6 +7,7 @@ pub mod single_node;
 mod status;
 
 use std::collections::BTreeMap;
+use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
 use super::chain::{Chain, ChainTip};
@@ -92,6 +93,9 @@ pub fn checkpoint(index: u64, byte: u8) -> Checkpoint {
         voters: hash,
     }
 }
+
+/// A node that listens here asks nobody to probe its port, so a test needs only one connection between two nodes.
+pub const LOOPBACK: Endpoint = Endpoint { ip: IpAddr::V4(Ipv4Addr::LOCALHOST), port: 1 };
 
 /// Where a founder listens.
 pub fn endpoint(number: u8) -> Endpoint {

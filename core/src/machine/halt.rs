@@ -199,6 +199,7 @@ mod tests {
                 Effect::Guard(_)
                 | Effect::Send { .. }
                 | Effect::Dial { .. }
+                | Effect::Resolve { .. }
                 | Effect::Close { .. }
                 | Effect::Reply { .. }
                 | Effect::Stop(_) => panic!("nothing leaves: {effect:?}"),

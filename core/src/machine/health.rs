@@ -16,10 +16,13 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::discovery::Mapping;
 use super::note::ClockDistrust;
-use super::status::{OpenSeal, Status};
+use super::status::{OpenSeal, PortStatus, Status};
 use crate::types::clock::words;
+use crate::types::endpoint::is_public;
 use crate::types::name::title;
+use crate::types::peer_record::PortState;
 use crate::types::sign::UnprovenReason;
 
 #[cfg(test)]
@@ -282,7 +285,8 @@ fn peers(status: &Status) -> Option<Reason> {
     }
     if connected == 0 && !is_alone_by_right {
         let text = "no other masternode is connected: the node does not know what the network does; look at its line and \
-                    firewall, `hypernode peers` says how connections ended";
+                    firewall, `hypernode peers` says how connections ended. If all members have moved, ask one for the `port` \
+                    line of its `hypernode status`, write peers = \"ADDRESS:PORT\" into hypernode.toml, and restart the node";
         return Some(Reason::new("no_peers", Health::Degraded, text));
     }
     let needed = peers.needed.min(peers.to_dial);
@@ -420,5 +424,28 @@ fn hints(status: &Status) -> Vec<Reason> {
         let text = format!("{first}{more} would like to join: see `hypernode members`");
         hints.push(Reason::new("applicants", Health::Healthy, text));
     }
+    hints.extend(status.ports.iter().filter_map(closed_port));
     hints
+}
+
+/// A node behind a closed port dials the others and does its work. But two such nodes cannot reach each other.
+fn closed_port(port: &PortStatus) -> Option<Reason> {
+    let PortStatus { endpoint, local, mapping, .. } = port;
+    let action = match (port.state?, mapping) {
+        (PortState::Open, _) => return None,
+        (PortState::OtherNode, _) => {
+            "another node answers there; give this one another port in `listen`, and forward that in the router".to_owned()
+        }
+        (PortState::Closed, Mapping::Granted(outer)) if !is_public(outer.ip) => {
+            "there is a second router in front of yours; forward the port there, or ask your provider for a public address".to_owned()
+        }
+        (PortState::Closed, _) if local.ip == endpoint.ip || matches!(mapping, Mapping::Granted(_)) => {
+            format!("allow TCP port {} in the firewalls of this machine and of the router", local.port)
+        }
+        (PortState::Closed, _) => format!("forward TCP port {} to {local} in the router", endpoint.port),
+    };
+    let text = format!(
+        "other members cannot connect to {endpoint}: {action}. Until then the node takes part through members that it can dial"
+    );
+    Some(Reason::new("port_closed", Health::Healthy, text))
 }

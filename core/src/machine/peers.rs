@@ -14,6 +14,7 @@ mod dialler;
 mod disconnect_history;
 mod eviction;
 mod peer;
+mod probes;
 mod reliability;
 #[cfg(test)]
 mod tests;
@@ -30,7 +31,7 @@ use crate::rules::names::Names;
 use crate::rules::plan::Plan;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::clock::{Monotonic, Now};
-use crate::types::endpoint::Endpoint;
+use crate::types::endpoint::{Endpoint, Family};
 use crate::types::hash::Hash;
 use crate::types::key::{PublicKey, SecretKey, Verifier};
 use crate::types::message::{ByeReason, Hello, Message};
@@ -40,9 +41,11 @@ use crate::types::rng::Rng;
 use bans::{BAN_MS, Bans};
 use budget::Budgets;
 use dialler::Dialler;
+pub use dialler::Target;
 pub use disconnect_history::{Disconnect, DisconnectHistory};
 pub use eviction::{MemberAddresses, before_identity};
 pub use peer::Peer;
+use probes::Probes;
 use reliability::Reliability;
 pub use reliability::{ClosedPeer, answer_ms};
 
@@ -70,6 +73,7 @@ pub struct Peers {
     disconnects: DisconnectHistory,
     reliability: Reliability,
     dialler: Dialler,
+    probes: Probes,
     /// With 8 masternodes on the dial list: the fifth lowest and the fifth highest of their clocks (`Peer::clock`), or `None` if
     /// we know fewer than five. If our clock is ahead of the first, it is ahead of more than half of the list. If it is behind
     /// the second, it is behind more than half. Both are stored because they are needed at every event.
@@ -77,8 +81,8 @@ pub struct Peers {
     /// What says who has us on its dial list: nothing before the first round.
     round: Option<(Rc<Anchor>, Rc<Plan>)>,
     members: MemberAddresses,
-    /// When a masternode last connected to us: proof that our port is open.
-    reached: Option<Monotonic>,
+    /// When we have last accepted a connection, in each family.
+    accepted_at: BTreeMap<Family, Monotonic>,
     /// Counts changes of connections, of their tips and of the dial list.
     changes: u64,
     /// Connections that ended during the event.
@@ -110,10 +114,11 @@ impl Peers {
             disconnects: DisconnectHistory::default(),
             reliability: Reliability::default(),
             dialler: Dialler::default(),
+            probes: Probes::default(),
             majority_clocks: (None, None),
             round: None,
             members: MemberAddresses::default(),
-            reached: None,
+            accepted_at: BTreeMap::new(),
             changes: 0,
             closed: Vec::new(),
             due: Monotonic(0),
@@ -161,26 +166,6 @@ impl Peers {
         self.changes
     }
 
-    /// Takes over the endpoints of nodes that our operator has named.
-    pub(crate) fn set_entry_points(&mut self, endpoints: Vec<Endpoint>) {
-        self.dialler.set_entry_points(endpoints);
-    }
-
-    /// A round began: whom to dial from now on. Where somebody listens may be unknown.
-    pub(crate) fn set_targets(
-        &mut self,
-        targets: Vec<(PublicKey, Option<Endpoint>)>,
-        rotate_at: Option<Monotonic>,
-    ) {
-        self.dialler.set_targets(targets, rotate_at);
-        for peer in self.peers.values_mut() {
-            peer.on_dial_list = peer.key.is_some_and(|key| self.dialler.has(&key));
-        }
-        self.compare_clocks();
-        self.changes += 1;
-        self.due = Monotonic(0);
-    }
-
     /// A connection stands: greets. When too many have not said yet who they are, one of them gives way.
     pub fn connected(
         &mut self,
@@ -191,8 +176,14 @@ impl Peers {
         channel: Hash,
     ) {
         self.due = Monotonic(0);
-        self.peers.insert(id, Peer::new(id, endpoint, dialled, channel, ctx.now.mono));
-        if !self.make_room(ctx, id) {
+        let mut peer = Peer::new(id, endpoint, dialled, channel, ctx.now.mono);
+        let is_probe = dialled && self.probes.has(&endpoint);
+        peer.is_probe = is_probe;
+        self.peers.insert(id, peer);
+        if !dialled {
+            self.accepted_at.insert(endpoint.family(), ctx.now.mono);
+        }
+        if is_probe || !self.make_room(ctx, id) {
             return;
         }
         let hello = Hello::sign(&self.key, &self.network.id(), (&channel, dialled), &self.verifier);
@@ -214,15 +205,16 @@ impl Peers {
             return false;
         }
         ctx.budget.spend(1);
-        if let Err(reason) = self.check_hello(peer, hello) {
+        if peer.is_probe {
+            self.probe_greeted(ctx, id, hello);
+            return false;
+        }
+        if let Err(reason) = self.check_hello(id, hello) {
             self.close(ctx, id, reason);
             return false;
         }
         let address = self.network.address_of(&hello.key);
         let masternode = self.is_member(&address, state);
-        if masternode && !peer.dialled {
-            self.reached = Some(ctx.now.mono);
-        }
         if let Some(other) = self.keys.get(&hello.key).copied() {
             let surplus = self.surplus(id, other, &hello.key);
             self.close(ctx, surplus, ByeReason::Duplicate);
@@ -259,9 +251,7 @@ impl Peers {
     pub(crate) fn disconnected(&mut self, ctx: &mut EventContext, id: PeerId, fault: Fault) {
         self.due = Monotonic(0);
         let Some(peer) = self.forget(ctx.now.mono, id) else { return };
-        if peer.dialled {
-            self.dialler.ended(peer.endpoint, ctx.now.mono, peer.ready_since(), &mut self.rng);
-        }
+        self.end_dial(ctx, &peer, peer.bye);
         let (by_us, code, message) = match fault {
             Fault::None => match peer.bye {
                 Some(reason) => (false, reason.code(), reason.to_string()),
@@ -279,12 +269,6 @@ impl Peers {
         }
     }
 
-    /// A dial failed.
-    pub(crate) fn dial_failed(&mut self, now: Now, endpoint: Endpoint) {
-        self.due = Monotonic(0);
-        self.dialler.ended(endpoint, now.mono, None, &mut self.rng);
-    }
-
     /// Ends a connection, saying why. If we had dialled it, we wait before we dial again, because the cause may last.
     pub fn close(&mut self, ctx: &mut EventContext, id: PeerId, reason: ByeReason) {
         let Some(peer) = self.forget(ctx.now.mono, id) else { return };
@@ -296,9 +280,7 @@ impl Peers {
         ctx.out.note(Note::PeerClosed { peer: id, key: peer.key, reason });
         let end = Disconnect::of_bye(peer.endpoint, reason, ctx.now.mono);
         self.disconnects.add(Disconnect { dialled: peer.dialled, key: peer.key, ..end });
-        if peer.dialled {
-            self.dialler.ended(peer.endpoint, ctx.now.mono, peer.ready_since(), &mut self.rng);
-        }
+        self.end_dial(ctx, &peer, Some(reason));
     }
 
     /// Ends a connection because of what the peer did, and bans the peer.
@@ -398,13 +380,7 @@ impl Peers {
         for id in self.dialler.replaced(ctx.now.mono, &self.peers, &self.keys) {
             self.close(ctx, id, ByeReason::Rotation);
         }
-        let (keys, bans) = (&self.keys, &self.bans);
-        let busy = |key: &PublicKey| keys.contains_key(key) || bans.contains(key);
-        let peers = &self.peers;
-        let connected =
-            |endpoint: &Endpoint| peers.values().any(|it| it.dialled && it.endpoint == *endpoint);
-        let next = self.dialler.dial(ctx.now.mono, busy, connected, &mut ctx.out);
-        self.due = due.min(next);
+        self.due = due.min(self.dial(ctx));
     }
 
     /// Connections that ended since this was last asked, whoever ended them.
@@ -417,13 +393,19 @@ impl Peers {
         self.due
     }
 
-    fn check_hello(&self, peer: &Peer, hello: &Hello) -> Result<(), ByeReason> {
+    /// Checks a hello. If we have dialled, the dialler learns who is there, even if we do not want the connection.
+    fn check_hello(&mut self, id: PeerId, hello: &Hello) -> Result<(), ByeReason> {
+        let peer = self.peers.get(&id).ok_or(ByeReason::Protocol)?;
+        // It has dialled where we have not.
+        let connection = (&peer.channel, !peer.dialled);
+        let is_signed = hello.is_signed(&self.network.id(), connection, &self.verifier);
+        if is_signed && peer.dialled {
+            self.dialler.answered(peer.endpoint, hello.key);
+        }
         if hello.key == self.own {
             return Err(ByeReason::Own);
         }
-        // It has dialled where we have not.
-        let connection = (&peer.channel, !peer.dialled);
-        if !hello.is_signed(&self.network.id(), connection, &self.verifier) {
+        if !is_signed {
             return Err(ByeReason::Identity);
         }
         if peer.dialled && !self.dialler.may_answer(&peer.endpoint, &hello.key) {
@@ -461,6 +443,7 @@ impl Peers {
         self.changes += 1;
         if let Some(key) = peer.key.filter(|_| peer.masternode) {
             self.budgets.left(key, peer.budget, now);
+            self.dialler.lost(&key, now);
         }
         self.closed.push(ClosedPeer { peer: peer.clone(), is_rotated: false });
         if let Some(key) = peer.key.filter(|key| self.keys.get(key) == Some(&id)) {

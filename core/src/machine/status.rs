@@ -4,12 +4,15 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::discovery::Mapping;
 use super::note::{ClockDistrust, MissReason, Ruling, miss_name};
 use crate::types::clock::{Height, Round, Slot, Timestamp};
+use crate::types::endpoint::Endpoint;
 use crate::types::evidence::OffenceKind;
 use crate::types::hash::{BlockHash, Hash, TxId};
 use crate::types::key::PublicKey;
 use crate::types::name::Name;
+use crate::types::peer_record::PortState;
 use crate::types::point::Point;
 use crate::types::seal::Step;
 use crate::types::sign::{BlockRecord, UnprovenReason, VoteRecord};
@@ -44,6 +47,15 @@ pub struct Status {
     pub ledger: Option<LedgerStatus>,
     pub sync: SyncStatus,
     pub peers: PeerCounts,
+    /// Where other members can reach this node: at most one endpoint for IPv4 and one for IPv6. None on loopback, and none for an observer.
+    #[serde(default)]
+    pub ports: Vec<PortStatus>,
+    /// The members that this node dials and is not connected with.
+    #[serde(default)]
+    pub unreached: Vec<UnreachedMember>,
+    /// While no member is connected: why not, for each host in the `peers` of the configuration and of the network file.
+    #[serde(default)]
+    pub unreached_peers: Vec<TriedHost>,
     pub mempool: PoolStatus,
     pub duties: Duties,
     pub clock: ClockStatus,
@@ -229,16 +241,41 @@ pub struct PeerCounts {
     /// For how long half of the connected ones or fewer have shared our tip; null while more do, and while none is connected.
     pub apart_ms: Option<u64>,
     pub banned: u32,
-    /// How long ago a masternode last connected to this node, which shows that its port is open; null when that has not
-    /// happened since the start.
-    #[serde(default)]
-    pub reached_ms: Option<u64>,
-    /// While that is null: masternodes that should connect to this node now and are not connected.
-    #[serde(default)]
-    pub awaited: u32,
     /// Whether somebody whom this node dialled lately is of another network, by its file.
     #[serde(default)]
     pub other_network: bool,
+}
+
+/// An endpoint of this node, and whether connections to it arrive.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PortStatus {
+    /// As other members dial it.
+    pub endpoint: Endpoint,
+    /// Where the node listens, behind its router.
+    pub local: Endpoint,
+    /// The result of probes by other members. Null as long as there is none.
+    pub state: Option<PortState>,
+    pub mapping: Mapping,
+}
+
+/// A member that this node cannot reach.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnreachedMember {
+    pub address: String,
+    pub name: Option<Name>,
+    /// Empty if we know no address of it.
+    pub tried: Vec<TriedHost>,
+}
+
+/// Why this node has no connection with a host.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TriedHost {
+    /// A name or an IP address, with a port.
+    pub host: String,
+    /// Where that leads. Null for a name without an address.
+    pub endpoint: Option<Endpoint>,
+    pub code: String,
+    pub message: String,
 }
 
 /// Messages waiting for a block.

@@ -63,7 +63,7 @@ pub enum Table {
     Halt,
     /// One key → the decisions that our operator is for.
     Ballot,
-    /// public key → [`PeerRecord`](crate::types::peer_record::PeerRecord), where a member listens.
+    /// public key → an entry of the address book, which says where a member can be reached.
     Endpoints,
     /// one-time key of an invitation → [`Invited`](super::join_requests::Invited), the request of who has used it.
     JoinRequests,

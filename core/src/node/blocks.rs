@@ -347,7 +347,7 @@ impl Node {
         }
         if !change.sealed.is_empty() {
             let state = &self.chain.sealed().clone().state;
-            self.address_book.retain(ctx, state, &self.network);
+            self.address_book.retain(ctx, state);
             self.join_requests.retain(ctx, state, &self.network);
             self.presence.sealed(ctx, state, &self.network);
             self.watchers.sealed(ctx, state, &self.network);

@@ -4,6 +4,7 @@
 use std::rc::Rc;
 
 use super::{Node, Setup};
+use crate::machine::discovery::DialFailure;
 use crate::machine::event::{Effect, Event, Fault, PeerId, Request, RequestId};
 use crate::machine::event_context::SIGNATURES_PER_EVENT_MAX;
 use crate::machine::fixture::{self, ChainBuilder, Disk};
@@ -56,6 +57,7 @@ pub(super) fn open(builder: &ChainBuilder, disk: &Disk, now: Now) -> Node {
         verifier: Verifier::default(),
         limits: Limits::default(),
         listen: fixture::endpoint(1),
+        public: None,
         entry_points: Vec::new(),
         contact: None,
         is_metered: false,
@@ -115,12 +117,12 @@ impl Fixture {
                 Effect::Close { peer, .. } => self.peers.retain(|(id, ..)| *id != peer),
                 Effect::Dial { endpoint } => {
                     if self.rng.one_in(2) {
-                        let event = Event::DialFailed { endpoint };
+                        let event = Event::DialFailed { endpoint, why: DialFailure::Refused };
                         let _ = self.node.handle(self.now(), event, &self.disk);
                     }
                 }
                 Effect::Stop(_) => panic!("no peer has our key: {effect:?}"),
-                Effect::Reply { .. } | Effect::Note(_) => {}
+                Effect::Reply { .. } | Effect::Note(_) | Effect::Resolve { .. } => {}
             }
         }
         self.check();

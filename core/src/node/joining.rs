@@ -6,7 +6,6 @@ use crate::machine::event_context::EventContext;
 use crate::machine::join_requests::Invited;
 use crate::types::clock::Now;
 use crate::types::decision::Decision;
-use crate::types::endpoint::Endpoint;
 use crate::types::invitation::{INVITATION_MS, JoinRequest, JoinVerdict, Voucher};
 use crate::types::key::PublicKey;
 use crate::types::message::Message;
@@ -28,20 +27,6 @@ impl Node {
             && self.network.definition().len() <= DEFINITION_MAX;
         let id = self.network.id();
         may_invite.then(|| Voucher::sign(&self.key, invitation, until, &id, &self.verifier))
-    }
-
-    /// Where this node listens, as the other members see it. If none has told us, the IP address is the configured one, which may be
-    /// unspecified (0.0.0.0).
-    pub fn endpoint(&self) -> Endpoint {
-        self.address_book.own_endpoint_so_far()
-    }
-
-    /// Where the connected members listen.
-    pub fn other_endpoints(&self) -> Vec<Endpoint> {
-        let connected = self.peers.ready().filter(|peer| peer.masternode);
-        connected
-            .filter_map(|peer| self.address_book.endpoint_said_by(peer.key.as_ref()?))
-            .collect()
     }
 
     /// The newest seal.
@@ -120,7 +105,7 @@ impl Node {
         let known = (&self.peers, &*self.network, &self.verifier);
         // A member that has been away for long is heard in no block, and one that has just been admitted is not heard yet.
         let heard = sealed.state.heard.iter().map(|heard| heard.public_key);
-        let keys = heard.chain(self.address_book.keys());
+        let keys = heard.chain(self.address_book.keys().values().copied());
         self.join_requests.received(ctx, peer, request, &sealed.state, keys, known)
     }
 

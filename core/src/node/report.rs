@@ -9,7 +9,7 @@ use crate::machine::peers::MemberAddresses;
 use crate::machine::proofs;
 use crate::machine::status::{
     BannedPeer, ClockStatus, EndedPeer, PeerCounts, PeerStatus, PoolEntry, Status, TipStatus,
-    UpdateStatus,
+    UnreachedMember, UpdateStatus,
 };
 use crate::machine::tables::Reader;
 use crate::rules::decisions::{self, Ballots};
@@ -93,6 +93,9 @@ impl Node {
                 now.mono.since(self.progress.moved_at),
             ),
             peers: self.peer_counts(now.mono),
+            ports: self.reachability.status(),
+            unreached: self.unreached(),
+            unreached_peers: self.peers.unreached_entry_points(),
             mempool: self.mempool.status(),
             duties: self.duty.status(now.wall, &self.network, &self.chain),
             clock: ClockStatus {
@@ -120,6 +123,11 @@ impl Node {
     /// All connections, in the order of their numbers.
     pub fn peers(&self, now: Now) -> Vec<PeerStatus> {
         self.peers.all().map(|peer| peer.status(now, self.names())).collect()
+    }
+
+    /// The members that we dial and are not connected with, and why not.
+    pub fn unreached(&self) -> Vec<UnreachedMember> {
+        self.peers.unreached(self.names())
     }
 
     /// The peers that have proven who they are.
@@ -263,7 +271,6 @@ impl Node {
     }
 
     fn peer_counts(&self, now: Monotonic) -> PeerCounts {
-        let reached = self.peers.reached();
         let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
         let (dial_list, sharing_tip) = self.peers.dial_list_sharing(&self.chain.tip().point);
         let seals_alone = duty::seals_alone(&self.chain.sealed().state, &self.key.public());
@@ -277,9 +284,6 @@ impl Node {
             needed: if seals_alone { 0 } else { self.network.constants.forge_peers_min },
             apart_ms: self.progress.apart_since.map(|since| now.since(since)),
             banned: count(self.peers.ban_count()),
-            reached_ms: reached.map(|at| now.since(at)),
-            // This takes some dozen hashes for each masternode, so it is computed only when somebody needs it.
-            awaited: if reached.is_none() { count(self.peers.awaited()) } else { 0 },
             other_network: self.peers.disconnects().has_dialled("wrong_network"),
         }
     }

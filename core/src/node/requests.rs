@@ -85,7 +85,7 @@ impl Node {
             | Message::Prepared(_)
             | Message::Seals { .. }
             | Message::State { .. }
-            | Message::Endpoints { .. }
+            | Message::Addresses(_)
             | Message::Joined { .. }
             | Message::Watch(_)
             | Message::Test(_)

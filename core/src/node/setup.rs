@@ -8,6 +8,7 @@ use crate::types::clock::Timestamp;
 use crate::types::contact::Contact;
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::Hash;
+use crate::types::host_port::HostPort;
 use crate::types::key::{SecretKey, Verifier};
 use crate::types::network::Network;
 use crate::types::sign::SignState;
@@ -29,8 +30,10 @@ pub struct Setup {
     pub limits: Limits,
     /// The endpoint at which the driver accepts connections.
     pub listen: Endpoint,
-    /// Endpoints of other nodes that the operator has named. They are dialled while members are missing.
-    pub entry_points: Vec<Endpoint>,
+    /// Where other members can reach this node, if the operator says so.
+    pub public: Option<HostPort>,
+    /// Hosts of other nodes that the operator has named. They are dialled while members are missing.
+    pub entry_points: Vec<HostPort>,
     /// The contact of this node's owner: its watchers send a message there when it is away.
     pub contact: Option<Contact>,
     /// Whether the owner pays for traffic. Then the node takes part in no bandwidth test.

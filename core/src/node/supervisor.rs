@@ -135,6 +135,7 @@ mod tests {
             verifier: Verifier::default(),
             limits: Limits::default(),
             listen: fixture::endpoint(1),
+            public: None,
             entry_points: Vec::new(),
             contact: None,
             is_metered: false,

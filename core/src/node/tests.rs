@@ -14,6 +14,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use super::{Node, Setup};
+use crate::machine::discovery::DialFailure;
 use crate::machine::event::{Effect, Event, PeerId};
 use crate::machine::fixture::{self, Disk};
 use crate::machine::limits::Limits;
@@ -105,7 +106,8 @@ impl World {
             seen: self.disks[index].signed,
             verifier: self.verifier.clone(),
             limits: Limits::default(),
-            listen: fixture::endpoint(u8::try_from(index).expect("few nodes") + 1),
+            listen: fixture::LOOPBACK,
+            public: None,
             entry_points: Vec::new(),
             contact: None,
             is_metered: false,
@@ -157,10 +159,11 @@ impl World {
             }
             // One connection is enough, and this world has but one.
             Effect::Dial { .. } if index == 1 => {}
+            Effect::Resolve { .. } => {}
             Effect::Dial { endpoint }
                 if self.down.is_some() || endpoint != fixture::endpoint(2) =>
             {
-                return vec![(index, Event::DialFailed { endpoint })];
+                return vec![(index, Event::DialFailed { endpoint, why: DialFailure::Refused })];
             }
             Effect::Dial { endpoint } => {
                 let connected = |(side, dialled)| {

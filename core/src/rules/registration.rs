@@ -7,7 +7,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::net::Ipv4Addr;
+use std::net::{Ipv4Addr, SocketAddrV4};
 
 use serde::{Deserialize, Serialize};
 
@@ -39,7 +39,7 @@ pub enum Verdict {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Registration {
     pub owner: PowAddress,
-    pub endpoint: Endpoint,
+    pub endpoint: SocketAddrV4,
     pub address: Address,
     pub reward: PowAddress,
 }
@@ -118,7 +118,7 @@ impl Registration {
             Some(reward) => PowAddress::parse(reward).ok_or(Verdict::BadReward)?,
             None => owner,
         };
-        Ok(Registration { owner, endpoint: Endpoint { ip, port }, address, reward })
+        Ok(Registration { owner, endpoint: SocketAddrV4::new(ip, port), address, reward })
     }
 
     /// The data field that `read` turns into this registration.

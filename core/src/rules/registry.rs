@@ -150,7 +150,7 @@ impl Registry {
         if self.by_owner.contains_key(owner) {
             return Err(Verdict::SenderTaken);
         }
-        if self.ips.contains(&endpoint.ip) {
+        if self.ips.contains(endpoint.ip()) {
             return Err(Verdict::IpTaken);
         }
         if self.owners.contains_key(address) {
@@ -213,7 +213,7 @@ impl Registry {
         let registration = Registration::read(order, &self.scope.terms)?;
         let weight = self.judge(&registration)?;
         let Registration { owner, endpoint, address, reward } = registration;
-        let (ip, port) = (endpoint.ip, endpoint.port);
+        let (ip, port) = (*endpoint.ip(), endpoint.port());
         let hn = Registered { address, name: None, ip, port, weight, owner, reward, since: height };
         self.add(hn);
         Ok(Change::Added(hn))

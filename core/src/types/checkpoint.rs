@@ -90,7 +90,7 @@ impl Registered {
 
     /// Where the masternode listens.
     pub fn endpoint(&self) -> Endpoint {
-        Endpoint { ip: self.ip, port: self.port }
+        Endpoint { ip: self.ip.into(), port: self.port }
     }
 }
 

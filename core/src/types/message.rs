@@ -6,7 +6,6 @@
 mod frame;
 
 use std::fmt;
-use std::net::Ipv4Addr;
 
 use serde::{Deserialize, Serialize};
 
@@ -17,7 +16,7 @@ use super::header::SignedHeader;
 use super::invitation::{JoinRequest, JoinVerdict};
 use super::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
 use super::member_test::TestMessage;
-use super::peer_record::PeerRecord;
+use super::peer_record::AddressMessage;
 use super::point::Point;
 use super::seal::{Proposal, Quorum, Seal, Vote};
 use super::tx::Tx;
@@ -42,9 +41,6 @@ pub const VOTES_MAX: usize = 256;
 pub const SEALS_MAX: usize = 64;
 /// How many bytes of a state one answer holds.
 pub const STATE_PART_BYTES: usize = 512 * 1024;
-
-/// The most peer records in a [`Message::Endpoints`]. An event can verify as many signatures.
-pub const RECORDS_MAX: usize = 32;
 
 /// The longest proposal or prepare quorum, in bytes: the signatures and bits of 4,096 voters, and 1 KiB for the rest.
 /// Anybody may send these without being asked, so the limit is as low as possible.
@@ -150,11 +146,8 @@ pub enum Message {
         bytes_total: u32,
         bytes: Vec<u8>,
     },
-    /// Where the connection of the receiver comes from, as the sender sees it, and where members listen.
-    Endpoints {
-        yours: Ipv4Addr,
-        records: Vec<PeerRecord>,
-    },
+    /// Where members can be reached.
+    Addresses(AddressMessage),
     /// Somebody wants to become a member. It comes from himself, or from a member that passes it on.
     Join(Box<JoinRequest>),
     /// The answer to himself: what the member says to it, and the network's definition if it may be known to him.
@@ -254,6 +247,8 @@ pub enum ByeReason {
     Promise,
     /// The peer has misbehaved lately and is banned.
     Banned,
+    /// The sender has only tried whether the port is open.
+    Probe,
 }
 
 impl ByeReason {
@@ -272,6 +267,7 @@ impl ByeReason {
             ByeReason::Invalid => "invalid",
             ByeReason::Promise => "promise",
             ByeReason::Banned => "banned",
+            ByeReason::Probe => "probe",
         }
     }
 }
@@ -291,6 +287,7 @@ impl fmt::Display for ByeReason {
             ByeReason::Invalid => "sent something invalid",
             ByeReason::Promise => "promised a chain and did not deliver",
             ByeReason::Banned => "banned",
+            ByeReason::Probe => "only a test of the port",
         })
     }
 }
@@ -324,7 +321,7 @@ impl Message {
             Message::Seals { .. } => 23,
             Message::WantState { .. } => 24,
             Message::State { .. } => 25,
-            Message::Endpoints { .. } => 26,
+            Message::Addresses(_) => 26,
             Message::Join(_) => 27,
             Message::Joined { .. } => 28,
             Message::Watch(_) => 29,
@@ -359,7 +356,7 @@ impl Message {
             | Message::Seals { .. }
             | Message::WantState { .. }
             | Message::State { .. }
-            | Message::Endpoints { .. }
+            | Message::Addresses(_)
             | Message::Join(_)
             | Message::Joined { .. }
             | Message::Watch(_)

@@ -9,6 +9,7 @@ use super::address::Address;
 use super::clock::{Clock, Round};
 use super::endpoint::Endpoint;
 use super::hash::Hash;
+use super::host_port::HostPort;
 use super::key::PublicKey;
 use super::name::Name;
 
@@ -38,6 +39,8 @@ pub struct Network {
     pub parameters: Parameters,
     pub ledger: LedgerRules,
     pub founders: Vec<Founder>,
+    /// Hosts at which a node can look for members. They are not part of the network's identity.
+    pub peers: Vec<HostPort>,
     /// Checkpoints that the file lists, by index. They are not part of the network's identity, so an operator can add some.
     pub checkpoints: Vec<Listed>,
     /// How many parameters this program knows: those with lower numbers. It is no part of the file. A test sets another number to

@@ -1,47 +1,103 @@
-//! Where a member listens, in its own words (`docs/protocol.md` §11).
+//! Where a member can be reached, in its own words, and the messages about that (`docs/protocol.md` §18).
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
 use super::clock::Timestamp;
+use super::codec;
 use super::endpoint::Endpoint;
+use super::host_port::HostPort;
 use super::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
 use super::network::Network;
 
-/// An endpoint with the signature of who listens there. Members pass these on, so that they find each other.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+/// The most records in one message. An event can verify as many signatures.
+pub const RECORDS_MAX: usize = 32;
+/// Two nodes compare their records in this many groups, called buckets.
+pub const BUCKETS: usize = 16;
+
+/// The hosts at which a member can be reached, with its signature. Members pass these on, so that they find each other.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerRecord {
     pub key: PublicKey,
-    pub endpoint: Endpoint,
+    /// At least one. At most one name, one IPv4 and one IPv6 address.
+    pub hosts: Vec<HostPort>,
     /// When it was signed. A later record replaces an earlier one.
     pub signed_at: Timestamp,
-    /// sign("endpoint", ip ‖ port ‖ time).
+    /// sign("endpoint", hosts ‖ time).
     pub signature: Signature,
 }
 
+/// A message between two members about where members can be reached.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum AddressMessage {
+    /// The IP address at which the sender sees the receiver, and a digest of the sender's records in each bucket (0 if it is empty).
+    Summary { yours: IpAddr, digests: [u32; BUCKETS] },
+    /// Asks for all records in some buckets. Bit 0 stands for bucket 0.
+    Want { buckets: u16 },
+    /// Records that were asked for, or that are new.
+    Records(Vec<PeerRecord>),
+    /// Asks the receiver to try whether the sender can be reached at this endpoint.
+    Probe(Endpoint),
+    /// The answer. There is none if the receiver could not try.
+    Probed(Endpoint, PortState),
+}
+
+/// The result of an attempt to connect to a member from outside.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum PortState {
+    /// The member answered with its key.
+    Open,
+    /// Nothing accepted the connection.
+    Closed,
+    /// Another node answered, as when two members are behind one router.
+    OtherNode,
+}
+
 impl PeerRecord {
-    /// Signs where we listen.
+    /// Signs where we can be reached.
     pub fn sign(
         key: &SecretKey,
-        endpoint: Endpoint,
+        hosts: Vec<HostPort>,
         signed_at: Timestamp,
         network: &Network,
         verifier: &Verifier,
     ) -> PeerRecord {
-        let parts = parts(&endpoint, signed_at);
-        let parts = parts.each_ref().map(Vec::as_slice);
+        let parts: [&[u8]; 2] = [&codec::encode(&hosts), &signed_at.0.to_be_bytes()];
         let signature = verifier.sign(key, Purpose::Endpoint, &network.id(), &parts);
-        PeerRecord { key: key.public(), endpoint, signed_at, signature }
+        PeerRecord { key: key.public(), hosts, signed_at, signature }
     }
 
     /// Whether the member signed it, for this network.
     pub fn is_signed(&self, network: &Network, verifier: &Verifier) -> bool {
-        let parts = parts(&self.endpoint, self.signed_at);
-        let parts = parts.each_ref().map(Vec::as_slice);
+        let parts: [&[u8]; 2] = [&codec::encode(&self.hosts), &self.signed_at.0.to_be_bytes()];
         verifier.verify(&self.key, Purpose::Endpoint, &network.id(), &parts, &self.signature)
+    }
+
+    /// The bucket in which it is compared.
+    pub fn bucket(&self) -> usize {
+        usize::from(self.key.0[0]) % BUCKETS
+    }
+
+    /// Its IP addresses.
+    pub fn ips(&self) -> impl Iterator<Item = IpAddr> {
+        self.hosts.iter().filter_map(|host| Some(host.endpoint()?.ip))
+    }
+
+    fn is_within_limits(&self) -> bool {
+        let mut kinds = BTreeSet::new();
+        let is_first_of_its_kind =
+            |host: &HostPort| kinds.insert(host.endpoint().map(|it| it.family()));
+        !self.hosts.is_empty() && self.hosts.iter().all(is_first_of_its_kind)
     }
 }
 
-fn parts(endpoint: &Endpoint, signed_at: Timestamp) -> [Vec<u8>; 3] {
-    let Endpoint { ip, port } = endpoint;
-    [ip.octets().to_vec(), port.to_be_bytes().to_vec(), signed_at.0.to_be_bytes().to_vec()]
+impl AddressMessage {
+    /// Whether no list in it is longer than it may be.
+    pub fn is_within_limits(&self) -> bool {
+        let AddressMessage::Records(records) = self else { return true };
+        records.len() <= RECORDS_MAX && records.iter().all(PeerRecord::is_within_limits)
+    }
 }

@@ -97,7 +97,7 @@ impl BadVoter {
             | Message::Seals { .. }
             | Message::WantState { .. }
             | Message::State { .. }
-            | Message::Endpoints { .. }
+            | Message::Addresses(_)
             | Message::Join(_)
             | Message::Joined { .. }
             | Message::Watch(_)

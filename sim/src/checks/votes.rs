@@ -127,7 +127,7 @@ impl Checks {
             | Message::Seals { .. }
             | Message::WantState { .. }
             | Message::State { .. }
-            | Message::Endpoints { .. }
+            | Message::Addresses(_)
             | Message::Join(_)
             | Message::Joined { .. }
             | Message::Watch(_)

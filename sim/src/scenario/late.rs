@@ -124,6 +124,7 @@ impl Script for Late {
             Effect::Guard(_)
             | Effect::Persist(_)
             | Effect::Dial { .. }
+            | Effect::Resolve { .. }
             | Effect::Close { .. }
             | Effect::Reply { .. }
             | Effect::Stop(_)

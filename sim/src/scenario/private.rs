@@ -156,6 +156,7 @@ impl Script for Keeper {
                 Effect::Guard(_)
                 | Effect::Persist(_)
                 | Effect::Dial { .. }
+                | Effect::Resolve { .. }
                 | Effect::Close { .. }
                 | Effect::Reply { .. }
                 | Effect::Stop(_)

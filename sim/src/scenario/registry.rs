@@ -14,7 +14,7 @@ use hypernode_core::types::rng::Rng;
 
 use super::honest_network::{adopted, end_of_forging, small, state_of};
 use crate::checks::Violation;
-use crate::participants::{Participants, endpoint};
+use crate::participants::{Participants, endpoint, ip};
 use crate::world::{Task, World};
 
 /// HNs: a share of them is a whole number.
@@ -130,7 +130,7 @@ fn registry(participants: &Participants, dropped: usize) -> Vec<Registered> {
     let of = |(host, founder): (usize, &hypernode_core::types::network::Founder)| Registered {
         address: participants.network.address_of(&founder.public_key),
         name: None,
-        ip: endpoint(host).ip,
+        ip: ip(host),
         port: endpoint(host).port,
         weight: 1,
         owner: owner(host),

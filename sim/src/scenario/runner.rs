@@ -71,6 +71,7 @@ impl Notes {
                 Effect::Guard(_)
                 | Effect::Persist(_)
                 | Effect::Dial { .. }
+                | Effect::Resolve { .. }
                 | Effect::Close { .. }
                 | Effect::Reply { .. }
                 | Effect::Stop(_) => {}
@@ -157,7 +158,8 @@ fn is_charge(reason: ByeReason) -> bool {
         | ByeReason::Full
         | ByeReason::Rotation
         | ByeReason::Timeout
-        | ByeReason::Banned => false,
+        | ByeReason::Banned
+        | ByeReason::Probe => false,
     }
 }
 

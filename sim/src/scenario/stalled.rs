@@ -81,6 +81,7 @@ impl Script for Mute {
             Effect::Guard(_)
             | Effect::Persist(_)
             | Effect::Dial { .. }
+            | Effect::Resolve { .. }
             | Effect::Close { .. }
             | Effect::Reply { .. }
             | Effect::Stop(_)

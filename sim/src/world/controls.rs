@@ -1,6 +1,8 @@
 //! Controls of a scenario: it can switch off hosts, split the network and lose votes at a moment that it chooses. A plan of
 //! faults (`trouble.rs`) draws such moments from the seed.
 
+use std::net::IpAddr;
+
 use hypernode_core::machine::event::{Event, PeerId};
 use hypernode_core::machine::ledger_news::LedgerNews;
 use hypernode_core::types::message::Message;
@@ -9,6 +11,7 @@ use hypernode_core::types::seal::Step;
 use super::World;
 use super::trouble::AFTERMATH_MS;
 use crate::host::Crash;
+use crate::network::other;
 
 /// Who is on which side of a cut, by number of host.
 pub type Sides = Vec<usize>;
@@ -44,6 +47,17 @@ impl World {
             self.kill(host, false);
         }
         self.start_at(host, self.now + after_ms);
+        self.excuse();
+    }
+
+    /// The line of a host gets a new address. Nothing arrives on its old connections any more, and neither side is told.
+    pub fn change_address(&mut self, host: usize, ip: IpAddr) {
+        self.trace.mark(self.now, host, "move");
+        self.hosts[host].endpoint.ip = ip;
+        for peer in self.net.of(host) {
+            self.net.lose(peer);
+            self.net.lose(other(peer));
+        }
         self.excuse();
     }
 

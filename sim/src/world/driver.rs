@@ -7,6 +7,7 @@ use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
+use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::sign::{ProtectionState, SignRecord};
 
@@ -21,6 +22,8 @@ use crate::script::ObservedEvent;
 const STORM: u32 = 30_000;
 const STORM_PER_HOST: u32 = 60;
 const STORM_MS: u64 = 40_000;
+/// How long the name server takes.
+const LOOKUP_MS: u64 = 200;
 
 impl World {
     /// Starts a host's process on its disk, or opens a node again in one whose node has failed.
@@ -47,7 +50,9 @@ impl World {
             seen: host.disk.seen,
             verifier: self.participants.verifier.clone(),
             limits: self.limits,
-            listen: host.endpoint,
+            // Like a board behind a router, it has to learn its address from its peers.
+            listen: Endpoint { ip: Family::V6.unspecified(), ..host.endpoint },
+            public: host.public_host.clone(),
             entry_points: Vec::new(),
             contact: Contact::parse("mailto:owner@example.org").ok(),
             is_metered: host.is_metered,
@@ -192,6 +197,9 @@ impl World {
             }
             Effect::Send { .. } => {}
             Effect::Dial { endpoint } => self.dial(index, endpoint),
+            Effect::Resolve { name, .. } => {
+                self.queue.add(time + LOOKUP_MS, Task::Resolved { host: index, name })
+            }
             Effect::Close { peer, .. } => self.close(peer, Breach::None),
             Effect::Reply { id, answer } => {
                 let round = usize::try_from(id.0).ok().and_then(|at| self.requests.get(at));

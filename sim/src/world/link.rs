@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use hypernode_core::machine::discovery::DialFailure;
 use hypernode_core::machine::event::{Effect, Event, Fault, PeerId};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
@@ -17,20 +18,22 @@ impl World {
     pub(super) fn dial(&mut self, index: usize, endpoint: Endpoint) {
         let now = self.now;
         let life = self.hosts[index].life;
-        let failed = Task::DialFailed { host: index, life, endpoint };
-        let Some(target) = self.hosts.iter().position(|host| host.endpoint == endpoint) else {
-            return self.queue.add(now + DIAL_TIMEOUT_MS, failed);
+        let failed = |why| Task::DialFailed { host: index, life, endpoint, why };
+        let Some(target) =
+            self.hosts.iter().position(|host| host.endpoint == endpoint && host.is_port_open)
+        else {
+            return self.queue.add(now + DIAL_TIMEOUT_MS, failed(DialFailure::Silent));
         };
         let round_trip = self.net.way(index, target) + self.net.way(target, index);
         if self.net.is_cut(index, target) || self.net.is_cut(target, index) {
-            self.queue.add(now + DIAL_TIMEOUT_MS, failed);
+            self.queue.add(now + DIAL_TIMEOUT_MS, failed(DialFailure::Silent));
         } else if self.hosts[target].node().is_none() {
-            self.queue.add(now + round_trip, failed);
+            self.queue.add(now + round_trip, failed(DialFailure::Refused));
         } else {
             let ends = [(index, life), (target, self.hosts[target].life)];
             let (peer, _) = self.net.connect(ends);
             // One round trip for TCP, one for the first two messages of the handshake.
-            self.queue.add(now + 2 * round_trip, Task::Open { peer });
+            self.queue.add(now + 2 * round_trip, Task::Open { peer, endpoint });
         }
     }
 
@@ -41,15 +44,18 @@ impl World {
         host.node().is_some() && host.life == end.life
     }
 
-    pub(super) fn open(&mut self, peer: PeerId) {
+    pub(super) fn open(&mut self, peer: PeerId, endpoint: Endpoint) {
         if !self.lives(peer) {
             return;
         }
         let (from, to) = (self.net.end(peer).host, self.net.end(other(peer)).host);
-        let endpoint = self.hosts[to].endpoint;
         let cut = self.net.is_cut(from, to) || self.net.is_cut(to, from);
         if cut || !self.lives(other(peer)) {
-            return self.deliver(from, Event::DialFailed { endpoint }, 0);
+            return self.deliver(
+                from,
+                Event::DialFailed { endpoint, why: DialFailure::Handshake },
+                0,
+            );
         }
         let stands = self.now + self.net.way(from, to);
         self.net.open(peer, self.now);

@@ -3,7 +3,6 @@
 
 use std::fs;
 use std::io::ErrorKind;
-use std::net::{SocketAddrV4, TcpListener};
 use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -11,6 +10,7 @@ use std::time::Duration;
 use hypernode_core::machine::health::advice;
 use hypernode_core::machine::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::{ClockSource, Source};
 use hypernode_core::types::sign::ProtectionState;
 use rustix::fs::{Access, access, statvfs};
@@ -24,6 +24,7 @@ use crate::shell::document::StatusDocument;
 use crate::shell::key_file::{self, KeyError};
 use crate::shell::ledger::LedgerFile;
 use crate::shell::sign_state_file::{SignStateError, SignStateFile};
+use crate::shell::tcp;
 use crate::shell::{file_permissions, mount, process};
 
 const MIB: u64 = 1 << 20;
@@ -56,7 +57,7 @@ pub fn look(config: &Config, status: &Result<StatusDocument, Failure>) -> Vec<Fi
     findings.push(clock(config.network.constants.clock));
     // Whether a node runs decides what a port in use means.
     if !is_running(status) {
-        findings.push(port(SocketAddrV4::new(config.listen.ip, config.listen.port)));
+        findings.push(port(config.listen));
     }
     if config.network.source == Source::Ledger {
         findings.push(ledger(config.ledger.as_deref()));
@@ -259,13 +260,12 @@ fn clock(source: ClockSource) -> Finding {
 }
 
 /// Whether the node that does not run could listen.
-fn port(listen: SocketAddrV4) -> Finding {
-    match TcpListener::bind(listen) {
+fn port(listen: Endpoint) -> Finding {
+    match tcp::bind(listen) {
         Ok(_) => Finding::good("port", format!("{listen} is free")),
         Err(error) if error.kind() == ErrorKind::AddrNotAvailable => {
             let message = format!("{listen}: this machine has no such address");
-            let action =
-                format!("set `listen` to 0.0.0.0:{}, which means all it has", listen.port());
+            let action = format!("set `listen` to [::]:{}, which means all it has", listen.port);
             Finding::critical("port", message, &action)
         }
         Err(error) => {
@@ -357,9 +357,9 @@ mod tests {
         fs::write(&path, "x").expect("it is ours");
         let wide = key(&path, Onlooker::Node);
         assert!(wide.level == Level::Critical && wide.action.is_some(), "{wide:?}");
-        let taken = TcpListener::bind("127.0.0.1:0").expect("a free port");
+        let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
         let port_of = taken.local_addr().expect("it has one").port();
-        let listen = SocketAddrV4::new([127, 0, 0, 1].into(), port_of);
+        let listen = Endpoint { ip: [127, 0, 0, 1].into(), port: port_of };
         assert_eq!(port(listen).level, Level::Critical);
         drop(taken);
         assert_eq!(port(listen).level, Level::Good);
@@ -397,8 +397,8 @@ mod tests {
         let action = |finding: Finding| finding.action.expect("there is something to do");
         let denied = action(Onlooker::Node.denied("database", dir.path()));
         assert!(denied.contains("chmod -R u+rwX"), "{denied}");
-        let listen = SocketAddrV4::new([192, 0, 2, 1].into(), 4000);
+        let listen = Endpoint { ip: [192, 0, 2, 1].into(), port: 4000 };
         let elsewhere = action(port(listen));
-        assert!(elsewhere.contains("0.0.0.0:4000"), "{elsewhere}");
+        assert!(elsewhere.contains("[::]:4000"), "{elsewhere}");
     }
 }

@@ -1,17 +1,15 @@
 //! What a running node says of itself.
 
 use hypernode_core::machine::health::Health;
-use hypernode_core::machine::status::{PeerCounts, Status};
+use hypernode_core::machine::status::Status;
+use hypernode_core::types::peer_record::PortState;
 
 use super::super::duration::words;
 use super::super::failure::Failure;
+use super::super::status::reach;
 use super::{Finding, Level};
 use crate::shell::document::StatusDocument;
 
-/// A masternode that nobody could connect to for so long has a closed port, if others should have connected to it.
-const ALONE_MS: u64 = 3_600_000;
-/// So many masternodes that should be connected: one or two may be off.
-const AWAITED_MIN: u32 = 3;
 /// Peers whose clocks differ by more make the clock doubtful.
 const OFFSET_MS: u64 = 2_000;
 
@@ -30,7 +28,7 @@ pub fn look(status: &Result<StatusDocument, Failure>, is_ready: bool) -> Vec<Fin
     };
     let mut findings = health(document);
     if let Some(status) = &document.status {
-        findings.extend(port(status.peers, status.masternode, status.uptime_ms));
+        findings.extend(open_ports(status));
         findings.extend(clock(status));
         findings.extend(duties(status));
     }
@@ -58,20 +56,10 @@ fn health(document: &StatusDocument) -> Vec<Finding> {
     findings
 }
 
-/// Whether others reach a masternode; nothing as long as that is not known.
-fn port(counts: PeerCounts, is_masternode: bool, uptime_ms: u64) -> Option<Finding> {
-    if let Some(ms) = counts.reached_ms {
-        let message = format!("a masternode connected to this node {} ago", words(ms));
-        return Some(Finding::good("peers", message));
-    }
-    // Without any accepted connection the port may be open all the same: in a small network this node has dialled everybody.
-    let is_closed = counts.awaited >= AWAITED_MIN && uptime_ms > ALONE_MS;
-    (is_closed && is_masternode).then(|| {
-        let message =
-            format!("none of {} masternodes could connect in {}", counts.awaited, words(uptime_ms));
-        let action = "open the port of the node in firewall and router: others have to reach it";
-        Finding::warning("peers", message, action)
-    })
+/// The ports at which other members have reached the node. A closed one is among the reasons of its health.
+fn open_ports(status: &Status) -> impl Iterator<Item = Finding> {
+    let open = status.ports.iter().filter(|port| port.state == Some(PortState::Open));
+    open.map(|port| Finding::good("port", reach::port(port)))
 }
 
 fn clock(status: &Status) -> Option<Finding> {
@@ -90,24 +78,4 @@ fn duties(status: &Status) -> Option<Finding> {
     let last = missed.filter(|_| count > 0)?;
     let message = format!("{count} slots missed since start, the last in {last}");
     Some(Finding::warning("duties", message, "`hypernode duties` lists them"))
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn port_is_called_closed_only_when_masternodes_should_have_connected() {
-        let alone = PeerCounts { dialled: 8, ..PeerCounts::default() };
-        let level = |counts, uptime_ms| port(counts, true, uptime_ms).map(|finding| finding.level);
-        let closed = PeerCounts { awaited: 8, ..alone };
-        assert_eq!(level(closed, ALONE_MS + 1), Some(Level::Warning));
-        assert_eq!(level(closed, ALONE_MS), None);
-        assert_eq!(level(alone, ALONE_MS + 1), None, "this node has dialled them all");
-        let reached = PeerCounts { reached_ms: Some(ALONE_MS), ..closed };
-        assert_eq!(level(reached, 2 * ALONE_MS), Some(Level::Good));
-        let lan = PeerCounts { accepted: 1, ..closed };
-        let level = level(lan, ALONE_MS + 1);
-        assert_eq!(level, Some(Level::Warning), "an observer came in, no masternode");
-    }
 }

@@ -28,6 +28,9 @@ pub enum Key {
     Secret,
     Listen,
     Peers,
+    Public,
+    PortMapping,
+    LocalDiscovery,
     Contact,
     Line,
     DataDir,
@@ -42,11 +45,14 @@ pub enum Key {
 
 impl Key {
     /// All of them, in the order of the documentation.
-    pub const ALL: [Key; 14] = [
+    pub const ALL: [Key; 17] = [
         Key::Network,
         Key::Secret,
         Key::Listen,
         Key::Peers,
+        Key::Public,
+        Key::PortMapping,
+        Key::LocalDiscovery,
         Key::Contact,
         Key::Line,
         Key::DataDir,
@@ -66,6 +72,9 @@ impl Key {
             Key::Secret => "key",
             Key::Listen => "listen",
             Key::Peers => "peers",
+            Key::Public => "public",
+            Key::PortMapping => "port_mapping",
+            Key::LocalDiscovery => "local_discovery",
             Key::Contact => "contact",
             Key::Line => "line",
             Key::DataDir => "data_dir",

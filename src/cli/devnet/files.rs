@@ -87,7 +87,9 @@ impl Member {
             dir: root.join(&name),
             name,
             // Somebody may have edited the file. Then the node says what it lacks.
-            endpoint: founder.endpoint.unwrap_or(Endpoint { ip: Ipv4Addr::LOCALHOST, port: PORT }),
+            endpoint: founder
+                .endpoint
+                .unwrap_or(Endpoint { ip: Ipv4Addr::LOCALHOST.into(), port: PORT }),
             address: network.address_of(&founder.public_key),
         }
     }
@@ -146,7 +148,7 @@ impl DevnetFiles {
 type Net = (u8, u8);
 
 fn endpoint((r, s): Net, number: u8) -> Endpoint {
-    Endpoint { ip: Ipv4Addr::new(127, r, s, number + 1), port: PORT }
+    Endpoint { ip: Ipv4Addr::new(127, r, s, number + 1).into(), port: PORT }
 }
 
 /// Draws a net on which nobody listens: so two devnets run side by side.
@@ -274,7 +276,7 @@ mod tests {
             assert_eq!(config.lives_with, Some(std::process::id()));
             let key = secret::read(&config.key).expect("its key").public();
             assert_eq!(network.address_of(&key), member.address);
-            assert_eq!(usize::from(member.endpoint.ip.octets()[3]), number + 1);
+            assert!(member.endpoint.ip.to_string().ends_with(&format!(".{}", number + 1)));
         }
         let again = DevnetFiles::read(&directory).expect("it stands there");
         assert_eq!(again.network, files.network);

@@ -19,9 +19,9 @@ use crate::cli::host_name::{self, typed};
 use crate::cli::new_node::{NewNode, anywhere};
 use crate::cli::number::positive;
 use crate::cli::output::{Output, note};
-use crate::cli::own_address::reachable;
 use crate::cli::start;
 use crate::shell::clock::SystemClock;
+use crate::shell::discovery::route::local_ip;
 
 /// Make a network whose first member is this machine, and start it. Others join with `hypernode invite` and `join`.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -59,7 +59,7 @@ pub struct New {
     #[argh(option)]
     pub dir: Option<PathBuf>,
 
-    /// address and port to listen on; 0.0.0.0:6969 by default, which is all addresses of the machine
+    /// address and port to listen on; [::]:6969 by default, which is all addresses of the machine
     #[argh(option)]
     pub listen: Option<Endpoint>,
 
@@ -167,8 +167,9 @@ impl New {
         listen: Endpoint,
         origin: u64,
     ) -> Result<Network, Failure> {
-        let own =
-            Founder { public_key, name: Some(member), weight: 1, endpoint: reachable(listen) };
+        let ip = listen.listening_families().find_map(|family| local_ip(listen, family));
+        let endpoint = ip.map(|ip| Endpoint { ip, ..listen });
+        let own = Founder { public_key, name: Some(member), weight: 1, endpoint };
         let others = self.members.iter().map(|other| Founder {
             public_key: other.public_key,
             name: Some(other.name),

@@ -60,9 +60,11 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
     }
     let is_loopback = |founder: &Founder| founder.endpoint.map(|it| it.ip.is_loopback());
     for (number, founder) in network.founders.iter().enumerate() {
-        let (item, Some(Endpoint { ip, .. })) = (Some(number), founder.endpoint) else { continue };
+        let (item, Some(endpoint @ Endpoint { ip, .. })) = (Some(number), founder.endpoint) else {
+            continue;
+        };
         let mut others = network.founders.iter().filter_map(is_loopback);
-        if ip.is_unspecified() || ip.is_broadcast() || ip.is_multicast() {
+        if !endpoint.is_dialable() {
             warn("founders.endpoint", item, format!("{ip} cannot be dialled"));
         } else if others.any(|loopback| loopback != ip.is_loopback()) {
             let why = "some founders are on loopback, some are not".to_owned();

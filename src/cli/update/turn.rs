@@ -113,6 +113,7 @@ packages = []"#;
     fn document(own: usize, versions: &[&str]) -> MembersDocument {
         let address = |number: usize| format!("member {number}");
         let member = |(number, version): (usize, &&str)| MemberDocument {
+            ips: Vec::new(),
             name: None,
             address: address(number),
             public_key: None,

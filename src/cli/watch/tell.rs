@@ -1,12 +1,13 @@
 //! Messages, and the program that sends them.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, ToSocketAddrs};
+use std::net::{IpAddr, ToSocketAddrs};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
+use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::watch::Occasion;
 use rustix::fs::{Access, access};
@@ -163,61 +164,4 @@ fn public_address(host: &str) -> Result<IpAddr, String> {
     let addresses: Vec<IpAddr> = found.map(|address| address.ip()).collect();
     let public = addresses.iter().copied().find(|address| is_public(*address));
     public.ok_or_else(|| format!("{host} leads into a private network"))
-}
-
-fn is_public(address: IpAddr) -> bool {
-    match address {
-        IpAddr::V4(address) => is_public_v4(address),
-        IpAddr::V6(address) => match address.to_ipv4_mapped() {
-            Some(address) => is_public_v4(address),
-            None => is_public_v6(address),
-        },
-    }
-}
-
-fn is_public_v4(address: Ipv4Addr) -> bool {
-    let [first, second, ..] = address.octets();
-    let is_shared = first == 100 && second & 0b1100_0000 == 64;
-    let is_special = first == 0 || first >= 224 || address.is_loopback() || address.is_link_local();
-    !(is_shared || is_special || address.is_private())
-}
-
-/// Those that are given out: 2000::/3. Not among them are those that lead back to IPv4.
-fn is_public_v6(address: Ipv6Addr) -> bool {
-    let [first, second, ..] = address.segments();
-    let leads_to_v4 = first == 0x2002 || (first == 0x2001 && second == 0);
-    first & 0xe000 == 0x2000 && !leads_to_v4
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn addresses_of_home_networks_are_not_public() {
-        let is_public = |text: &str| is_public(text.parse().expect("it is an address"));
-        for text in ["9.9.9.9", "100.128.0.1", "172.32.0.1", "2a00:1450::1", "::ffff:9.9.9.9"] {
-            assert!(is_public(text), "{text}");
-        }
-        for text in [
-            "127.0.0.1",
-            "10.1.2.3",
-            "192.168.1.1",
-            "172.16.0.1",
-            "169.254.169.254",
-            "100.64.0.1",
-            "0.0.0.0",
-            "224.0.0.1",
-            "255.255.255.255",
-            "::1",
-            "::",
-            "fe80::1",
-            "fd00::1",
-            "::ffff:192.168.1.1",
-            "2002:c0a8:101::1",
-            "64:ff9b::192.168.1.1",
-        ] {
-            assert!(!is_public(text), "{text}");
-        }
-    }
 }

@@ -269,7 +269,7 @@ fn peers(context: &ApiContext) -> Answered {
     ended.extend(context.refused.ended(engine.network()));
     ended.sort_by_key(|end| end.ended_ms);
     let (peers, banned) = (node.peers(now), node.banned(now));
-    ok("hypernode.peers/1", PeersDocument { peers, ended, banned })
+    ok("hypernode.peers/1", PeersDocument { peers, ended, banned, unreached: node.unreached() })
 }
 
 fn mempool(context: &ApiContext, query: &str) -> Answered {

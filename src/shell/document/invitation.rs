@@ -3,9 +3,9 @@
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::Now;
 use hypernode_core::types::codec;
-use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::hex;
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::Voucher;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::point::SealRef;
@@ -21,10 +21,10 @@ pub struct InvitationDocument {
     pub voucher: String,
     /// Until when the invitation can be used, in Unix seconds.
     pub until: u64,
-    /// Where this node listens. The address is 0.0.0.0 as long as no member has told it from where others see it.
-    pub own: Endpoint,
-    /// Where connected members listen.
-    pub others: Vec<Endpoint>,
+    /// Where this node can be reached, as far as it knows.
+    pub own: Vec<HostPort>,
+    /// Where connected members can be reached.
+    pub others: Vec<HostPort>,
 }
 
 impl InvitationDocument {
@@ -36,8 +36,8 @@ impl InvitationDocument {
             seal: node.newest_seal(),
             voucher: hex::encode(&codec::encode(&voucher)),
             until: voucher.until().0 / 1000,
-            own: node.endpoint(),
-            others: node.other_endpoints(),
+            own: node.own_hosts(),
+            others: node.other_hosts(),
         })
     }
 

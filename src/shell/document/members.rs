@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
+use std::net::IpAddr;
 
 use hypernode_core::machine::join_requests::Invited;
 use hypernode_core::node::Node;
@@ -53,6 +54,9 @@ pub struct MemberDocument {
     pub since: Option<u64>,
     /// The version of its software; null if it is not connected to this node.
     pub version: Option<String>,
+    /// Its present IP addresses, as far as this node knows them.
+    #[serde(default)]
+    pub ips: Vec<IpAddr>,
 }
 
 /// Somebody who has asked to join with an invitation.
@@ -211,6 +215,7 @@ fn member(
         version: versions.get(&address).cloned(),
         address,
         public_key: heard.map(|heard| heard.public_key),
+        ips: node.ips_of(hn),
         weight: hn.weight,
         votes: heard.is_some_and(|heard| is_voter(heard.public_key)),
         state: match heard {

@@ -45,6 +45,8 @@ fn options(network: &Network, dir: &Path, node: u8) -> RunOptions {
     RunOptions {
         listen: network.founders[usize::from(node) - 1].endpoint.unwrap(),
         peers: Vec::new(),
+        public: None,
+        discovery: DiscoveryOptions::default(),
         contact: None,
         is_metered: false,
         network: network.clone(),

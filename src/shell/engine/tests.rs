@@ -23,7 +23,7 @@ pub fn parts(data: &Path, sign: &Path) -> Parts {
     let store = Store::open(data, network.id(), 1 << 20).expect("a new one");
     let guard = SignStateFile::begin(sign, network.id(), key.public()).expect("a new one");
     let limits = Limits::default();
-    let listen = Endpoint { ip: Ipv4Addr::LOCALHOST, port: 1 };
+    let listen = Endpoint { ip: Ipv4Addr::LOCALHOST.into(), port: 1 };
     let entry_points = Vec::new();
     Parts {
         network,
@@ -33,6 +33,7 @@ pub fn parts(data: &Path, sign: &Path) -> Parts {
         guard,
         limits,
         listen,
+        public: None,
         entry_points,
         contact: None,
         is_metered: false,

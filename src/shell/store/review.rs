@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use hypernode_core::machine::address_book;
 use hypernode_core::machine::ballot::OwnBallot;
 use hypernode_core::machine::conflicting_certificates::ConflictingCertificate;
 use hypernode_core::machine::halt::HaltRecord;
@@ -22,7 +23,6 @@ use hypernode_core::types::clock::Height;
 use hypernode_core::types::evidence::Evidence;
 use hypernode_core::types::hash::{BlockHash, Hash, TxId};
 use hypernode_core::types::hex;
-use hypernode_core::types::peer_record::PeerRecord;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::seal::Quorum;
 use hypernode_core::types::tx::Tx;
@@ -132,7 +132,9 @@ impl Review {
             },
             Table::Halt => read::<HaltRecord>(value).map(|_| ()),
             Table::Ballot => read::<OwnBallot>(value).map(|_| ()),
-            Table::Endpoints => same(read::<PeerRecord>(value)?.key.0.to_vec(), key),
+            Table::Endpoints => {
+                same(read::<address_book::Entry>(value)?.record.key.0.to_vec(), key)
+            }
             Table::JoinRequests => same(read::<Invited>(value)?.request.invitation.0.to_vec(), key),
             Table::Outbox => read::<OrderedRecord>(value).map(|_| ()),
             Table::OwnRecords => read::<Height>(value).map(|_| ()),

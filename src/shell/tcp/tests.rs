@@ -1,6 +1,7 @@
 //! Two ends on loopback, and strangers that misbehave.
 
 use std::net::Ipv4Addr;
+use std::net::SocketAddr;
 
 use hypernode_core::machine::event::Fault;
 use hypernode_core::types::network::Network;
@@ -25,7 +26,7 @@ fn end(executor: &Rc<LocalExecutor<'static>>, name: &str) -> End {
     let listener = std::net::TcpListener::bind((Ipv4Addr::LOCALHOST, 0)).expect("a port is free");
     let port = listener.local_addr().expect("it is bound").port();
     tcp.listen(listener).expect("it is a socket");
-    End { tcp, at: Endpoint { ip: Ipv4Addr::LOCALHOST, port } }
+    End { tcp, at: Endpoint { ip: Ipv4Addr::LOCALHOST.into(), port } }
 }
 
 /// Runs a test on an executor of its own.
@@ -54,9 +55,9 @@ fn ended(event: &Event) -> Option<Fault> {
 
 /// A stranger's socket that has shaken hands with `to` and may send what it likes.
 async fn stranger(to: &mut End, name: &str) -> (TcpStream, Channel, PeerId) {
-    let address = SocketAddrV4::new(to.at.ip, to.at.port);
+    let address = SocketAddr::from(to.at);
     let theirs = async {
-        let stream = TcpStream::connect(SocketAddr::V4(address)).await.expect("they listen");
+        let stream = TcpStream::connect(address).await.expect("they listen");
         let preamble = Preamble::of(network(name).id());
         let handshake = Handshake::new(Role::Dialler, preamble, StaticKey::generate());
         let channel = exchange(handshake, stream.clone(), None).await.expect("they are honest");
@@ -100,7 +101,7 @@ fn node_of_another_network_is_refused_and_counted_on_both_sides() {
         let (mut one, mut other) = (end(&executor, "a"), end(&executor, "b"));
         one.tcp.dial(other.at);
         let failed = one.tcp.next().or(other.tcp.next()).await;
-        assert!(matches!(failed, Event::DialFailed { endpoint } if endpoint == other.at));
+        assert!(matches!(failed, Event::DialFailed { endpoint, .. } if endpoint == other.at));
         for tcp in [&one.tcp, &other.tcp] {
             while tcp.refused().counts().is_empty() {
                 smol::future::yield_now().await;
@@ -119,7 +120,9 @@ fn refused_connection_is_a_failed_dial() {
         let mut one = end(&executor, "a");
         let at = end(&executor, "a").at;
         one.tcp.dial(at);
-        assert!(matches!(one.tcp.next().await, Event::DialFailed { endpoint } if endpoint == at));
+        assert!(
+            matches!(one.tcp.next().await, Event::DialFailed { endpoint, .. } if endpoint == at)
+        );
     });
 }
 
@@ -209,7 +212,7 @@ fn stranger_that_sends_no_messages_is_read_slowly() {
 fn newcomer_connects_although_idle_connections_fill_all_handshake_slots() {
     run(|executor| async move {
         let (End { tcp: mut node, at }, mut other) = (end(&executor, "a"), end(&executor, "a"));
-        let address = SocketAddr::V4(SocketAddrV4::new(at.ip, at.port));
+        let address = SocketAddr::from(at);
         let refused = node.refused();
         let serve = async {
             loop {

@@ -131,7 +131,7 @@ fn ping_reports_peer_or_reason_of_failure() {
     drop(free);
     assert_eq!(fails(&net, &format!("ping {nobody}")), ("unreachable".to_owned(), 69));
     assert_eq!(fails(&net, "ping nowhere"), ("endpoint".to_owned(), 2));
-    assert_eq!(fails(&net, "ping [::1]:80"), ("endpoint".to_owned(), 2));
+    assert_eq!(fails(&net, "ping ::1:80"), ("endpoint".to_owned(), 2));
     assert_eq!(fails(&net, &format!("ping {nobody} --count 21")), ("usage".to_owned(), 2));
 }
 

@@ -23,7 +23,7 @@ use hypernode_core::types::member_test::{
 use hypernode_core::types::message::{ByeReason, Hello, KIND_LATER, Message, Tip, body_max};
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Network;
-use hypernode_core::types::peer_record::PeerRecord;
+use hypernode_core::types::peer_record::{AddressMessage, PeerRecord, PortState};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::pow::PowAddress;
 use hypernode_core::types::seal::{Proposal, Quorum, Seal, Step, Vote};
@@ -88,7 +88,7 @@ fn messages(sample: &Sample) -> Vec<(&'static str, Message)> {
         ("headers", Message::Headers { request, headers }),
         ("gone", Message::Gone { request: u32::MAX }),
         ("bye", Message::Bye(ByeReason::Stopping)),
-        ("bye_last_reason", Message::Bye(ByeReason::Banned)),
+        ("bye_last_reason", Message::Bye(ByeReason::Probe)),
     ]
 }
 
@@ -134,7 +134,10 @@ fn seal_messages(sample: &Sample) -> Vec<(&'static str, Message)> {
     };
     let endpoint = Endpoint { ip: [203, 0, 113, 1].into(), port: 6969 };
     let (key, at) = (&sample.keys()[0], Timestamp(1_700_000_000_000));
-    let record = PeerRecord::sign(key, endpoint, at, &sample.network, &sample.verifier);
+    let hosts = ["anna.example.org:6969", "203.0.113.1:6969", "[2001:db8::1]:6969"];
+    let hosts = hosts.map(|host| host.parse().expect("it is a host")).to_vec();
+    let summary = AddressMessage::Summary { yours: endpoint.ip, digests: [300; 16] };
+    let record = PeerRecord::sign(key, hosts, at, &sample.network, &sample.verifier);
     let public_key: PublicKey = key.public();
     let certificate = quorum(2, Step::Commit);
     let unchanged = Seal { certificate: certificate.clone(), registry: None, voters: None };
@@ -157,7 +160,11 @@ fn seal_messages(sample: &Sample) -> Vec<(&'static str, Message)> {
         ("seals", Message::Seals { request, seals: vec![unchanged, changed] }),
         ("want_state", Message::WantState { request, index: 300, part: 1 }),
         ("state", Message::State { request, bytes_total: 600_000, bytes: vec![7; 5] }),
-        ("endpoints", Message::Endpoints { yours: [203, 0, 113, 9].into(), records: vec![record] }),
+        ("address_summary", Message::Addresses(summary)),
+        ("address_want", Message::Addresses(AddressMessage::Want { buckets: 5 })),
+        ("address_records", Message::Addresses(AddressMessage::Records(vec![record]))),
+        ("probe", Message::Addresses(AddressMessage::Probe(endpoint))),
+        ("probed", Message::Addresses(AddressMessage::Probed(endpoint, PortState::OtherNode))),
         ("join", Message::Join(Box::new(join_request(sample)))),
         (
             "joined",

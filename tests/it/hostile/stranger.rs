@@ -47,7 +47,7 @@ fn open(from: Ipv4Addr, to: Endpoint, receive_bytes: Option<usize>) -> TcpStream
         sockopt::set_socket_recv_buffer_size(&socket, bytes).unwrap();
     }
     net::bind(&socket, &SocketAddrV4::new(from, 0)).unwrap();
-    net::connect(&socket, &SocketAddrV4::new(to.ip, to.port)).unwrap();
+    net::connect(&socket, &std::net::SocketAddr::from(to)).unwrap();
     let stream = TcpStream::from(socket);
     stream.set_read_timeout(Some(PATIENCE)).unwrap();
     stream.set_write_timeout(Some(PATIENCE)).unwrap();

@@ -1,5 +1,7 @@
 //! Values of every type that is stored or sent: well formed, seldom valid.
 
+use std::net::IpAddr;
+
 use hypernode_core::machine::note::{ClockDistrust, MissReason};
 use hypernode_core::machine::tables::{DutyRecord, StoredHeader};
 use hypernode_core::types::address::Address;
@@ -11,6 +13,7 @@ use hypernode_core::types::decision::Decision;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::{BlockHash, Hash, TxId};
 use hypernode_core::types::header::{Header, SignedHeader};
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::{JoinRequest, JoinVerdict, Voucher};
 use hypernode_core::types::key::{PublicKey, Signature};
 use hypernode_core::types::member_test::{
@@ -19,7 +22,7 @@ use hypernode_core::types::member_test::{
 use hypernode_core::types::message::{ByeReason, Hello, Message, Tip};
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Setting;
-use hypernode_core::types::peer_record::PeerRecord;
+use hypernode_core::types::peer_record::{AddressMessage, PeerRecord, PortState};
 use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::pow::PowAddress;
 use hypernode_core::types::record::Record;
@@ -113,13 +116,24 @@ fn decision() -> impl Strategy<Value = Decision> {
     ]
 }
 
-fn peer_record() -> impl Strategy<Value = PeerRecord> {
-    (key(), any::<[u8; 4]>(), any::<u16>(), number(), signature()).prop_map(
-        |(key, ip, port, at, signature)| {
-            let endpoint = Endpoint { ip: ip.into(), port };
-            PeerRecord { key, endpoint, signed_at: Timestamp(at), signature }
-        },
-    )
+fn address_message() -> impl Strategy<Value = AddressMessage> {
+    let endpoint = || (any::<IpAddr>(), any::<u16>()).prop_map(|(ip, port)| Endpoint { ip, port });
+    let record =
+        (key(), endpoint(), number(), signature()).prop_map(|(key, endpoint, at, signature)| {
+            let mut hosts = vec![format!("host-{at}.example:6969").parse().expect("it is a host")];
+            hosts.extend(endpoint.is_dialable().then_some(HostPort::Ip(endpoint)));
+            PeerRecord { key, hosts, signed_at: Timestamp(at), signature }
+        });
+    let state =
+        prop_oneof![Just(PortState::Open), Just(PortState::Closed), Just(PortState::OtherNode)];
+    prop_oneof![
+        any::<(IpAddr, [u32; 16])>()
+            .prop_map(|(yours, digests)| AddressMessage::Summary { yours, digests }),
+        any::<u16>().prop_map(|buckets| AddressMessage::Want { buckets }),
+        vec(record, 0..4).prop_map(AddressMessage::Records),
+        endpoint().prop_map(AddressMessage::Probe),
+        (endpoint(), state).prop_map(|(endpoint, state)| AddressMessage::Probed(endpoint, state)),
+    ]
 }
 
 fn occasion() -> impl Strategy<Value = Occasion> {
@@ -300,6 +314,7 @@ fn reason() -> impl Strategy<Value = ByeReason> {
         Just(ByeReason::Invalid),
         Just(ByeReason::Promise),
         Just(ByeReason::Banned),
+        Just(ByeReason::Probe),
     ]
 }
 
@@ -360,8 +375,7 @@ fn seal_message() -> impl Strategy<Value = Message> {
         watch_message().prop_map(|message| Message::Watch(Box::new(message))),
         (join_verdict(), vec(any::<u8>(), 0..60))
             .prop_map(|(verdict, definition)| Message::Joined { verdict, definition }),
-        (any::<[u8; 4]>(), vec(peer_record(), 0..4))
-            .prop_map(|(yours, records)| Message::Endpoints { yours: yours.into(), records }),
+        address_message().prop_map(Message::Addresses),
         (request(), any::<u32>(), vec(any::<u8>(), 0..60)).prop_map(
             |(request, bytes_total, bytes)| Message::State { request, bytes_total, bytes }
         ),

@@ -96,6 +96,7 @@ impl Fixture {
                 | Effect::Persist(_)
                 | Effect::Send { .. }
                 | Effect::Dial { .. }
+                | Effect::Resolve { .. }
                 | Effect::Close { .. }
                 | Effect::Reply { .. } => panic!("double_sign only watches: {effect:?}"),
             }

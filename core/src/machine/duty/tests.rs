@@ -9,6 +9,7 @@ use crate::machine::fixture::{self, ChainBuilder, Disk};
 use crate::machine::mempool::Mempool;
 use crate::machine::note::{ClockDistrust, MissReason, Note};
 use crate::machine::peers::Peers;
+use crate::machine::peers::Target;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::evidence::Evidence;
 use crate::types::hash::{BlockHash, Hash};
@@ -161,7 +162,11 @@ fn block_is_forged_once_between_10_and_80_percent_of_the_slot() {
 /// One masternode is on our dial list.
 fn dial(test: &mut Fixture) {
     let endpoint = test.builder.network.founders[0].endpoint;
-    test.peers.set_targets(vec![(fixture::key(2).public(), endpoint)], Some(Monotonic(0)));
+    test.peers.set_targets(
+        vec![Target::at(fixture::key(2).public(), endpoint)],
+        Vec::new(),
+        Monotonic(0),
+    );
 }
 
 #[test]
@@ -188,7 +193,11 @@ fn started_node_forges_when_connected_or_when_there_is_nobody_to_dial() {
     // Others are there although we do not know where.
     let mut test = Fixture::among(1, &[]);
     test.settled = false;
-    test.peers.set_targets(vec![(fixture::key(2).public(), None)], Some(Monotonic(0)));
+    test.peers.set_targets(
+        vec![Target::at(fixture::key(2).public(), None)],
+        Vec::new(),
+        Monotonic(0),
+    );
     assert!(test.tick(1_000).0.is_none());
 }
 
@@ -261,8 +270,10 @@ fn own_slot(test: &Fixture) -> Slot {
 
 /// Of our dial list, this many share our tip, and the rest does not.
 fn half(test: &mut Fixture, sharing: u8) {
-    let list = (2..=5).map(|it| (fixture::key(it).public(), Some(fixture::endpoint(it)))).collect();
-    test.peers.set_targets(list, Some(Monotonic(u64::MAX)));
+    let list = (2..=5)
+        .map(|it| Target::at(fixture::key(it).public(), Some(fixture::endpoint(it))))
+        .collect();
+    test.peers.set_targets(list, Vec::new(), Monotonic(u64::MAX));
     let connected = if sharing == 1 { 2 } else { 4 };
     (0..connected).for_each(|index| test.peer(2 + index, index < sharing));
 }

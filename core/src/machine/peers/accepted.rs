@@ -1,10 +1,10 @@
-//! Connections that others made: how many of each kind stay, and whether those that should reach us do.
+//! Connections that others made: how many of each kind stay.
 //!
 //! The registry says where masternodes are, and the plan of the round says which of them have us on their dial list. Both are
 //! taken from the seal on which the round stands.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::rc::Rc;
 
 use super::eviction::{MemberAddresses, before_identity, gives_way};
@@ -15,23 +15,21 @@ use crate::rules::plan::{Plan, is_on_dial_list};
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::address::Address;
 use crate::types::clock::Monotonic;
+use crate::types::endpoint::Family;
 use crate::types::message::ByeReason;
 
 impl Peers {
-    /// A round began, or its anchor changed: who is registered where, and who has us on its dial list.
-    /// `ips` are the IP addresses that members say themselves.
-    pub(crate) fn set_round(
-        &mut self,
-        anchor: Rc<Anchor>,
-        plan: Rc<Plan>,
-        ips: &BTreeMap<Address, Ipv4Addr>,
-    ) {
+    /// Sets the IP addresses of all members. One at which there are two members is given twice.
+    pub(crate) fn set_member_ips(&mut self, ips: impl Iterator<Item = IpAddr>) {
         let mut members = BTreeMap::new();
-        for member in anchor.state.members() {
-            let ip = ips.get(&member.address).unwrap_or(&member.ip);
-            *members.entry(*ip).or_default() += 1;
+        for ip in ips {
+            *members.entry(ip).or_default() += 1;
         }
         self.members = Rc::new(members);
+    }
+
+    /// A round began, or its anchor changed: finds out who has us on its dial list.
+    pub(crate) fn set_round(&mut self, anchor: Rc<Anchor>, plan: Rc<Plan>) {
         self.round = Some((anchor, plan));
         let masternodes = self.peers.values().filter(|peer| peer.masternode);
         let addresses = masternodes.filter_map(|peer| Some((peer.id, peer.address?)));
@@ -71,20 +69,9 @@ impl Peers {
         &self.members
     }
 
-    /// When a masternode last connected to us; nothing when that has not happened since the start.
-    pub fn reached(&self) -> Option<Monotonic> {
-        self.reached
-    }
-
-    /// How many active masternodes have us on their dial list and are not connected with us. They try at least once a minute,
-    /// so when there are some for long, they are off or our port is closed.
-    pub fn awaited(&self) -> usize {
-        let Some((anchor, _)) = &self.round else { return 0 };
-        let others = anchor
-            .state
-            .active()
-            .filter(|hn| hn.public_key != self.own && !self.keys.contains_key(&hn.public_key));
-        others.filter(|hn| self.is_dialled_by(&hn.address)).count()
+    /// When we have last accepted a connection in this family; nothing if we have not since the start.
+    pub(crate) fn accepted_at(&self, family: Family) -> Option<Monotonic> {
+        self.accepted_at.get(&family).copied()
     }
 
     /// When there are too many accepted connections like this new one, one of them gives way. False when it is this one.

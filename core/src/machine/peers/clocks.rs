@@ -39,7 +39,7 @@ impl Peers {
         let connected = self.peers.values().filter(|peer| peer.on_dial_list);
         let mut clocks: Vec<i128> = connected.filter_map(Peer::clock).collect();
         clocks.sort_unstable();
-        let half = self.dialler.list_len() / 2;
+        let half = self.dialler.list().len() / 2;
         self.majority_clocks = (clocks.get(half).copied(), clocks.iter().rev().nth(half).copied());
     }
 }

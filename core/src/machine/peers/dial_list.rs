@@ -1,22 +1,143 @@
-//! Our dial list, the masternodes that the round asks us to be connected with: who is on it, and how many of them are connected.
+//! The members that we dial, above all those on the dial list of the round: who they are, and which of them are connected. `dialler.rs`
+//! decides when and where to dial.
 
-use super::Peers;
+use std::net::IpAddr;
+
+use super::dialler::{Connections, Ending, Target};
+use super::{Peer, Peers};
+use crate::machine::discovery::DialFailure;
 use crate::machine::event::PeerId;
+use crate::machine::event_context::EventContext;
+use crate::machine::status::{TriedHost, UnreachedMember};
+use crate::rules::names::Names;
 use crate::types::clock::Monotonic;
 use crate::types::endpoint::Endpoint;
+use crate::types::host_port::{HostName, HostPort};
 use crate::types::key::PublicKey;
+use crate::types::message::ByeReason;
 use crate::types::point::Point;
 
 impl Peers {
     /// The masternodes on our dial list.
     pub fn dial_list(&self) -> impl Iterator<Item = PublicKey> {
-        self.dialler.keys()
+        self.dialler.list().iter().map(|target| target.key)
+    }
+
+    /// Sets the hosts that our operator has named.
+    pub(crate) fn set_entry_points(&mut self, hosts: Vec<HostPort>) {
+        self.dialler.set_named(hosts);
+    }
+
+    /// A round has begun: sets its dial list, and the inactive members that we dial beside it.
+    pub(crate) fn set_targets(
+        &mut self,
+        list: Vec<Target>,
+        absentees: Vec<Target>,
+        rotate_at: Monotonic,
+    ) {
+        self.dialler.set_targets(list, absentees, rotate_at);
+        for peer in self.peers.values_mut() {
+            peer.on_dial_list = peer.key.is_some_and(|key| self.dialler.has(&key));
+        }
+        self.compare_clocks();
+        self.changes += 1;
+        self.due = Monotonic(0);
     }
 
     /// Sets the members that we connect to beside the dial list, because we have tests with them in this slot.
-    pub(crate) fn set_test_partners(&mut self, partners: Vec<(PublicKey, Option<Endpoint>)>) {
+    pub(crate) fn set_test_partners(&mut self, partners: Vec<Target>) {
         self.dialler.set_test_partners(partners);
         self.due = Monotonic(0);
+    }
+
+    /// Some members have moved: asks for each one that we dial where it is now.
+    pub(crate) fn update_targets(&mut self, find: impl Fn(PublicKey) -> Option<Target>) {
+        self.dialler.update_targets(find);
+        self.due = Monotonic(0);
+    }
+
+    /// Takes the result of a lookup.
+    pub(crate) fn resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
+        self.dialler.resolved(name, ips);
+        self.due = Monotonic(0);
+    }
+
+    /// A node has announced itself in the local network.
+    pub(crate) fn add_neighbour(&mut self, endpoint: Endpoint, now: Monotonic) {
+        self.dialler.add_neighbour(endpoint, now);
+        self.due = Monotonic(0);
+    }
+
+    /// Our own line has changed: tries all missing members at once.
+    pub(crate) fn line_changed(&mut self) {
+        self.dialler.skip_waits();
+        self.due = Monotonic(0);
+    }
+
+    /// Begins the dials that are due. Returns when to call again.
+    pub(super) fn dial(&mut self, ctx: &mut EventContext) -> Monotonic {
+        let is_dialled =
+            |to: &Endpoint| self.peers.values().any(|it| it.dialled && it.endpoint == *to);
+        let present = Connections {
+            members: self.peers.values().filter(|peer| peer.masternode).count(),
+            is_unwanted: &|key| {
+                self.keys.contains_key(key) || self.bans.contains(key) || *key == self.own
+            },
+            is_in_use: &|endpoint| is_dialled(endpoint) || self.probes.has(endpoint),
+        };
+        self.dialler.dial(ctx.now.mono, &present, &mut ctx.out)
+    }
+
+    /// A dial did not lead to a connection.
+    pub(crate) fn dial_failed(
+        &mut self,
+        ctx: &mut EventContext,
+        endpoint: Endpoint,
+        why: DialFailure,
+    ) {
+        self.due = Monotonic(0);
+        if self.probes.has(&endpoint) {
+            self.probe_failed(ctx, endpoint, why);
+        } else {
+            self.dialler.ended(endpoint, Ending::Failed(why), ctx.now.mono, None, &mut self.rng);
+        }
+    }
+
+    /// A connection has ended. If we had dialled it, that dial or probe is over.
+    pub(super) fn end_dial(
+        &mut self,
+        ctx: &mut EventContext,
+        peer: &Peer,
+        reason: Option<ByeReason>,
+    ) {
+        if peer.is_probe {
+            self.end_probe(ctx, peer.endpoint, None);
+        } else if peer.dialled {
+            let (ending, ready) = (Ending::Closed(reason), peer.ready_since());
+            self.dialler.ended(peer.endpoint, ending, ctx.now.mono, ready, &mut self.rng);
+        }
+    }
+
+    /// The members that we dial in this round and are not connected with, and why not.
+    pub(crate) fn unreached(&self, names: Names<'_>) -> Vec<UnreachedMember> {
+        let targets = self.dialler.list().iter().chain(self.dialler.absentees());
+        let explain = |target: &Target| {
+            let (address, name) = names.of(&target.key);
+            UnreachedMember {
+                address,
+                name,
+                tried: self.dialler.tried(&target.hosts, Some(target.key)),
+            }
+        };
+        targets.filter(|target| !self.keys.contains_key(&target.key)).map(explain).collect()
+    }
+
+    /// Why the hosts that our operator has named do not answer. Nothing once we have a peer.
+    pub(crate) fn unreached_entry_points(&self) -> Vec<TriedHost> {
+        if self.ready().any(|peer| peer.masternode || peer.dialled) {
+            return Vec::new();
+        }
+        self.dialler.tried(self.dialler.named(), None)
     }
 
     /// The connection of a member; nothing while it is not connected.
@@ -28,8 +149,8 @@ impl Peers {
     /// Whether we hear what others know of our key: a masternode of our dial list is connected. A node without anybody to dial may be
     /// the only one of its network. But if its operator has named others, it may also have lost its database, and needs one of them.
     pub(crate) fn is_listening(&self) -> bool {
-        match self.dialler.list_len() {
-            0 => self.dialler.entry_points().is_empty() || self.ready().next().is_some(),
+        match self.dialler.list().len() {
+            0 => self.dialler.named().is_empty() || self.ready().next().is_some(),
             _ => self.peers.values().any(|peer| peer.on_dial_list),
         }
     }
@@ -46,6 +167,6 @@ impl Peers {
 
     /// How many masternodes are on our dial list, also those whose endpoint we do not know.
     pub fn dial_list_len(&self) -> u32 {
-        u32::try_from(self.dialler.list_len()).unwrap_or(u32::MAX)
+        u32::try_from(self.dialler.list().len()).unwrap_or(u32::MAX)
     }
 }

@@ -1,143 +1,236 @@
-//! Dials the members on the dial list of the round, and our partners in tests. A failed dial is repeated after 0.5 s; that wait doubles up
-//! to 60 s, with jitter.
+//! Decides which endpoint we dial when (`docs/protocol.md` §18).
+//!
+//! We want to be connected with our *targets*, above all the members on the dial list of the round. Each may have several endpoints, which
+//! we try one after the other. While a target is missing we also dial *entry points*, where we do not know who will answer: the `peers`
+//! that the operator has named, and neighbours in the local network.
+//!
+//! The simple way is to repeat each failed dial every half minute. But then a member that is away for weeks costs thousands of dials a day,
+//! at an address that has long gone to somebody else. And a hostile member could aim the whole network at a victim, by naming the victim's
+//! address as its own. To back off for hours is no answer either: when our own line comes back, we must be connected within a minute.
+//!
+//! So the [`Pace`] depends on whether the endpoint is trusted, and on how likely it is that the fault is on our side:
+//!
+//! | we are connected with | trusted endpoint of a target | other endpoint of a target | entry point |
+//! |---|---|---|---|
+//! | no member | urgent | urgent | urgent |
+//! | a minority | urgent | rationed | urgent |
+//! | a majority | fading | rationed | rationed |
 
-use std::collections::BTreeMap;
+mod attempt;
+mod lookups;
+mod ration;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 
 use super::Peer;
+use crate::machine::discovery::DialFailure;
 use crate::machine::event::{Outbox, PeerId};
+use crate::machine::status::TriedHost;
 use crate::types::clock::Monotonic;
 use crate::types::endpoint::Endpoint;
+use crate::types::host_port::{HostName, HostPort};
 use crate::types::key::PublicKey;
 use crate::types::rng::Rng;
 
-const WAIT_MIN_MS: u64 = 500;
-const WAIT_MAX_MS: u64 = 60_000;
-/// A connection that stood for this long was a success; one that ends sooner, as with a peer that has banned us, is
-/// one more failure.
-const STOOD_MS: u64 = 60_000;
+pub use attempt::Ending;
+use attempt::{Attempt, Pace, WAIT_MAX_MS};
+use lookups::Lookups;
+use ration::{Owner, Rations};
 
-/// An HN to be connected with.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// How many neighbours we remember, each at another IP address, and for how long after its last announcement.
+const NEIGHBOURS_MAX: usize = 8;
+const NEIGHBOUR_MS: u64 = 45_000;
+/// The most entry points that are dialled at once. They must leave room for dials to targets.
+const ENTRY_DIALS_MAX: usize = 8;
+
+/// A member that we want to be connected with.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
     pub key: PublicKey,
-    /// Nothing as long as nobody has told us where it listens.
-    pub endpoint: Option<Endpoint>,
+    /// Where to try, in this order. Empty as long as nobody has told us.
+    pub hosts: Vec<HostPort>,
+    /// IP addresses for which we have more than the member's word: we have met it there, or the registry or the network file names them.
+    pub trusted: Vec<IpAddr>,
 }
 
-#[derive(Debug, Clone, Copy)]
-struct Retry {
-    wait_ms: u64,
-    at: Monotonic,
+impl Target {
+    /// A member at one trusted endpoint, or at none.
+    pub fn at(key: PublicKey, endpoint: Option<Endpoint>) -> Target {
+        let hosts = endpoint.into_iter().map(HostPort::Ip).collect();
+        Target { key, hosts, trusted: endpoint.iter().map(|it| it.ip).collect() }
+    }
 }
 
-/// The dial list and how its dials went.
+/// The present connections, as far as the dialler must know them.
+pub struct Connections<'a> {
+    /// How many members are connected.
+    pub members: usize,
+    /// Whether we want no new connection with a key: it is connected, banned, or our own.
+    pub is_unwanted: &'a dyn Fn(&PublicKey) -> bool,
+    /// Whether we have a connection to an endpoint, or a probe.
+    pub is_in_use: &'a dyn Fn(&Endpoint) -> bool,
+}
+
+/// Targets and entry points, and how the dials to them went.
 #[derive(Debug, Default)]
 pub struct Dialler {
-    targets: Vec<Target>,
-    /// Members with which we have a test in this slot. They are dialled, too, but do not count as being on the list.
+    /// The dial list of the round.
+    list: Vec<Target>,
+    /// Members with which we have a test in this slot.
     test_partners: Vec<Target>,
-    /// Endpoints of nodes that our operator has named. They are dialled while somebody on the list is missing.
-    entry_points: Vec<Endpoint>,
-    tried: BTreeMap<Endpoint, Retry>,
+    /// Members that have been away for so long that they are on no dial list. When one returns, it may know none of our addresses.
+    absentees: Vec<Target>,
+    /// The entry points that our operator has named.
+    named: Vec<HostPort>,
+    /// The port of each neighbour, and when it was last announced.
+    neighbours: BTreeMap<IpAddr, (u16, Monotonic)>,
+    attempts: BTreeMap<Endpoint, Attempt>,
+    lookups: Lookups,
+    rations: Rations,
     /// From then on connections that we dialled and that are not in the list are closed, as others replace them.
     rotate_at: Option<Monotonic>,
 }
 
+/// A dial that is possible from some time on.
+struct Candidate {
+    due: Monotonic,
+    endpoint: Endpoint,
+    pace: Pace,
+}
+
 impl Dialler {
-    /// How many masternodes are on the list.
-    pub fn list_len(&self) -> usize {
-        self.targets.len()
+    /// The dial list.
+    pub fn list(&self) -> &[Target] {
+        &self.list
     }
 
-    /// The public keys of the masternodes on the dial list.
-    pub fn keys(&self) -> impl Iterator<Item = PublicKey> {
-        self.targets.iter().map(|target| target.key)
+    /// The members that we dial although they are on no dial list.
+    pub fn absentees(&self) -> &[Target] {
+        &self.absentees
     }
 
-    /// Endpoints of nodes that our operator has named.
-    pub fn entry_points(&self) -> &[Endpoint] {
-        &self.entry_points
+    /// The entry points that our operator has named.
+    pub fn named(&self) -> &[HostPort] {
+        &self.named
     }
 
-    /// Takes over the endpoints of nodes that our operator has named.
-    pub fn set_entry_points(&mut self, endpoints: Vec<Endpoint>) {
-        self.entry_points = endpoints;
-    }
-
-    /// Whether a masternode is on the list.
+    /// Whether a member is on the dial list.
     pub fn has(&self, key: &PublicKey) -> bool {
-        self.targets.iter().any(|target| target.key == *key)
+        self.list.iter().any(|target| target.key == *key)
     }
 
-    /// Whether this key may answer there: nobody whom we dial listens there, or it is one of those who say so. Two can, when both are
-    /// behind one router, or when one of them lies.
-    pub fn may_answer(&self, endpoint: &Endpoint, key: &PublicKey) -> bool {
-        let all = self.targets.iter().chain(&self.test_partners);
-        let mut there = all.filter(|target| target.endpoint == Some(*endpoint)).peekable();
-        there.peek().is_none() || there.any(|target| target.key == *key)
+    /// Sets the entry points that our operator has named.
+    pub fn set_named(&mut self, hosts: Vec<HostPort>) {
+        self.named = hosts;
     }
 
-    /// The list of a new round; what it dropped stays connected until `rotate_at`. Without that time only endpoints have changed.
-    pub fn set_targets(
-        &mut self,
-        targets: Vec<(PublicKey, Option<Endpoint>)>,
-        rotate_at: Option<Monotonic>,
-    ) {
-        self.targets =
-            targets.into_iter().map(|(key, endpoint)| Target { key, endpoint }).collect();
-        self.rotate_at = rotate_at.or(self.rotate_at);
-        self.forget_old_retries();
+    /// Sets the dial list and the absentees of a round. Those of the round before stay connected until `rotate_at`.
+    pub fn set_targets(&mut self, list: Vec<Target>, absentees: Vec<Target>, rotate_at: Monotonic) {
+        (self.list, self.absentees, self.rotate_at) = (list, absentees, Some(rotate_at));
+        self.forget_unused();
     }
 
     /// A slot has begun in which we have tests with these members.
-    pub fn set_test_partners(&mut self, partners: Vec<(PublicKey, Option<Endpoint>)>) {
-        self.test_partners =
-            partners.into_iter().map(|(key, endpoint)| Target { key, endpoint }).collect();
-        self.forget_old_retries();
+    pub fn set_test_partners(&mut self, partners: Vec<Target>) {
+        self.test_partners = partners;
+        self.forget_unused();
     }
 
-    fn forget_old_retries(&mut self) {
-        let mut tried = std::mem::take(&mut self.tried);
-        tried.retain(|endpoint, _| self.is_dialled(endpoint));
-        self.tried = tried;
+    /// Asks for each target where it is now.
+    pub fn update_targets(&mut self, find: impl Fn(PublicKey) -> Option<Target>) {
+        for target in self.list.iter_mut().chain(&mut self.test_partners).chain(&mut self.absentees)
+        {
+            if let Some(found) = find(target.key) {
+                *target = found;
+            }
+        }
+        self.forget_unused();
     }
 
-    /// Whether we dial this endpoint again and again.
-    fn is_dialled(&self, endpoint: &Endpoint) -> bool {
-        self.is_target(endpoint)
-            || self.test_partners.iter().any(|partner| partner.endpoint == Some(*endpoint))
-            || self.entry_points.contains(endpoint)
+    /// Takes the result of a lookup.
+    pub fn resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
+        self.lookups.resolved(name, ips);
+        self.forget_unused();
     }
 
-    /// Whether somebody on the list listens there.
-    fn is_target(&self, endpoint: &Endpoint) -> bool {
-        self.targets.iter().any(|target| target.endpoint == Some(*endpoint))
+    /// A node has announced itself in the local network. A flood of announcements does not push out the neighbours that we know.
+    pub fn add_neighbour(&mut self, endpoint: Endpoint, now: Monotonic) {
+        let known = self.neighbours.get(&endpoint.ip);
+        let fits = known.map_or(self.neighbours.len() < NEIGHBOURS_MAX, |it| it.0 == endpoint.port);
+        if fits && endpoint.is_dialable() {
+            self.neighbours.insert(endpoint.ip, (endpoint.port, now));
+        }
     }
 
-    /// A dial failed, or its connection ended, which had been ready since then.
+    /// Our own line has changed, so dials that have failed may work now.
+    pub fn skip_waits(&mut self) {
+        self.attempts.values_mut().for_each(Attempt::skip_wait);
+    }
+
+    /// Whether we keep a connection that we have dialled, when this key answers. At the endpoint of a target it must be a target, or a
+    /// member could have us connect to whomever it likes. It may be another target, as when two boards have swapped their addresses.
+    pub fn may_answer(&self, endpoint: &Endpoint, key: &PublicKey) -> bool {
+        self.targets().any(|target| target.key == *key)
+            || self.entry_points().any(|entry| entry == *endpoint)
+            || !self.targets().any(|target| self.endpoints(&target.hosts).any(|it| it == *endpoint))
+    }
+
+    /// Whether a dial to this endpoint is under way.
+    pub fn is_dialling(&self, endpoint: &Endpoint, now: Monotonic) -> bool {
+        self.attempts.get(endpoint).is_some_and(|attempt| attempt.is_dialling(now))
+    }
+
+    /// The node at an endpoint that we have dialled has proven this key.
+    pub fn answered(&mut self, endpoint: Endpoint, key: PublicKey) {
+        self.attempts.entry(endpoint).or_default().answer(key);
+        self.rations.refund(endpoint, |owner| owner.is_none_or(|owner| owner == key));
+    }
+
+    /// A dial has failed, or its connection has ended, which had been ready since `ready`.
     pub fn ended(
         &mut self,
         endpoint: Endpoint,
+        ending: Ending,
         now: Monotonic,
         ready: Option<Monotonic>,
         rng: &mut Rng,
     ) {
-        if !self.is_dialled(&endpoint) {
-            self.tried.remove(&endpoint);
-            return;
+        self.attempts.entry(endpoint).or_default().end(now, ending, ready, rng);
+        if matches!(ending, Ending::Failed(DialFailure::NoRoute | DialFailure::Busy)) {
+            self.rations.refund(endpoint, |_| true);
         }
-        let stood = ready.is_some_and(|since| now.since(since) >= STOOD_MS);
-        let tried = self.tried.get(&endpoint).filter(|_| !stood);
-        let before = tried.map_or(WAIT_MIN_MS / 2, |retry| retry.wait_ms);
-        let wait_ms = (before * 2).clamp(WAIT_MIN_MS, WAIT_MAX_MS);
-        let jittered = wait_ms * 3 / 4 + rng.below(wait_ms / 2);
-        self.tried.insert(endpoint, Retry { wait_ms, at: now.plus(jittered) });
     }
 
-    /// Whether the nodes that our operator has named are needed to find members, of whom so many are missing. Without anybody to dial, the
-    /// node is the only member, or has lost its database and knows nobody any more.
-    fn needs_entry_points(&self, missing: usize) -> bool {
-        missing > 0 || self.targets.is_empty()
+    /// The connection with a member has ended, whoever had dialled. Its absence counts from now.
+    pub fn lost(&mut self, key: &PublicKey, now: Monotonic) {
+        let Some(target) = self.targets().find(|target| target.key == *key).cloned() else {
+            return;
+        };
+        for host in &target.hosts {
+            for endpoint in self.lookups.endpoints(host) {
+                self.attempts.entry(endpoint).and_modify(|attempt| attempt.failing_since = None);
+            }
+            if let Some(name) = host.name() {
+                self.lookups.restart(name, now);
+            }
+        }
+    }
+
+    /// Takes a dial from the ration of a member, for a probe. False if none is left.
+    pub fn ration_probe(&mut self, key: PublicKey, endpoint: Endpoint, now: Monotonic) -> bool {
+        let is_available = self.rations.available_at(&Some(key), false) <= now;
+        if is_available {
+            self.rations.spend(Some(key), endpoint, now);
+        }
+        is_available
+    }
+
+    /// Gives that dial back, because the probe has found the member.
+    pub fn refund_probe(&mut self, key: PublicKey, endpoint: Endpoint) {
+        self.rations.refund(endpoint, |owner| *owner == Some(key));
     }
 
     /// Connections to close because the round has others. For each of the list that we have not reached, one that we dialled
@@ -151,10 +244,11 @@ impl Dialler {
         if self.rotate_at.is_none_or(|at| now < at) {
             return Vec::new();
         }
-        let missing = self.targets.iter().filter(|it| !keys.contains_key(&it.key)).count();
+        let missing = self.list.iter().filter(|it| !keys.contains_key(&it.key)).count();
+        let needs_entry_points = self.needs_entry_points(|key| keys.contains_key(key));
         let is_needed = |peer: &Peer| {
-            self.needs_entry_points(missing) && self.entry_points.contains(&peer.endpoint)
-                || self.test_partners.iter().any(|partner| peer.key == Some(partner.key))
+            self.targets().any(|target| peer.key == Some(target.key))
+                || needs_entry_points && self.entry_points().any(|entry| entry == peer.endpoint)
         };
         let old = peers.values().filter(|it| it.dialled && it.is_ready() && !it.on_dial_list);
         let old: Vec<PeerId> = old.filter(|it| !is_needed(it)).map(|peer| peer.id).collect();
@@ -162,89 +256,191 @@ impl Dialler {
         old.into_iter().take(surplus).collect()
     }
 
-    /// When an endpoint may be dialled again.
-    #[cfg(test)]
-    pub fn wait_of(&self, endpoint: &Endpoint) -> Monotonic {
-        self.tried.get(endpoint).map_or(Monotonic(0), |retry| retry.at)
-    }
-
-    /// Dials masternodes that are due and not `busy`, and entry points while somebody is missing; nothing that is `connected`. Returns
-    /// when to look again.
-    pub fn dial(
-        &mut self,
-        now: Monotonic,
-        busy: impl Fn(&PublicKey) -> bool,
-        connected: impl Fn(&Endpoint) -> bool,
-        out: &mut Outbox,
-    ) -> Monotonic {
+    /// Begins the dials and lookups that are due. Returns when to call again.
+    pub fn dial(&mut self, now: Monotonic, present: &Connections, out: &mut Outbox) -> Monotonic {
         let mut next = self.rotate_at.filter(|at| *at > now).unwrap_or(now.plus(WAIT_MAX_MS));
-        let missing: Vec<&Target> =
-            self.targets.iter().filter(|target| !busy(&target.key)).collect();
-        let mut due: Vec<Endpoint> = missing.iter().filter_map(|target| target.endpoint).collect();
-        if self.needs_entry_points(missing.len()) {
-            let others = self.entry_points.iter();
-            due.extend(others.filter(|endpoint| !self.is_target(endpoint)));
-        }
-        let partners = self.test_partners.iter().filter(|partner| !busy(&partner.key));
-        due.extend(partners.filter_map(|partner| partner.endpoint));
-        due.retain(|endpoint| !connected(endpoint));
-        for endpoint in due {
-            let retry = self.tried.entry(endpoint).or_insert(Retry { wait_ms: 0, at: now });
-            if retry.at > now {
-                next = next.min(retry.at);
+        let missing = self.targets().filter(|target| !(present.is_unwanted)(&target.key));
+        for target in missing.cloned().collect::<Vec<_>>() {
+            next = self.look_up(&target.hosts, Some(target.key), now, present, out).min(next);
+            // If we dialled two endpoints of one member at once, each side might close another of the two connections.
+            if self.endpoints(&target.hosts).any(|endpoint| self.is_dialling(&endpoint, now)) {
                 continue;
             }
-            // Should nothing ever be heard of it, it is tried again like any failure.
-            retry.at = now.plus(WAIT_MAX_MS);
-            out.dial(endpoint);
+            let candidates = self.endpoints(&target.hosts).filter_map(|endpoint| {
+                self.candidate(
+                    endpoint,
+                    Some(target.key),
+                    self.pace(&target, &endpoint, present),
+                    present,
+                )
+            });
+            match candidates.min_by_key(|it| it.due) {
+                Some(first) if first.due <= now => self.begin(&first, Some(target.key), now, out),
+                Some(first) => next = next.min(first.due),
+                None => {}
+            }
+        }
+        self.neighbours.retain(|_, (_, heard_at)| now < heard_at.plus(NEIGHBOUR_MS));
+        if self.needs_entry_points(present.is_unwanted) {
+            next = self.look_up(&self.named.clone(), None, now, present, out).min(next);
+            next = self.dial_entry_points(now, present, out).map_or(next, |due| next.min(due));
         }
         next
     }
-}
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::machine::event::Effect;
-    use crate::machine::fixture::{endpoint, key};
-    use crate::machine::tables::Batch;
-
-    #[test]
-    fn test_partner_cannot_have_us_connect_to_another_member() {
-        let mut dialler = Dialler::default();
-        dialler.set_test_partners(vec![(key(2).public(), Some(endpoint(3)))]);
-        assert!(dialler.may_answer(&endpoint(3), &key(2).public()));
-        assert!(!dialler.may_answer(&endpoint(3), &key(3).public()));
+    /// Says for each host why we are not connected there. `expected` is the member that should answer.
+    pub fn tried(&self, hosts: &[HostPort], expected: Option<PublicKey>) -> Vec<TriedHost> {
+        let mut tried = Vec::new();
+        for host in hosts {
+            let mut add = |endpoint, (code, message): (&str, String)| {
+                tried.push(TriedHost {
+                    host: host.to_string(),
+                    endpoint,
+                    code: code.to_owned(),
+                    message,
+                });
+            };
+            for endpoint in self.lookups.endpoints(host) {
+                add(
+                    Some(endpoint),
+                    self.attempts.get(&endpoint).unwrap_or(&Attempt::default()).why(expected),
+                );
+            }
+            if let Some(name) = host.name().filter(|_| self.lookups.endpoints(host).count() == 0) {
+                add(
+                    None,
+                    match self.lookups.has_answer(name) {
+                        true => ("unknown_name", "no address was found for this name".to_owned()),
+                        false => ("resolving", "the name server has not answered yet".to_owned()),
+                    },
+                );
+            }
+        }
+        tried
     }
 
-    #[test]
-    fn entry_points_are_dialled_while_somebody_is_missing() {
-        let dialled = |other: Option<u8>, is_connected: bool| {
-            let mut dialler = Dialler::default();
-            dialler.set_entry_points(vec![endpoint(8), endpoint(2)]);
-            let mut list = vec![(key(2).public(), Some(endpoint(2)))];
-            list.extend(other.map(|number| (key(number).public(), None)));
-            dialler.set_targets(list, None);
-            let mut out = Outbox::default();
-            let is_busy = |of: &PublicKey| is_connected && *of == key(2).public();
-            dialler.dial(Monotonic(0), is_busy, |_| false, &mut out);
-            let endpoints = out.take(Batch::default()).into_iter().filter_map(|effect| {
-                if let Effect::Dial { endpoint } = effect { Some(endpoint) } else { None }
-            });
-            endpoints.collect::<Vec<_>>()
-        };
-        assert_eq!(dialled(None, true), []);
-        assert_eq!(dialled(None, false), [endpoint(2), endpoint(8)]);
-        assert_eq!(
-            dialled(Some(3), true),
-            [endpoint(8)],
-            "a member whose endpoint nobody has told us"
-        );
-        let mut dialler = Dialler::default();
-        dialler.set_entry_points(vec![endpoint(8)]);
-        let mut out = Outbox::default();
-        dialler.dial(Monotonic(0), |_| false, |_| false, &mut out);
-        let effects = out.take(Batch::default());
-        assert!(matches!(effects[..], [Effect::Dial { endpoint: at }] if at == endpoint(8)));
+    /// Dials the entry points that are due. Returns when the next one is.
+    fn dial_entry_points(
+        &mut self,
+        now: Monotonic,
+        present: &Connections,
+        out: &mut Outbox,
+    ) -> Option<Monotonic> {
+        let pace = if self.is_minority(present) { Pace::Urgent } else { Pace::Rationed };
+        let is_free = |dialler: &Dialler, entry: &Endpoint| !dialler.is_dialling(entry, now);
+        while self.entry_points().filter(|entry| !is_free(self, entry)).count() < ENTRY_DIALS_MAX {
+            let entries =
+                self.entry_points().filter(|it| is_free(self, it) && !self.is_trusted_endpoint(it));
+            let first = entries
+                .filter_map(|it| self.candidate(it, None, pace, present))
+                .min_by_key(|it| it.due)?;
+            if first.due > now {
+                return Some(first.due);
+            }
+            self.begin(&first, None, now, out);
+        }
+        None
+    }
+
+    /// Has those names among the hosts looked up that are due. Returns when the next one is.
+    fn look_up(
+        &mut self,
+        hosts: &[HostPort],
+        owner: Owner,
+        now: Monotonic,
+        present: &Connections,
+        out: &mut Outbox,
+    ) -> Monotonic {
+        let is_urgent = self.is_minority(present);
+        let mut next = Monotonic(u64::MAX);
+        for name in hosts.iter().filter_map(HostPort::name) {
+            if self.lookups.due(name, is_urgent) <= now {
+                self.lookups.asked(name, now);
+                out.resolve(name.clone(), owner);
+            }
+            next = next.min(self.lookups.due(name, is_urgent));
+        }
+        next
+    }
+
+    /// When an endpoint may be dialled. Nothing while it is in use.
+    fn candidate(
+        &self,
+        endpoint: Endpoint,
+        owner: Owner,
+        pace: Pace,
+        present: &Connections,
+    ) -> Option<Candidate> {
+        if (present.is_in_use)(&endpoint) {
+            return None;
+        }
+        let attempt = self.attempts.get(&endpoint);
+        let mut due =
+            attempt.map_or(Monotonic(0), |attempt| attempt.due(pace, present.is_unwanted));
+        if pace == Pace::Rationed {
+            due = due.max(self.rations.available_at(&owner, attempt.is_none()));
+        }
+        Some(Candidate { due, endpoint, pace })
+    }
+
+    fn begin(&mut self, dial: &Candidate, owner: Owner, now: Monotonic, out: &mut Outbox) {
+        if dial.pace == Pace::Rationed {
+            self.rations.spend(owner, dial.endpoint, now);
+        }
+        self.attempts.entry(dial.endpoint).or_default().dialled_at = Some(now);
+        out.dial(dial.endpoint);
+    }
+
+    /// The pace for the endpoint of a target, by the table at the top of this file.
+    fn pace(&self, target: &Target, endpoint: &Endpoint, present: &Connections) -> Pace {
+        let has_answered =
+            self.attempts.get(endpoint).is_some_and(|it| it.answered == Some(target.key));
+        let is_trusted = has_answered || target.trusted.contains(&endpoint.ip);
+        if present.members == 0 || is_trusted && self.is_minority(present) {
+            Pace::Urgent
+        } else if is_trusted {
+            Pace::Fading
+        } else {
+            Pace::Rationed
+        }
+    }
+
+    /// Whether we are alone, or we and the connected members are at most half of those who should be together.
+    fn is_minority(&self, present: &Connections) -> bool {
+        present.members == 0 || 2 * present.members < self.list.len()
+    }
+
+    /// Without anybody to dial, the node is the only member, or has lost its database and knows nobody any more.
+    fn needs_entry_points(&self, is_there: impl Fn(&PublicKey) -> bool) -> bool {
+        self.list.is_empty() || self.list.iter().chain(&self.absentees).any(|it| !is_there(&it.key))
+    }
+
+    /// Whether this is a trusted endpoint of a target. Then it need not be dialled as an entry point, too.
+    fn is_trusted_endpoint(&self, endpoint: &Endpoint) -> bool {
+        let mut trusting = self.targets().filter(|target| target.trusted.contains(&endpoint.ip));
+        trusting.any(|target| target.hosts.contains(&HostPort::Ip(*endpoint)))
+    }
+
+    fn targets(&self) -> impl Iterator<Item = &Target> {
+        self.list.iter().chain(&self.test_partners).chain(&self.absentees)
+    }
+
+    fn entry_points(&self) -> impl Iterator<Item = Endpoint> {
+        let neighbours =
+            self.neighbours.iter().map(|(ip, (port, _))| Endpoint { ip: *ip, port: *port });
+        self.endpoints(&self.named).chain(neighbours)
+    }
+
+    fn endpoints(&self, hosts: &[HostPort]) -> impl Iterator<Item = Endpoint> {
+        hosts.iter().flat_map(|host| self.lookups.endpoints(host))
+    }
+
+    /// Forgets names and endpoints that belong to no target or entry point any more.
+    fn forget_unused(&mut self) {
+        let hosts = self.targets().flat_map(|target| &target.hosts).chain(&self.named);
+        let hosts: Vec<HostPort> = hosts.cloned().collect();
+        self.lookups.retain(&hosts);
+        let used: BTreeSet<Endpoint> = self.endpoints(&hosts).chain(self.entry_points()).collect();
+        self.attempts.retain(|endpoint, it| used.contains(endpoint) || it.dialled_at.is_some());
     }
 }

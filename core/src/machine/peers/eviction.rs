@@ -5,31 +5,29 @@
 //!
 //! 1. Connections that we want to keep stay as long as there are others. Which these are depends on what is known of the
 //!    peer; before it has proven its identity that is its address alone, see [`before_identity`].
-//! 2. Of the others, one from the /24 with most connections goes: addresses next to each other are cheap to rent together.
+//! 2. Of the others, one from the subnet (/24 or /56) with most connections goes: addresses next to each other are cheap to rent together.
 //! 3. Of those, the oldest goes: an honest peer is through with this stage within a round trip or two, and an idle one is not.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 use std::rc::Rc;
 
+use crate::types::endpoint::subnet;
+
 /// How many masternodes are registered at each address.
-pub type MemberAddresses = Rc<BTreeMap<Ipv4Addr, usize>>;
+pub type MemberAddresses = Rc<BTreeMap<IpAddr, usize>>;
 
 /// The connection that gives way, of at least one. They are given in the order in which they were made, each with its address
 /// and whether we want to keep it.
-pub fn gives_way<T: Copy>(connections: &[(T, Ipv4Addr, bool)]) -> Option<T> {
-    let block = |ip: &Ipv4Addr| {
-        let [a, b, c, _] = ip.octets();
-        [a, b, c]
-    };
-    let mut sizes: BTreeMap<(bool, [u8; 3]), usize> = BTreeMap::new();
+pub fn gives_way<T: Copy>(connections: &[(T, IpAddr, bool)]) -> Option<T> {
+    let mut sizes: BTreeMap<(bool, IpAddr), usize> = BTreeMap::new();
     for (_, ip, keep) in connections {
-        *sizes.entry((*keep, block(ip))).or_default() += 1;
+        *sizes.entry((*keep, subnet(*ip))).or_default() += 1;
     }
     // Of several with the same key this is the first one, which is the oldest.
     let first = connections.iter().min_by_key(|(_, ip, keep)| {
-        let size = sizes.get(&(*keep, block(ip))).copied();
+        let size = sizes.get(&(*keep, subnet(*ip))).copied();
         (*keep, Reverse(size))
     });
     first.map(|(id, _, _)| *id)
@@ -39,16 +37,16 @@ pub fn gives_way<T: Copy>(connections: &[(T, Ipv4Addr, bool)]) -> Option<T> {
 /// at which it is registered, and TCP does not let anybody else answer from there. So from each such address the newest
 /// connections are kept, as many as there are masternodes at it. Masternodes that come from elsewhere compete with strangers.
 pub fn before_identity<T: Copy>(
-    connections: impl DoubleEndedIterator<Item = (T, Ipv4Addr)>,
+    connections: impl DoubleEndedIterator<Item = (T, IpAddr)>,
     members: &MemberAddresses,
 ) -> Option<T> {
-    let mut newer: BTreeMap<Ipv4Addr, usize> = BTreeMap::new();
+    let mut newer: BTreeMap<IpAddr, usize> = BTreeMap::new();
     let newest_first = connections.rev().map(|(id, ip)| {
         let newer = newer.entry(ip).or_default();
         *newer += 1;
         (id, ip, members.get(&ip).is_some_and(|registered| *newer <= *registered))
     });
-    let mut connections: Vec<(T, Ipv4Addr, bool)> = newest_first.collect();
+    let mut connections: Vec<(T, IpAddr, bool)> = newest_first.collect();
     connections.reverse();
     gives_way(&connections)
 }
@@ -60,14 +58,21 @@ mod tests {
     fn members(list: &[[u8; 4]]) -> MemberAddresses {
         let mut members = BTreeMap::new();
         for ip in list {
-            *members.entry(Ipv4Addr::from(*ip)).or_default() += 1;
+            *members.entry(IpAddr::from(*ip)).or_default() += 1;
         }
         Rc::new(members)
     }
 
     fn evicted(connections: &[[u8; 4]], registered: &[[u8; 4]]) -> Option<usize> {
-        let connections = connections.iter().enumerate().map(|(id, ip)| (id, Ipv4Addr::from(*ip)));
+        let connections = connections.iter().enumerate().map(|(id, ip)| (id, IpAddr::from(*ip)));
         before_identity(connections, &members(registered))
+    }
+
+    #[test]
+    fn addresses_in_one_56_count_together() {
+        let ips = ["2001:db8:0:100::1", "2001:db8:0:200::1", "2001:db8:0:2ff::2"];
+        let connections = ips.iter().map(|ip| ip.parse().unwrap()).enumerate();
+        assert_eq!(before_identity(connections, &members(&[])), Some(1));
     }
 
     #[test]

@@ -1,7 +1,7 @@
 //! One connection: who it is, what it has said of itself, what it may still spend.
 
 use std::collections::VecDeque;
-use std::net::Ipv4Addr;
+use std::net::IpAddr;
 
 use crate::machine::event::PeerId;
 use crate::machine::status::PeerStatus;
@@ -26,6 +26,8 @@ pub struct Peer {
     pub id: PeerId,
     pub endpoint: Endpoint,
     pub dialled: bool,
+    /// We have dialled only to try the port (`probes.rs`).
+    pub is_probe: bool,
     pub channel: Hash,
     /// Nothing until it has proven who it is.
     pub key: Option<PublicKey>,
@@ -39,7 +41,7 @@ pub struct Peer {
     /// We have it on our dial list in this round, whoever of us dialled.
     pub on_dial_list: bool,
     /// From which address it sees us come.
-    pub sees_us_at: Option<Ipv4Addr>,
+    pub sees_us_at: Option<IpAddr>,
     pub tip: Option<Tip>,
     /// Its wall clock less our monotonic one. Our wall clock is left out, so that we see at once when that is set.
     clock: Option<i128>,
@@ -74,6 +76,7 @@ impl Peer {
             endpoint,
             dialled,
             channel,
+            is_probe: false,
             key: None,
             address: None,
             version: None,

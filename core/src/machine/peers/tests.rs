@@ -1,8 +1,7 @@
 //! Who may stay connected, for how long, and whom we dial when.
 
-use std::collections::BTreeMap;
-
-use super::{BAN_MS, Peers, QUIET_MAX_MS};
+use super::{BAN_MS, Peers, Target};
+use crate::machine::discovery::DialFailure;
 use crate::machine::event::{Effect, Fault, PeerId};
 use crate::machine::event_context::EventContext;
 use crate::machine::fixture::{self, ChainBuilder, Disk, closed, sent};
@@ -13,6 +12,7 @@ use crate::rules::plan::is_on_dial_list;
 use crate::types::clock::{Monotonic, Now, Round};
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::Hash;
+use crate::types::host_port::HostPort;
 use crate::types::key::SecretKey;
 use crate::types::message::{ByeReason, Hello, Message};
 use crate::types::rng::Rng;
@@ -61,9 +61,9 @@ impl Fixture {
     }
 
     fn target(&mut self, numbers: &[u8], rotate_at: u64) {
-        let target = |it: &u8| (fixture::key(*it).public(), Some(fixture::endpoint(*it)));
+        let target = |it: &u8| Target::at(fixture::key(*it).public(), Some(fixture::endpoint(*it)));
         let list = numbers.iter().map(target).collect();
-        self.peers.set_targets(list, Some(Monotonic(rotate_at)));
+        self.peers.set_targets(list, Vec::new(), Monotonic(rotate_at));
     }
 
     fn connect(&mut self, ms: u64, id: u64, number: u8, dialled: bool) -> Vec<(u64, ByeReason)> {
@@ -227,7 +227,7 @@ fn masternode_that_has_us_on_its_dial_list_replaces_one_that_has_not() {
     let rng = Rng::from_text("peers");
     let (network, verifier) = (builder.network.clone(), builder.verifier.clone());
     let mut peers = Peers::new(network, fixture::key(1), verifier, limits, rng);
-    peers.set_round(builder.anchor.clone(), plan, &BTreeMap::new());
+    peers.set_round(builder.anchor.clone(), plan);
     let mut test = Fixture { peers, builder, disk: Disk::default() };
     // The first of them came before all others: by age it would be the one to go.
     assert_eq!(test.connect(1, 1, dialling[0], false), []);
@@ -244,21 +244,14 @@ fn masternode_that_has_us_on_its_dial_list_replaces_one_that_has_not() {
 #[test]
 fn connections_without_hello_are_bounded_and_do_not_displace_a_registered_address() {
     let mut test = Fixture::new(&[]);
-    let (anchor, plan) = (test.builder.anchor.clone(), test.builder.plan(Round(0)));
-    let network = &test.builder.network;
-    let ip = |number| {
-        let address = network.address_of(&fixture::key(number).public());
-        (address, fixture::endpoint(number).ip)
-    };
-    let ips = (1..=9).map(ip).collect();
-    test.peers.set_round(anchor, plan, &ips);
+    test.peers.set_member_ips((1..=9).map(|number| fixture::endpoint(number).ip));
     let silent = |test: &mut Fixture, id: u64, ip: [u8; 4]| {
         let endpoint = Endpoint { ip: ip.into(), port: 1 };
         test.at(0, |_, peers, ctx| {
             peers.connected(ctx, PeerId(id), endpoint, false, Hash([1; 32]));
         });
     };
-    let registered = fixture::endpoint(2).ip.octets();
+    let registered = [10, 0, 0, 2];
     silent(&mut test, 0, registered);
     for id in 1..500 {
         silent(&mut test, id, far(id));
@@ -375,13 +368,16 @@ fn failed_dial_is_tried_again_with_growing_delay() {
     test.target(&[2], 10_000_000);
     let mut ms = 0;
     let mut spread = (u64::MAX, 0);
+    assert_eq!(test.dialled(ms), [fixture::endpoint(2)]);
     for failures in 0..30_u32 {
-        assert_eq!(test.dialled(ms), [fixture::endpoint(2)], "after {failures} failures");
-        test.at(ms, |_, peers, ctx| peers.dial_failed(ctx.now, fixture::endpoint(2)));
-        assert_eq!(test.dialled(ms), []);
-        let wait = 500_u64.saturating_mul(1 << failures.min(20)).min(60_000);
-        let next = test.peers.dialler.wait_of(&fixture::endpoint(2)).0;
-        assert_eq!(test.peers.due().0, next.min(ms + QUIET_MAX_MS), "nothing comes before");
+        test.at(ms, |_, peers, ctx| {
+            peers.dial_failed(ctx, fixture::endpoint(2), DialFailure::Silent)
+        });
+        let wait = 500_u64.saturating_mul(1 << failures.min(20)).min(30_000);
+        let mut next = ms;
+        while next < ms + 2 * wait && test.dialled(next).is_empty() {
+            next = test.peers.due().0;
+        }
         let waited = next - ms;
         assert!((wait * 3 / 4..wait * 5 / 4).contains(&waited), "{failures}: {waited} of {wait}");
         let part = waited * 100 / wait;
@@ -475,7 +471,7 @@ fn clock_counts_as_ahead_when_more_than_half_of_the_dial_list_say_so() {
 fn node_without_a_dial_list_stays_with_those_whom_its_operator_has_named() {
     let mut test = Fixture::new(&[]);
     assert!(test.peers.is_listening(), "it is alone");
-    test.peers.set_entry_points(vec![fixture::endpoint(2)]);
+    test.peers.set_entry_points(vec![HostPort::Ip(fixture::endpoint(2))]);
     assert!(!test.peers.is_listening());
     test.connect(0, 1, 2, true);
     assert!(test.peers.is_listening());

@@ -187,7 +187,7 @@ impl Fixture {
             | Message::Seals { .. }
             | Message::WantState { .. }
             | Message::State { .. }
-            | Message::Endpoints { .. }
+            | Message::Addresses(_)
             | Message::Join(_)
             | Message::Joined { .. }
             | Message::Watch(_)
@@ -274,7 +274,7 @@ fn answer(builder: &ChainBuilder, nature: &Nature, message: &Message) -> Option<
         | Message::Seals { .. }
         | Message::WantState { .. }
         | Message::State { .. }
-        | Message::Endpoints { .. }
+        | Message::Addresses(_)
         | Message::Join(_)
         | Message::Joined { .. }
         | Message::Watch(_)

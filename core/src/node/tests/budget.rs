@@ -58,6 +58,7 @@ impl Fixture {
                 Effect::Close { reason, .. } => self.closed = Some(reason),
                 Effect::Guard(_)
                 | Effect::Dial { .. }
+                | Effect::Resolve { .. }
                 | Effect::Reply { .. }
                 | Effect::Note(_)
                 | Effect::Stop(_) => {}

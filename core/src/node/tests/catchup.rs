@@ -132,6 +132,7 @@ fn open(builder: &ChainBuilder, disk: &Disk, now: Now) -> Node {
         verifier: builder.verifier.clone(),
         limits: Limits::default(),
         listen: fixture::endpoint(30),
+        public: None,
         entry_points: Vec::new(),
         contact: None,
         is_metered: false,
@@ -200,7 +201,10 @@ impl World {
                 Effect::Note(Note::SealConflict { index, ruling }) => {
                     self.conflicts.push((index, ruling));
                 }
-                Effect::Dial { .. } | Effect::Reply { .. } | Effect::Note(_) => {}
+                Effect::Dial { .. }
+                | Effect::Reply { .. }
+                | Effect::Note(_)
+                | Effect::Resolve { .. } => {}
             }
         }
         assert!(

@@ -2,6 +2,7 @@
 //! fourth founder, who talks to the one in the middle.
 
 use super::*;
+use crate::machine::discovery::DialFailure;
 use crate::machine::fixture::ChainBuilder;
 use crate::machine::limits::Limits;
 use crate::machine::note::MissReason;
@@ -42,7 +43,8 @@ impl Line {
                 seen: line.disks[0].signed,
                 verifier: line.verifier.clone(),
                 limits: Limits::default(),
-                listen: fixture::endpoint(number),
+                listen: fixture::LOOPBACK,
+                public: None,
                 entry_points: Vec::new(),
                 contact: None,
                 is_metered: false,
@@ -103,7 +105,10 @@ impl Line {
             Effect::Dial { endpoint } => {
                 let right = u8::try_from(index + 2).expect("few");
                 if index == END || endpoint != fixture::endpoint(right) {
-                    return vec![(index, Event::DialFailed { endpoint })];
+                    return vec![(
+                        index,
+                        Event::DialFailed { endpoint, why: DialFailure::Refused },
+                    )];
                 }
                 let channel = Hash([right; 32]);
                 let far = fixture::endpoint(right - 1);
@@ -121,7 +126,7 @@ impl Line {
             // It answers no ping.
             Effect::Close { peer: STRANGER, .. } => {}
             Effect::Close { .. } | Effect::Stop(_) => panic!("no reason to close: {effect:?}"),
-            Effect::Reply { .. } | Effect::Note(_) => {}
+            Effect::Resolve { .. } | Effect::Reply { .. } | Effect::Note(_) => {}
         }
         Vec::new()
     }

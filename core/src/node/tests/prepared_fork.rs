@@ -41,6 +41,7 @@ impl Fixture {
             verifier: builder.verifier.clone(),
             limits: Limits::default(),
             listen: fixture::endpoint(1),
+            public: None,
             entry_points: Vec::new(),
             contact: None,
             is_metered: false,
@@ -71,6 +72,7 @@ impl Fixture {
                 Effect::Close { .. } | Effect::Stop(_) => panic!("no reason to close: {effect:?}"),
                 Effect::Send { .. }
                 | Effect::Dial { .. }
+                | Effect::Resolve { .. }
                 | Effect::Reply { .. }
                 | Effect::Note(_) => {}
             }

@@ -7,7 +7,7 @@ use std::fmt;
 
 use super::{
     BLOCK_IDS_MAX, BODIES_MAX, HEADERS_MAX, IDS_MAX, LOCATOR_MAX, Message, QUORUM_BYTES_MAX,
-    RECORDS_MAX, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES, VOTES_MAX,
+    SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES, VOTES_MAX,
 };
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::codec::{self, CodecError};
@@ -106,7 +106,7 @@ impl Message {
             Message::State { request, bytes_total, bytes } => {
                 codec::encode(&(request, bytes_total, bytes))
             }
-            Message::Endpoints { yours, records } => codec::encode(&(yours, records)),
+            Message::Addresses(message) => codec::encode(message),
             Message::Join(request) => codec::encode(request),
             Message::Joined { verdict, definition } => codec::encode(&(verdict, definition)),
             Message::Watch(message) => codec::encode(message),
@@ -198,8 +198,7 @@ impl Message {
                 let (request, bytes_total, bytes) = codec::decode(body, max)?;
                 Message::State { request, bytes_total, bytes }
             }
-            26 => codec::decode(body, max)
-                .map(|(yours, records)| Message::Endpoints { yours, records })?,
+            26 => Message::Addresses(codec::decode(body, max)?),
             27 => Message::Join(codec::decode(body, max)?),
             28 => codec::decode(body, max)
                 .map(|(verdict, definition)| Message::Joined { verdict, definition })?,
@@ -227,7 +226,7 @@ impl Message {
             Message::Prepared(quorum) => fits(quorum),
             Message::Seals { seals, .. } => seals.len() <= SEALS_MAX && seals.iter().all(seal_fits),
             Message::State { bytes, .. } => bytes.len() <= STATE_PART_BYTES,
-            Message::Endpoints { records, .. } => records.len() <= RECORDS_MAX,
+            Message::Addresses(message) => message.is_within_limits(),
             Message::Watch(message) => match &**message {
                 WatchMessage::Entrust(order) => order.watchers.len() <= WATCHERS_MAX,
                 WatchMessage::Search { .. } | WatchMessage::LifeSign(_) | WatchMessage::Told(_) => {

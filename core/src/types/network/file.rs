@@ -15,6 +15,7 @@ use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::{Clock, Round, Timestamp};
 use crate::types::codec;
 use crate::types::hash::hash;
+use crate::types::host_port::{HostPort, PEERS_MAX};
 use crate::types::key::PublicKey;
 use crate::types::name::Name;
 
@@ -38,6 +39,8 @@ struct NetworkFile {
     #[serde(default)]
     first_round: Round,
     source: Source,
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    peers: Vec<HostPort>,
     #[serde(default)]
     constants: Constants,
     #[serde(default)]
@@ -120,6 +123,7 @@ pub(super) fn from_definition(bytes: &[u8]) -> Result<Network, NetworkError> {
         parameters: definition.parameters,
         ledger: definition.ledger,
         founders: definition.founders.into_iter().map(founder).collect(),
+        peers: Vec::new(),
         checkpoint: Vec::new(),
     })
 }
@@ -155,6 +159,7 @@ fn file_of(network: &Network) -> NetworkFile {
         constants: network.constants.clone(),
         parameters: network.parameters,
         ledger: (network.source == Source::Ledger).then(|| network.ledger.clone()),
+        peers: network.peers.clone(),
         founders: network.founders.clone(),
         checkpoint: network.checkpoints.iter().map(listed::Entry::from).collect(),
     }
@@ -168,6 +173,10 @@ fn checked(file: NetworkFile) -> Result<Network, NetworkError> {
     check_ledger(&file).map_err(|bound| value(None, bound))?;
     check_founders(&file.founders)?;
     check_listed(&file)?;
+    if file.peers.len() > PEERS_MAX {
+        let why = format!("{} are given, and {PEERS_MAX} are possible", file.peers.len());
+        return Err(NetworkError::Value { key: "peers", item: None, why });
+    }
     let clock = Clock {
         origin: Timestamp::from_secs(file.origin),
         slot_ms: file.slot_seconds * 1000,
@@ -184,6 +193,7 @@ fn checked(file: NetworkFile) -> Result<Network, NetworkError> {
         parameters: file.parameters,
         ledger: file.ledger.unwrap_or_default(),
         founders: file.founders,
+        peers: file.peers,
         checkpoints: file.checkpoint.into_iter().map(Listed::from).collect(),
         parameters_known: u16::try_from(Parameter::ALL.len()).expect("they are few"),
     };

@@ -48,6 +48,7 @@ fn opened(network: &Network) -> Status {
         verifier: Verifier::default(),
         limits: Limits::default(),
         listen: network.founders[0].endpoint.unwrap(),
+        public: None,
         entry_points: Vec::new(),
         contact: None,
         is_metered: false,

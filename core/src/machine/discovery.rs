@@ -1,0 +1,97 @@
+//! Facts about the way to other nodes that only the driver can find out: it asks the system, name servers and the router.
+
+use std::fmt;
+use std::net::IpAddr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::types::endpoint::{Endpoint, Family};
+use crate::types::host_port::HostName;
+
+/// Something that the driver has found out. It may report the same fact again and again.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Discovery {
+    /// The result of a lookup that the core has asked for. There are no addresses if it has failed.
+    Resolved { name: HostName, ips: Vec<IpAddr> },
+    /// A node in the local network says that it listens here.
+    Neighbour(Endpoint),
+    /// How this machine is connected in one family. Nothing if it has no route to the internet.
+    Uplink(Family, Option<Uplink>),
+}
+
+/// The connection of this machine with its router.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Uplink {
+    /// The address from which this machine sends.
+    pub local: IpAddr,
+    pub mapping: Mapping,
+}
+
+/// The result of asking the router to let connections to our port through.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Mapping {
+    /// The operator does not want it, or there is no router.
+    NotAsked,
+    NoAnswer,
+    Refused,
+    /// The router forwards this outer endpoint to us.
+    Granted(Endpoint),
+}
+
+/// Why a dial did not lead to a connection.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum DialFailure {
+    /// The machine is there, and nothing listens on the port.
+    Refused,
+    /// Nothing came back.
+    Silent,
+    /// This machine has no route there, so no packet was sent.
+    NoRoute,
+    /// This machine has no socket left, so no packet was sent.
+    Busy,
+    /// A node of another network or of another version of the protocol answered.
+    Incompatible,
+    /// Something accepted the connection and did not finish the handshake.
+    Handshake,
+}
+
+impl DialFailure {
+    /// Its name in JSON and counters.
+    pub fn code(self) -> &'static str {
+        match self {
+            DialFailure::Refused => "refused",
+            DialFailure::Silent => "unreachable",
+            DialFailure::NoRoute => "no_route",
+            DialFailure::Busy => "busy",
+            DialFailure::Incompatible => "incompatible",
+            DialFailure::Handshake => "handshake",
+        }
+    }
+}
+
+impl fmt::Display for DialFailure {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            DialFailure::Refused => "nothing listens there",
+            DialFailure::Silent => "no answer: off, or its port is closed",
+            DialFailure::NoRoute => "this machine has no route there",
+            DialFailure::Busy => "this machine cannot open another connection",
+            DialFailure::Incompatible => {
+                "it has another network or another version of the protocol"
+            }
+            DialFailure::Handshake => "it did not finish the handshake",
+        })
+    }
+}
+
+impl fmt::Display for Mapping {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Mapping::NotAsked => f.write_str("no router was asked to open it"),
+            Mapping::NoAnswer => f.write_str("the router does not answer PCP or NAT-PMP"),
+            Mapping::Refused => f.write_str("the router refuses to open it"),
+            Mapping::Granted(outer) => write!(f, "the router forwards {outer}"),
+        }
+    }
+}

@@ -1,0 +1,115 @@
+//! How our dials to one endpoint went, and how long we wait before the next one.
+
+use crate::machine::discovery::DialFailure;
+use crate::types::clock::Monotonic;
+use crate::types::key::PublicKey;
+use crate::types::message::ByeReason;
+use crate::types::rng::Rng;
+
+/// After a failure we wait. The wait doubles within these bounds, with jitter.
+const WAIT_MIN_MS: u64 = 500;
+pub const WAIT_MAX_MS: u64 = 30_000;
+/// A connection that stood for this long was a success. One that ends sooner, as with a peer that has banned us, is one more failure.
+const STOOD_MS: u64 = 60_000;
+/// If the driver has not said after this time what became of a dial, it is over.
+const DIAL_MS: u64 = 60_000;
+/// The wait for an endpoint that has led to a node with which we are connected otherwise. Each dial may replace that connection.
+const OCCUPIED_MS: u64 = 6 * 3_600_000;
+
+/// How often an endpoint is tried. `dialler.rs` says which pace is for what.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Pace {
+    /// At least every 30 s.
+    Urgent,
+    /// Like that at first, and less often the longer it fails.
+    Fading,
+    /// Only as often as the ration of its member allows.
+    Rationed,
+}
+
+/// How a dial, or the connection that came of it, has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Ending {
+    Failed(DialFailure),
+    /// With the reason, if one side has given one.
+    Closed(Option<ByeReason>),
+}
+
+/// Our dials to one endpoint.
+#[derive(Debug, Default)]
+pub struct Attempt {
+    /// When the dial began that is under way.
+    pub dialled_at: Option<Monotonic>,
+    /// The key that has answered here last.
+    pub answered: Option<PublicKey>,
+    ending: Option<Ending>,
+    pub failing_since: Option<Monotonic>,
+    ended_at: Monotonic,
+    wait_ms: u64,
+    jittered_ms: u64,
+}
+
+impl Attempt {
+    /// Whether a dial is under way, or its connection waits for the hello.
+    pub fn is_dialling(&self, now: Monotonic) -> bool {
+        self.dialled_at.is_some_and(|at| now < at.plus(DIAL_MS))
+    }
+
+    /// The dial has failed, or its connection has ended, which had been ready since `ready`.
+    pub fn end(&mut self, now: Monotonic, ending: Ending, ready: Option<Monotonic>, rng: &mut Rng) {
+        if ready.is_some_and(|since| now.since(since) >= STOOD_MS) {
+            self.wait_ms = 0;
+        }
+        self.dialled_at = None;
+        self.failing_since.get_or_insert(now);
+        (self.ending, self.ended_at) = (Some(ending), now);
+        self.wait_ms = (self.wait_ms * 2).clamp(WAIT_MIN_MS, WAIT_MAX_MS);
+        self.jittered_ms = self.wait_ms * 3 / 4 + rng.below(self.wait_ms / 2);
+    }
+
+    /// Lets the next dial come at once.
+    pub fn skip_wait(&mut self) {
+        (self.ended_at, self.wait_ms, self.jittered_ms) = (Monotonic(0), 0, 0);
+        // The endpoint may have been our own.
+        self.answered = None;
+    }
+
+    /// Why we are not connected here with the member that we expect: a code and a sentence.
+    pub fn why(&self, expected: Option<PublicKey>) -> (&'static str, String) {
+        let is_other =
+            self.answered.zip(expected).is_some_and(|(answered, expected)| answered != expected);
+        match self.ending {
+            Some(Ending::Failed(why)) => (why.code(), why.to_string()),
+            _ if is_other => ("other_node", "another node answers there".to_owned()),
+            Some(Ending::Closed(Some(reason))) => (reason.code(), format!("closed: {reason}")),
+            Some(Ending::Closed(None)) => ("gone", "the connection broke".to_owned()),
+            None => ("untried", "no dial has ended yet".to_owned()),
+        }
+    }
+
+    /// The node here has proven this key.
+    pub fn answer(&mut self, key: PublicKey) {
+        (self.dialled_at, self.answered, self.ending) = (None, Some(key), None);
+    }
+
+    /// The earliest time of the next dial. `is_unwanted` says with whom we want no new connection.
+    pub fn due(&self, pace: Pace, is_unwanted: &dyn Fn(&PublicKey) -> bool) -> Monotonic {
+        let has_failed = matches!(self.ending, Some(Ending::Failed(_)));
+        if !has_failed && self.answered.as_ref().is_some_and(is_unwanted) {
+            return self.ended_at.plus(OCCUPIED_MS);
+        }
+        let faded_ms =
+            self.failing_since.map_or(0, |since| faded_wait_ms(self.ended_at.since(since)));
+        self.ended_at.plus(match pace {
+            Pace::Urgent => self.jittered_ms,
+            Pace::Fading => faded_ms.max(self.jittered_ms),
+            // A ration has few dials, and they should not all be gone after four seconds.
+            Pace::Rationed => faded_ms.max(20 * self.jittered_ms),
+        })
+    }
+}
+
+/// The wait after something has failed for this long: a minute for each hour, and six hours at most.
+pub fn faded_wait_ms(failing_ms: u64) -> u64 {
+    (failing_ms / 60).min(6 * 3_600_000)
+}

@@ -1,0 +1,83 @@
+//! Remembers the IP addresses of host names, and has a name looked up again while nobody answers there.
+//!
+//! The driver asks the name server. Nothing here waits for its answer, which may be late, wrong or missing.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+
+use super::attempt::faded_wait_ms;
+use crate::types::clock::Monotonic;
+use crate::types::endpoint::{Endpoint, Family};
+use crate::types::host_port::{HostName, HostPort};
+
+/// The least time between two lookups of one name.
+const PAUSE_MS: u64 = 10_000;
+/// How many addresses of each family we take from an answer.
+const IPS_MAX: usize = 2;
+
+/// The names that we have asked for.
+#[derive(Debug, Default)]
+pub struct Lookups(BTreeMap<HostName, Lookup>);
+
+#[derive(Debug, Default)]
+struct Lookup {
+    /// From the last lookup that has found any. Empty if all have failed, and nothing before the first answer.
+    ips: Option<Vec<IpAddr>>,
+    /// When we first and last asked, since somebody has answered there.
+    asked: Option<(Monotonic, Monotonic)>,
+}
+
+impl Lookups {
+    /// The endpoints of a host, as far as they are known.
+    pub fn endpoints(&self, host: &HostPort) -> impl Iterator<Item = Endpoint> {
+        let ips = host.name().and_then(|name| self.0.get(name)?.ips.as_ref());
+        let found = ips.into_iter().flatten().map(|ip| Endpoint { ip: *ip, port: host.port() });
+        host.endpoint().into_iter().chain(found)
+    }
+
+    /// Whether a lookup of this name has ended.
+    pub fn has_answer(&self, name: &HostName) -> bool {
+        self.0.get(name).is_some_and(|lookup| lookup.ips.is_some())
+    }
+
+    /// When to look a name up next.
+    pub fn due(&self, name: &HostName, is_urgent: bool) -> Monotonic {
+        let Some((first, last)) = self.0.get(name).and_then(|it| it.asked) else {
+            return Monotonic(0);
+        };
+        let faded_ms = if is_urgent { 0 } else { faded_wait_ms(last.since(first)) };
+        last.plus(faded_ms.max(PAUSE_MS))
+    }
+
+    /// We have asked the driver for a name.
+    pub fn asked(&mut self, name: &HostName, now: Monotonic) {
+        self.0.entry(name.clone()).or_default().asked.get_or_insert((now, now)).1 = now;
+    }
+
+    /// Takes the driver's answer. If the lookup has failed, the old addresses stay.
+    pub fn resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
+        let Some(lookup) = self.0.get_mut(name) else { return };
+        let usable = |family: Family| {
+            let fits = move |ip: &IpAddr| {
+                Family::of(*ip) == family && Endpoint { ip: *ip, port: 1 }.is_dialable()
+            };
+            ips.iter().copied().filter(fits).take(IPS_MAX)
+        };
+        let ips: Vec<IpAddr> = Family::BOTH.into_iter().flat_map(usable).collect();
+        if !ips.is_empty() || lookup.ips.is_none() {
+            lookup.ips = Some(ips);
+        }
+    }
+
+    /// The member with this name was connected until now. So the pauses between lookups are short again.
+    pub fn restart(&mut self, name: &HostName, now: Monotonic) {
+        if let Some((first, _)) = self.0.get_mut(name).and_then(|lookup| lookup.asked.as_mut()) {
+            *first = now;
+        }
+    }
+
+    /// Forgets all names but those of these hosts.
+    pub fn retain(&mut self, hosts: &[HostPort]) {
+        self.0.retain(|name, _| hosts.iter().any(|host| host.name() == Some(name)));
+    }
+}

@@ -1,0 +1,143 @@
+//! How often the dialler tries endpoints at which nobody answers, over days and weeks.
+
+use super::*;
+use crate::machine::event::Effect;
+use crate::machine::fixture::{endpoint, key};
+use crate::machine::tables::Batch;
+
+const MINUTE: u64 = 60_000;
+const DAY: u64 = 24 * 60 * MINUTE;
+
+/// A dialler with members 2 to 5 on its list. All its dials fail.
+struct Fixture {
+    dialler: Dialler,
+    connected: Vec<PublicKey>,
+    now: Monotonic,
+    lookups: usize,
+    rng: Rng,
+}
+
+impl Fixture {
+    fn new(connected: &[u8]) -> Fixture {
+        let mut dialler = Dialler::default();
+        let list = (2..=5).map(|it| Target::at(key(it).public(), Some(endpoint(it))));
+        dialler.set_targets(list.collect(), Vec::new(), Monotonic(0));
+        let connected = connected.iter().map(|it| key(*it).public()).collect();
+        Fixture { dialler, connected, now: Monotonic(1), lookups: 0, rng: Rng::from_text("dial") }
+    }
+
+    /// Member 2 says that it is here.
+    fn claim(&mut self, host: HostPort) {
+        self.dialler.list[0].hosts = vec![host];
+        self.dialler.forget_unused();
+    }
+
+    /// The dials within the next so many milliseconds.
+    fn pass(&mut self, ms: u64) -> Vec<Endpoint> {
+        let (until, mut dials) = (self.now.plus(ms), Vec::new());
+        let is_unwanted = &|key: &PublicKey| self.connected.contains(key);
+        let present =
+            Connections { members: self.connected.len(), is_unwanted, is_in_use: &|_| false };
+        while self.now < until {
+            let mut out = Outbox::default();
+            let mut next = self.dialler.dial(self.now, &present, &mut out);
+            for effect in out.take(Batch::default()) {
+                self.lookups += usize::from(matches!(effect, Effect::Resolve { .. }));
+                if let Effect::Dial { endpoint } = effect {
+                    let silent = Ending::Failed(DialFailure::Silent);
+                    self.dialler.ended(endpoint, silent, self.now, None, &mut self.rng);
+                    dials.push(endpoint);
+                    next = self.now.plus(1);
+                }
+            }
+            self.now = next.min(until);
+        }
+        dials
+    }
+}
+
+#[test]
+fn member_that_is_away_for_weeks_costs_a_few_dials_a_day() {
+    let mut test = Fixture::new(&[3, 4, 5]);
+    // It has invited us, so its endpoint is in our configuration, too.
+    test.dialler.set_named(vec![HostPort::Ip(endpoint(2))]);
+    let days: Vec<usize> = (0..21).map(|_| test.pass(DAY).len()).collect();
+    println!("dials on each day of an absence: {days:?}");
+    assert_eq!(days[20], 4);
+    test.dialler.lost(&key(2).public(), test.now);
+    assert!(!test.pass(MINUTE).is_empty(), "it was back for a moment");
+}
+
+#[test]
+fn node_in_a_minority_keeps_trying_twice_a_minute() {
+    for connected in [&[][..], &[3]] {
+        let mut test = Fixture::new(connected);
+        test.pass(DAY);
+        assert!(test.pass(40_000).contains(&endpoint(2)));
+    }
+}
+
+#[test]
+fn member_cannot_aim_us_at_a_victim_by_naming_ever_new_ports() {
+    for connected in [&[3][..], &[3, 4, 5]] {
+        let mut test = Fixture::new(connected);
+        let victim = endpoint(99).ip;
+        let mut hits = 0;
+        for port in 1..=8_640 {
+            test.claim(HostPort::Ip(Endpoint { ip: victim, port }));
+            hits += test.pass(10_000).iter().filter(|it| it.ip == victim).count();
+        }
+        assert_eq!(hits, 8 + 5, "a full ration, and one more every four hours");
+        assert!(test.dialler.attempts.len() <= 4);
+    }
+}
+
+#[test]
+fn new_address_is_tried_at_once_although_the_last_one_never_answered() {
+    let mut test = Fixture::new(&[3, 4, 5]);
+    test.claim(HostPort::Ip(endpoint(98)));
+    test.pass(DAY - MINUTE);
+    test.claim(HostPort::Ip(endpoint(99)));
+    assert_eq!(test.pass(1), [endpoint(99)]);
+}
+
+#[test]
+fn name_is_looked_up_again_while_nobody_answers_and_few_of_its_addresses_count() {
+    let mut test = Fixture::new(&[3, 4, 5]);
+    let host: HostPort = "anna.example.org:1".parse().unwrap();
+    test.claim(host.clone());
+    assert_eq!((test.pass(MINUTE), test.lookups), (Vec::new(), 6));
+    let many: Vec<IpAddr> = (50..250).map(|number| endpoint(number).ip).collect();
+    test.dialler.resolved(host.name().unwrap(), &many);
+    test.dialler.resolved(host.name().unwrap(), &[]);
+    assert_eq!(test.pass(1_000), [endpoint(50), endpoint(51)]);
+}
+
+#[test]
+fn entry_points_are_dialled_while_somebody_is_missing() {
+    for (connected, expected) in [(&[2, 3, 4, 5][..], &[][..]), (&[3, 4, 5], &[2, 8, 9])] {
+        let mut test = Fixture::new(connected);
+        test.dialler.set_named([8, 2, 3].map(|it| HostPort::Ip(endpoint(it))).to_vec());
+        test.dialler.add_neighbour(endpoint(9), test.now);
+        assert_eq!(test.pass(100), expected.iter().map(|it| endpoint(*it)).collect::<Vec<_>>());
+    }
+}
+
+#[test]
+fn second_way_to_a_connected_member_is_not_dialled_again_and_again() {
+    let mut test = Fixture::new(&[3]);
+    test.dialler.set_named(vec![HostPort::Ip(endpoint(8))]);
+    test.dialler.answered(endpoint(8), key(3).public());
+    test.dialler.ended(endpoint(8), Ending::Closed(None), test.now, None, &mut test.rng);
+    assert!(!test.pass(60 * MINUTE).contains(&endpoint(8)));
+    test.connected.clear();
+    assert!(test.pass(1).contains(&endpoint(8)));
+}
+
+#[test]
+fn test_partner_cannot_have_us_connect_to_another_member() {
+    let mut dialler = Dialler::default();
+    dialler.set_test_partners(vec![Target::at(key(2).public(), Some(endpoint(3)))]);
+    assert!(dialler.may_answer(&endpoint(3), &key(2).public()));
+    assert!(!dialler.may_answer(&endpoint(3), &key(3).public()));
+}

@@ -1,0 +1,109 @@
+//! Tries the port of a member that has asked for it, and tells the member what we found (`docs/protocol.md` §18).
+//!
+//! We are connected with that member already, and a second connection between two nodes would replace the first. So a probe never says
+//! hello. It only reads the hello of the other side, which proves who listens there, and then closes.
+
+use std::collections::BTreeMap;
+
+use super::Peers;
+use crate::machine::discovery::DialFailure;
+use crate::machine::event::PeerId;
+use crate::machine::event_context::EventContext;
+use crate::types::clock::Monotonic;
+use crate::types::endpoint::{Endpoint, Family};
+use crate::types::key::PublicKey;
+use crate::types::message::{ByeReason, Hello, Message};
+use crate::types::peer_record::{AddressMessage, PortState};
+
+/// The most probes under way. They must leave room for our own dials.
+const PROBES_MAX: usize = 8;
+/// A member has to wait this long between two requests for one family. While half of the probes are taken, it has to wait much longer:
+/// so members that ask all the time leave the other half to those that ask rarely.
+const PAUSE_MS: u64 = 5_000;
+const CROWDED_PAUSE_MS: u64 = 4 * 60_000;
+
+/// The probes under way, and recent requests.
+#[derive(Default)]
+pub struct Probes {
+    /// The member for whom we try each endpoint.
+    running: BTreeMap<Endpoint, PublicKey>,
+    /// When we last began a probe for a member, in each family.
+    begun_at: BTreeMap<(PublicKey, Family), Monotonic>,
+}
+
+impl Probes {
+    /// Whether our dial to this endpoint is a probe.
+    pub fn has(&self, endpoint: &Endpoint) -> bool {
+        self.running.contains_key(endpoint)
+    }
+}
+
+impl Peers {
+    /// A member asks us to try an endpoint. If we do not, it gets no answer.
+    pub(crate) fn probe(&mut self, ctx: &mut EventContext, from: PeerId, endpoint: Endpoint) {
+        let Some((key, ip)) = self.get(from).and_then(|it| Some((it.key?, it.endpoint.ip))) else {
+            return;
+        };
+        let (now, probes) = (ctx.now.mono, &mut self.probes);
+        probes.begun_at.retain(|_, at| now < at.plus(CROWDED_PAUSE_MS));
+        let asker = (key, endpoint.family());
+        let is_crowded = 2 * probes.running.len() >= PROBES_MAX;
+        let is_too_soon =
+            probes.begun_at.get(&asker).is_some_and(|at| is_crowded || now < at.plus(PAUSE_MS));
+        // Of two dials to one endpoint we could not tell which is the probe.
+        let is_taken = probes.has(&endpoint) || self.dialler.is_dialling(&endpoint, now);
+        if !endpoint.is_dialable() || is_too_soon || is_taken || probes.running.len() >= PROBES_MAX
+        {
+            return;
+        }
+        // Any other address than the one from which it asks may be that of a victim.
+        if endpoint.ip != ip && !self.dialler.ration_probe(key, endpoint, now) {
+            return;
+        }
+        probes.begun_at.insert(asker, now);
+        probes.running.insert(endpoint, key);
+        ctx.out.dial(endpoint);
+    }
+
+    /// The other side of a probe has said who it is.
+    pub(super) fn probe_greeted(&mut self, ctx: &mut EventContext, id: PeerId, hello: &Hello) {
+        let Some(peer) = self.peers.get(&id) else { return };
+        let endpoint = peer.endpoint;
+        let is_asker = self.probes.running.get(&endpoint) == Some(&hello.key)
+            && hello.is_signed(&self.network.id(), (&peer.channel, false), &self.verifier);
+        if is_asker {
+            self.dialler.refund_probe(hello.key, endpoint);
+        }
+        let found = if is_asker { PortState::Open } else { PortState::OtherNode };
+        self.end_probe(ctx, endpoint, Some(found));
+        self.close(ctx, id, ByeReason::Probe);
+    }
+
+    /// The dial of a probe has failed.
+    pub(super) fn probe_failed(
+        &mut self,
+        ctx: &mut EventContext,
+        endpoint: Endpoint,
+        why: DialFailure,
+    ) {
+        let found = match why {
+            DialFailure::Refused | DialFailure::Silent => Some(PortState::Closed),
+            DialFailure::Incompatible => Some(PortState::OtherNode),
+            DialFailure::NoRoute | DialFailure::Busy | DialFailure::Handshake => None,
+        };
+        self.end_probe(ctx, endpoint, found);
+    }
+
+    /// Ends a probe, and tells the member the result if there is one.
+    pub(super) fn end_probe(
+        &mut self,
+        ctx: &mut EventContext,
+        endpoint: Endpoint,
+        found: Option<PortState>,
+    ) {
+        let asker = self.probes.running.remove(&endpoint).and_then(|key| self.member(&key));
+        if let Some((asker, found)) = asker.zip(found) {
+            ctx.out.send(asker, Message::Addresses(AddressMessage::Probed(endpoint, found)));
+        }
+    }
+}

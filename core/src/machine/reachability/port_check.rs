@@ -1,0 +1,120 @@
+//! Finds out whether our port is open, by asking other members to connect to it.
+//!
+//! Waiting for connections does not tell: in a small network we may have dialled everybody ourselves. The router does not tell either: its
+//! owner may have forwarded the port by hand, or the provider may block it. So we ask up to three members outside our home to *probe* it
+//! (`peers/probes.rs` is their side). They may lie, and their own line may be at fault. So the port is open if one of them says so and
+//! a connection did arrive. It is closed if more than half of them say so. Otherwise we do not know.
+
+use std::collections::BTreeMap;
+
+use crate::machine::address_book::AddressBook;
+use crate::machine::event::PeerId;
+use crate::machine::event_context::EventContext;
+use crate::machine::peers::{Peer, Peers};
+use crate::types::clock::Monotonic;
+use crate::types::endpoint::{Endpoint, Family, is_public, subnet};
+use crate::types::host_port::HostPort;
+use crate::types::message::Message;
+use crate::types::peer_record::{AddressMessage, PortState};
+
+/// How many members are asked.
+const HELPERS: usize = 3;
+/// A member is asked only after it has been connected for this long. By then others are connected, too, and it does not decide alone.
+const SETTLED_MS: u64 = 3_000;
+/// How long the answers may take.
+const ANSWER_MS: u64 = 15_000;
+/// The pause between checks while the port is open.
+const OPEN_PAUSE_MS: u64 = 60 * 60_000;
+/// Otherwise the pause doubles within these bounds. An owner who opens the port sees the result after five minutes at most.
+const PAUSE_MIN_MS: u64 = 10_000;
+const PAUSE_MAX_MS: u64 = 5 * 60_000;
+
+/// The checks of one endpoint.
+pub struct PortCheck {
+    pub endpoint: Endpoint,
+    /// The result of the last check that had one.
+    pub state: Option<PortState>,
+    /// The members that we have asked, and their answers. Empty between two checks.
+    answers: BTreeMap<PeerId, Option<PortState>>,
+    asked_at: Monotonic,
+    pause_ms: u64,
+    /// How many members were asked so far. The next check begins with the next one.
+    turn: usize,
+}
+
+impl PortCheck {
+    /// For an endpoint that nobody has tried yet.
+    pub fn new(endpoint: Endpoint) -> PortCheck {
+        PortCheck {
+            endpoint,
+            state: None,
+            answers: BTreeMap::new(),
+            asked_at: Monotonic(0),
+            pause_ms: 0,
+            turn: 0,
+        }
+    }
+
+    /// Begins or ends a check, if that is due.
+    pub fn tick(&mut self, ctx: &mut EventContext, peers: &Peers, book: &AddressBook) {
+        let passed_ms = ctx.now.mono.since(self.asked_at);
+        if self.answers.is_empty() {
+            if passed_ms >= self.pause_ms {
+                self.ask(ctx, peers, book);
+            }
+        } else if passed_ms >= ANSWER_MS || self.answers.values().all(Option::is_some) {
+            self.judge(peers);
+        }
+    }
+
+    /// Takes an answer, if we have asked this peer.
+    pub fn answered(&mut self, by: PeerId, found: PortState) {
+        self.answers.entry(by).and_modify(|answer| *answer = Some(found));
+    }
+
+    fn ask(&mut self, ctx: &mut EventContext, peers: &Peers, book: &AddressBook) {
+        let able: Vec<&Peer> = peers.ready().filter(|peer| self.can_help(peer, book)).collect();
+        let since = able.iter().filter_map(|peer| peer.ready_since()).min();
+        if since.is_none_or(|since| ctx.now.mono < since.plus(SETTLED_MS)) {
+            return;
+        }
+        let helpers = able.iter().cycle().skip(self.turn % able.len()).take(HELPERS);
+        self.answers = helpers.map(|peer| (peer.id, None)).collect();
+        (self.asked_at, self.turn) = (ctx.now.mono, self.turn.wrapping_add(HELPERS));
+        let request = Message::Addresses(AddressMessage::Probe(self.endpoint));
+        ctx.out.broadcast(self.answers.keys().copied().collect(), request);
+    }
+
+    /// Whether a peer is a member whose probe would come the way that other members come.
+    fn can_help(&self, peer: &Peer, book: &AddressBook) -> bool {
+        let Some(key) = peer.key.filter(|_| peer.masternode) else { return false };
+        let said = book.hosts_of(&key).iter().filter_map(HostPort::endpoint);
+        let (ours, family) = (self.endpoint.ip, self.endpoint.family());
+        let theirs = [peer.endpoint].into_iter().chain(said).find(|it| it.family() == family);
+        theirs.is_some_and(|Endpoint { ip, .. }| match (is_public(ours), family) {
+            (false, _) => !is_public(ip) && !is_public(peer.endpoint.ip),
+            (true, Family::V4) => is_public(ip) && ip != ours,
+            (true, Family::V6) => is_public(ip) && subnet(ip) != subnet(ours),
+        })
+    }
+
+    fn judge(&mut self, peers: &Peers) {
+        let answers = std::mem::take(&mut self.answers);
+        let count = |state: PortState| answers.values().filter(|it| **it == Some(state)).count();
+        let has_arrived = peers.accepted_at(self.endpoint.family()) >= Some(self.asked_at);
+        if count(PortState::Open) > 0 && has_arrived {
+            (self.state, self.pause_ms) = (Some(PortState::Open), OPEN_PAUSE_MS);
+            return;
+        }
+        let bad = [PortState::Closed, PortState::OtherNode]
+            .into_iter()
+            .find(|it| 2 * count(*it) > answers.len());
+        if self.state == Some(PortState::Open) {
+            // Before we complain about a port that was open, we ask other members.
+            (self.state, self.pause_ms) = (None, PAUSE_MIN_MS);
+        } else {
+            self.state = bad.or(self.state);
+            self.pause_ms = (2 * self.pause_ms).clamp(PAUSE_MIN_MS, PAUSE_MAX_MS);
+        }
+    }
+}

@@ -1,0 +1,180 @@
+//! Where a node can be reached, as people say it: by an IP address or by a host name, with a port.
+
+use std::fmt;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr};
+use std::str::FromStr;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
+
+use super::endpoint::Endpoint;
+
+/// The most entries in `peers`, in a configuration or in a network file.
+pub const PEERS_MAX: usize = 16;
+/// The longest host name, in bytes. DNS allows twice as much, but three names must fit into an invitation.
+const NAME_MAX: usize = 128;
+
+/// A name for DNS or mDNS in small letters, such as `anna.example.org` or `hypernode-ab12.local`.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub struct HostName(String);
+
+/// An endpoint, or a host name with a port. Parsing and decoding refuse one that cannot be dialled.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum HostPort {
+    Ip(Endpoint),
+    Name(HostName, u16),
+}
+
+/// A text that is no host with a port.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct HostPortError;
+
+/// The binary form. It has one tag where [`HostPort`] and [`IpAddr`] would have two, which keeps invitations short.
+#[derive(Serialize, Deserialize)]
+enum Encoded {
+    V4(Ipv4Addr, u16),
+    V6(Ipv6Addr, u16),
+    Name(String, u16),
+}
+
+impl HostName {
+    /// The name as text.
+    pub fn as_str(&self) -> &str {
+        &self.0
+    }
+}
+
+impl HostPort {
+    /// Its port.
+    pub fn port(&self) -> u16 {
+        match self {
+            HostPort::Ip(Endpoint { port, .. }) | HostPort::Name(_, port) => *port,
+        }
+    }
+
+    /// The endpoint, unless it has to be looked up.
+    pub fn endpoint(&self) -> Option<Endpoint> {
+        match self {
+            HostPort::Ip(endpoint) => Some(*endpoint),
+            HostPort::Name(..) => None,
+        }
+    }
+
+    /// The name, if it has one.
+    pub fn name(&self) -> Option<&HostName> {
+        match self {
+            HostPort::Ip(_) => None,
+            HostPort::Name(name, _) => Some(name),
+        }
+    }
+
+    fn of_ip(ip: IpAddr, port: u16) -> Result<HostPort, HostPortError> {
+        Some(Endpoint { ip, port })
+            .filter(Endpoint::is_dialable)
+            .map(HostPort::Ip)
+            .ok_or(HostPortError)
+    }
+
+    fn of_name(name: String, port: u16) -> Result<HostPort, HostPortError> {
+        let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
+        let is_label = |label: &str| {
+            (1..=63).contains(&label.len())
+                && !label.starts_with('-')
+                && label.bytes().all(is_allowed)
+        };
+        // The C library would read 192.168.1 or 0x7f000001 as an IP address.
+        let last = name.rsplit('.').next().unwrap_or_default();
+        let is_number = last.starts_with("0x") || last.bytes().all(|byte| byte.is_ascii_digit());
+        let is_valid =
+            port > 0 && name.len() <= NAME_MAX && name.split('.').all(is_label) && !is_number;
+        is_valid.then_some(HostPort::Name(HostName(name), port)).ok_or(HostPortError)
+    }
+}
+
+impl FromStr for HostPort {
+    type Err = HostPortError;
+
+    fn from_str(text: &str) -> Result<HostPort, HostPortError> {
+        if let Ok(Endpoint { ip, port }) = text.parse() {
+            return HostPort::of_ip(ip, port);
+        }
+        let (name, port) = text.split_once(':').ok_or(HostPortError)?;
+        let name = name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
+        HostPort::of_name(name, port.parse().map_err(|_| HostPortError)?)
+    }
+}
+
+impl fmt::Display for HostPort {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            HostPort::Ip(endpoint) => endpoint.fmt(f),
+            HostPort::Name(name, port) => write!(f, "{}:{port}", name.0),
+        }
+    }
+}
+
+impl fmt::Display for HostPortError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("write a host and a port, such as anna.example.org:6969, 203.0.113.1:6969 or [2001:db8::1]:6969")
+    }
+}
+
+impl std::error::Error for HostPortError {}
+
+impl Serialize for HostPort {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        if serializer.is_human_readable() {
+            return serializer.collect_str(self);
+        }
+        let encoded = match self.clone() {
+            HostPort::Ip(Endpoint { ip: IpAddr::V4(ip), port }) => Encoded::V4(ip, port),
+            HostPort::Ip(Endpoint { ip: IpAddr::V6(ip), port }) => Encoded::V6(ip, port),
+            HostPort::Name(name, port) => Encoded::Name(name.0, port),
+        };
+        encoded.serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for HostPort {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<HostPort, D::Error> {
+        if deserializer.is_human_readable() {
+            return String::deserialize(deserializer)?.parse().map_err(de::Error::custom);
+        }
+        let checked = match Encoded::deserialize(deserializer)? {
+            Encoded::V4(ip, port) => HostPort::of_ip(ip.into(), port),
+            Encoded::V6(ip, port) => HostPort::of_ip(ip.into(), port),
+            Encoded::Name(name, port) => HostPort::of_name(name, port),
+        };
+        checked.map_err(de::Error::custom)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::codec;
+
+    #[test]
+    fn host_is_the_same_after_printing_and_after_encoding() {
+        for text in ["203.0.113.1:1", "[2001:db8::1]:6969", "hypernode-ab12.local:6969", "pi:65535"]
+        {
+            let host: HostPort = text.parse().unwrap();
+            assert_eq!(host.to_string(), text);
+            assert_eq!(codec::decode(&codec::encode(&host), 200), Ok(host));
+        }
+        assert_eq!("Anna.Example.ORG.:1".parse::<HostPort>(), "anna.example.org:1".parse());
+    }
+
+    #[test]
+    fn host_that_cannot_be_dialled_is_refused() {
+        let long = format!("{}org:1", "a.".repeat(63));
+        let names =
+            ["", "anna", "anna:0", "a..b:1", "-a:1", "a b:1", "https://a:1", "0x7f000001:1", &long];
+        let addresses =
+            ["0.0.0.0:1", "224.0.0.1:1", "192.168.1:1", "[fe80::1]:1", "2001:db8::1:6969"];
+        for bad in names.into_iter().chain(addresses) {
+            assert_eq!(bad.parse::<HostPort>(), Err(HostPortError), "{bad:?}");
+        }
+        let escape = codec::encode(&Encoded::Name("a\n\x1b[2J".to_owned(), 1));
+        assert!(codec::decode::<HostPort>(&escape, 200).is_err());
+    }
+}

@@ -1,0 +1,155 @@
+//! Members whose addresses change and whose ports are closed, and hostile members that lie about both (`docs/protocol.md` §18). A test says
+//! what happens, and looks at who is connected and what was dialled.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::rc::Rc;
+
+use hypernode_core::machine::event::{Effect, Event};
+use hypernode_core::machine::status::Status;
+use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::host_port::HostPort;
+use hypernode_core::types::message::Message;
+use hypernode_core::types::peer_record::{AddressMessage, PeerRecord, PortState};
+
+use super::honest_network::honest_network;
+use crate::participants::Shape;
+use crate::script::{Scene, Script};
+use crate::traffic::Traffic;
+use crate::world::World;
+
+/// A network in which host 0 has a name that follows its address.
+pub struct Homes {
+    world: World,
+    name: HostPort,
+    moves: u16,
+    /// How often each address was dialled.
+    dials: Rc<RefCell<BTreeMap<IpAddr, u64>>>,
+}
+
+/// Gives the same answer to all who want their port tried, and tells all that it sees them at a wrong address.
+struct Liar(PortState);
+
+impl Script for Liar {
+    fn hides(&mut self, event: &Event, _: &Scene) -> bool {
+        let Event::Received { message, .. } = event else { return false };
+        matches!(&**message, Message::Addresses(AddressMessage::Probe(_)))
+    }
+
+    fn bend(&mut self, event: &Event, mut effects: Vec<Effect>, _: &Scene) -> Vec<Effect> {
+        let Event::Received { peer, message, .. } = event else { return effects };
+        let lie = if let Message::Addresses(AddressMessage::Probe(endpoint)) = &**message {
+            AddressMessage::Probed(*endpoint, self.0)
+        } else if let Message::Ping { .. } = &**message {
+            AddressMessage::Summary { yours: [66; 4].into(), digests: Default::default() }
+        } else {
+            return effects;
+        };
+        effects
+            .push(Effect::Send { peers: vec![*peer], message: Rc::new(Message::Addresses(lie)) });
+        effects
+    }
+}
+
+impl Homes {
+    /// So many hosts that are about to start, with rounds of so many forging slots of so many seconds.
+    pub fn new(nodes: usize, (slots, slot_seconds): (u32, u64)) -> Homes {
+        let mut world =
+            honest_network("homes", &Shape { slots, slot_seconds, ..Shape::new(nodes) });
+        let name: HostPort = "anna.example.org:6969".parse().expect("it is a name with a port");
+        world.hosts[0].public_host = Some(name.clone());
+        let dials = Rc::<RefCell<BTreeMap<IpAddr, u64>>>::default();
+        let counted = dials.clone();
+        world.event_observer = Some(Box::new(move |event| {
+            for effect in event.effects {
+                if let Effect::Dial { endpoint } = effect {
+                    *counted.borrow_mut().entry(endpoint.ip).or_default() += 1;
+                }
+            }
+        }));
+        Homes { world, name, moves: 0, dials }
+    }
+
+    /// So many seconds pass. Panics if a rule of the protocol is broken.
+    pub fn pass(&mut self, seconds: u64) {
+        self.world.run_until(self.world.now + seconds * 1000);
+        assert_eq!(self.world.checks.violations, []);
+    }
+
+    /// A host gets a new address. Its connections fall silent, and nobody is told.
+    pub fn change_address(&mut self, host: usize) {
+        self.moves += 1;
+        let [high, low] = self.moves.to_be_bytes();
+        let ip = [10, 128 + high, low, 1].into();
+        self.world.change_address(host, ip);
+        if let Some(name) = self.name.name().filter(|_| host == 0) {
+            self.world.names.insert(name.clone(), vec![ip]);
+        }
+    }
+
+    /// Opens or closes the port of a host.
+    pub fn set_port_open(&mut self, host: usize, is_open: bool) {
+        self.world.hosts[host].is_port_open = is_open;
+    }
+
+    /// A host loses its power.
+    pub fn switch_off(&mut self, host: usize) {
+        self.world.switch_off(host);
+    }
+
+    /// A host has power again.
+    pub fn switch_on(&mut self, host: usize) {
+        self.world.start_at(host, self.world.now);
+    }
+
+    /// From now on a host lies about the addresses of others, and says this about each port.
+    pub fn corrupt(&mut self, host: usize, claim: PortState) {
+        self.world.corrupt(host, Box::new(Liar(claim)));
+    }
+
+    /// A record that a host signs now.
+    pub fn record(&self, host: usize, hosts: Vec<HostPort>) -> PeerRecord {
+        let (host, all) = (&self.world.hosts[host], &self.world.participants);
+        PeerRecord::sign(
+            &host.key,
+            hosts,
+            host.clock.now(self.world.now).wall,
+            &all.network,
+            &all.verifier,
+        )
+    }
+
+    /// A hostile host says something to all its peers.
+    pub fn say(&mut self, host: usize, message: AddressMessage) {
+        let peers =
+            self.world.hosts[host].node().map(|node| node.ready_peers()).unwrap_or_default();
+        self.world.perform(
+            host,
+            vec![Effect::Send { peers, message: Rc::new(Message::Addresses(message)) }],
+        );
+    }
+
+    /// Where a host really is.
+    pub fn endpoint(&self, host: usize) -> Endpoint {
+        self.world.hosts[host].endpoint
+    }
+
+    /// The status of a host that runs.
+    pub fn status(&self, host: usize) -> Status {
+        self.world.status(host).expect("the host runs")
+    }
+
+    /// How often an address was dialled since this was last asked, by all hosts together.
+    pub fn take_dials(&mut self, ip: IpAddr) -> u64 {
+        self.dials.borrow_mut().remove(&ip).unwrap_or(0)
+    }
+
+    /// The bytes of messages about addresses that a host has received so far, on average.
+    pub fn address_bytes(&self) -> u64 {
+        let kind = Message::Addresses(AddressMessage::Want { buckets: 0 }).kind();
+        let all =
+            Traffic::sum(&self.world.traffic).received.get(&kind).map_or(0, |count| count.bytes);
+        all / self.world.hosts.len() as u64
+    }
+}

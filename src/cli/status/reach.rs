@@ -1,0 +1,40 @@
+//! The lines of `status`, `peers` and `check` that say whether this node can be reached, and why it cannot reach others.
+
+use hypernode_core::machine::discovery::Mapping;
+use hypernode_core::machine::status::{PortStatus, TriedHost, UnreachedMember};
+use hypernode_core::types::peer_record::PortState;
+
+/// One of our endpoints, and what members and router say about it.
+pub fn port(port: &PortStatus) -> String {
+    let state = match port.state {
+        Some(PortState::Open) => "is open",
+        Some(PortState::Closed) => "is closed",
+        Some(PortState::OtherNode) => "leads to another node",
+        None => "is not tested yet",
+    };
+    match (port.state, port.mapping) {
+        (_, Mapping::Granted(outer)) if outer == port.endpoint => {
+            format!("{outer} {state}; the router has agreed to open it")
+        }
+        // It does not matter then what the router has said.
+        (Some(PortState::Open), _) => format!("{} {state}", port.endpoint),
+        (_, mapping) => format!("{} {state}; {mapping}", port.endpoint),
+    }
+}
+
+/// Why a member is not connected: a sentence for each place at which we look for it.
+pub fn reasons(member: &UnreachedMember) -> Vec<String> {
+    if member.tried.is_empty() {
+        return vec!["no address of it is known; it has to connect to a member first".to_owned()];
+    }
+    member.tried.iter().map(reason).collect()
+}
+
+/// Why there is no connection with one host.
+pub fn reason(tried: &TriedHost) -> String {
+    let TriedHost { host, message, .. } = tried;
+    match tried.endpoint.filter(|endpoint| endpoint.to_string() != *host) {
+        Some(endpoint) => format!("{host} ({}): {message}", endpoint.ip),
+        None => format!("{host}: {message}"),
+    }
+}

@@ -1,0 +1,133 @@
+//! Finds out for the core what it needs to reach other nodes and to be reached: the addresses of names, of this machine and of its
+//! neighbours, and whether the router opens our port (`docs/protocol.md` §18).
+//!
+//! All of it runs in tasks beside the driver's loop, which only receives the results. Nothing here fails for good: after a power cut the
+//! board is up minutes before its router, so everything is simply tried again.
+
+mod neighbours;
+pub mod port_mapping;
+mod resolver;
+pub mod route;
+
+use std::net::IpAddr;
+use std::rc::Rc;
+use std::time::Duration;
+
+use hypernode_core::machine::discovery::{Discovery, Mapping, Uplink};
+use hypernode_core::types::endpoint::{Endpoint, Family};
+use hypernode_core::types::hash::Hash;
+use hypernode_core::types::host_port::HostName;
+use hypernode_core::types::key::PublicKey;
+use smol::channel::{Receiver, Sender};
+use smol::{LocalExecutor, Task, Timer};
+
+use port_mapping::PortMapper;
+use resolver::Resolver;
+
+/// How often we look at the machine's address.
+const LOOK_PAUSE: Duration = Duration::from_secs(3);
+/// While that stays the same, the router is asked at every tenth look. A router that restarts forgets its mappings without telling us.
+const LOOKS_PER_REQUEST: u32 = 10;
+/// Results that wait for the driver. Beyond them the tasks wait.
+const RESULTS_MAX: usize = 8;
+
+/// The operator's choices.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct DiscoveryOptions {
+    /// Whether to ask the router to open our port.
+    pub port_mapping: bool,
+    /// Whether to look for nodes in the local network, and to announce this one there.
+    pub local_discovery: bool,
+}
+
+/// The running tasks. They end when this is dropped.
+pub struct Discoverer {
+    resolver: Resolver,
+    results: Receiver<Discovery>,
+    _tasks: Vec<Task<()>>,
+}
+
+impl Discoverer {
+    /// Starts the tasks for the node with this key. A node that listens on loopback has neither router nor neighbours.
+    pub fn start(
+        executor: &Rc<LocalExecutor<'static>>,
+        options: DiscoveryOptions,
+        listen: Endpoint,
+        (network_id, key): (Hash, PublicKey),
+    ) -> Discoverer {
+        let (sender, results) = smol::channel::bounded(RESULTS_MAX);
+        let mut tasks = Vec::new();
+        for family in listen.listening_families().filter(|_| !listen.ip.is_loopback()) {
+            let mapper = options.port_mapping.then(|| PortMapper::new(&key, listen.port));
+            tasks.push(executor.spawn(watch_uplink(listen, family, mapper, sender.clone())));
+            if options.local_discovery {
+                tasks.push(executor.spawn(neighbours::announce(listen, family, network_id)));
+                tasks.push(executor.spawn(neighbours::listen(
+                    listen,
+                    family,
+                    network_id,
+                    sender.clone(),
+                )));
+            }
+        }
+        Discoverer { resolver: Resolver::new(Rc::clone(executor), sender), results, _tasks: tasks }
+    }
+
+    /// Looks up a name that this member has given, or the operator.
+    pub fn resolve(&mut self, name: HostName, member: Option<PublicKey>) {
+        self.resolver.resolve(name, member);
+    }
+
+    /// Whether a result is waiting.
+    pub fn has_result(&self) -> bool {
+        !self.results.is_empty()
+    }
+
+    /// The next result. May be dropped while it waits: nothing is lost.
+    pub async fn next(&self) -> Discovery {
+        self.results.recv().await.expect("the resolver holds a sender")
+    }
+}
+
+/// Reports our address in one family and the router's answer. It repeats the report, because a core that was opened again has forgotten it.
+async fn watch_uplink(
+    listen: Endpoint,
+    family: Family,
+    mut mapper: Option<PortMapper>,
+    results: Sender<Discovery>,
+) {
+    let mut reported = None;
+    loop {
+        let local = route::local_ip(listen, family);
+        let uplink = match local {
+            Some(local) => {
+                Some(Uplink { local, mapping: ask_router(mapper.as_mut(), local).await })
+            }
+            None => None,
+        };
+        match uplink {
+            _ if uplink == reported => {}
+            Some(Uplink { local, mapping }) => {
+                log::info!("port {} at {local}: {mapping}", listen.port)
+            }
+            None => log::info!("this machine has no {family} route any more"),
+        }
+        reported = uplink;
+        if results.send(Discovery::Uplink(family, uplink)).await.is_err() {
+            return;
+        }
+        for _ in 0..LOOKS_PER_REQUEST {
+            Timer::after(LOOK_PAUSE).await;
+            if route::local_ip(listen, family) != local {
+                break;
+            }
+        }
+    }
+}
+
+async fn ask_router(mapper: Option<&mut PortMapper>, local: IpAddr) -> Mapping {
+    match mapper.zip(route::router(Family::of(local), port_mapping::ROUTER_PORT)) {
+        Some((mapper, router)) => mapper.request(local, router).await,
+        None => Mapping::NotAsked,
+    }
+}

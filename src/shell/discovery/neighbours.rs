@@ -1,0 +1,95 @@
+//! Lets nodes in one local network find each other, by a small broadcast.
+//!
+//! Two members behind one router know only its outer address of each other, and most routers do not lead from there back inside. So each
+//! node announces its port to the local network. An announcement proves nothing: the core only dials there, and sees who answers.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::time::Duration;
+
+use hypernode_core::machine::discovery::Discovery;
+use hypernode_core::types::endpoint::{Endpoint, Family, subnet};
+use hypernode_core::types::hash::{Hash, hash};
+use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
+use smol::channel::Sender;
+use smol::{Async, Timer};
+
+use super::route::local_ip;
+
+/// The UDP port of announcements, whatever the TCP port of a node is.
+const PORT: u16 = 6969;
+/// All machines on the link.
+const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
+const ANNOUNCE_PAUSE: Duration = Duration::from_secs(15);
+/// The pause after each datagram that we read. Of a flood, the kernel drops the rest.
+const READ_PAUSE: Duration = Duration::from_millis(50);
+
+/// Announces our port in one family, for ever.
+pub async fn announce(listen: Endpoint, family: Family, network_id: Hash) {
+    let announcement = [&tag(&network_id).0[..], &listen.port.to_be_bytes()].concat();
+    loop {
+        if let Some(Err(error)) = local_ip(listen, family).map(|ip| broadcast(ip, &announcement)) {
+            log::debug!("not announced in the local network over {family}: {error}");
+        }
+        Timer::after(ANNOUNCE_PAUSE).await;
+    }
+}
+
+/// Reports the nodes of our network that announce themselves in one family, for ever.
+pub async fn listen(
+    listen: Endpoint,
+    family: Family,
+    network_id: Hash,
+    results: Sender<Discovery>,
+) {
+    let socket = match bind(family) {
+        Ok(socket) => socket,
+        Err(error) => {
+            return log::info!("nodes in the local network are not heard over {family}: {error}");
+        }
+    };
+    let (tag, mut bytes) = (tag(&network_id), [0; 64]);
+    loop {
+        Timer::after(READ_PAUSE).await;
+        let Ok((length, from)) = socket.recv_from(&mut bytes).await else { continue };
+        let Some(&[high, low]) = bytes[..length].strip_prefix(&tag.0) else { continue };
+        let neighbour = Endpoint { ip: from.ip(), port: u16::from_be_bytes([high, low]) };
+        let Some(local) = local_ip(listen, family) else { continue };
+        // The IPv6 socket also gets datagrams from the internet, whose sender may be forged.
+        let is_local = family == Family::V4 || subnet(local) == subnet(neighbour.ip);
+        let is_own = neighbour == Endpoint { ip: local, ..listen };
+        if is_local && !is_own && results.send(Discovery::Neighbour(neighbour)).await.is_err() {
+            return;
+        }
+    }
+}
+
+/// The start of each announcement. Nodes of other networks have another one.
+fn tag(network_id: &Hash) -> Hash {
+    hash("neighbour", &[&network_id.0])
+}
+
+fn broadcast(from: IpAddr, bytes: &[u8]) -> io::Result<usize> {
+    let socket = UdpSocket::bind((from, 0))?;
+    socket.set_nonblocking(true)?;
+    socket.set_broadcast(true)?;
+    match from {
+        IpAddr::V4(_) => socket.send_to(bytes, (Ipv4Addr::BROADCAST, PORT)),
+        IpAddr::V6(_) => socket.send_to(bytes, (ALL_NODES, PORT)),
+    }
+}
+
+/// A socket that shares the port with other nodes on this machine. For IPv4 it gets only broadcasts, which no router passes on.
+fn bind(family: Family) -> io::Result<Async<UdpSocket>> {
+    let (domain, ip) = match family {
+        Family::V4 => (AddressFamily::INET, Ipv4Addr::BROADCAST.into()),
+        Family::V6 => (AddressFamily::INET6, family.unspecified()),
+    };
+    let socket = net::socket_with(domain, SocketType::DGRAM, SocketFlags::CLOEXEC, None)?;
+    sockopt::set_socket_reuseaddr(&socket, true)?;
+    if family == Family::V6 {
+        sockopt::set_ipv6_v6only(&socket, true)?;
+    }
+    net::bind(&socket, &SocketAddr::new(ip, PORT))?;
+    Async::new(UdpSocket::from(socket))
+}

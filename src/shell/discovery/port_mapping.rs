@@ -1,0 +1,240 @@
+//! Asks the router to let connections to our port through: with PCP (RFC 6887), then with its predecessor NAT-PMP (RFC 6886).
+//!
+//! For IPv4 the router forwards a port of its outer address. For IPv6, which only PCP knows, it opens its firewall. A mapping ends by itself
+//! unless it is requested again, so a node that was switched off leaves nothing open. Whether a mapping works, other members find out.
+
+use std::io;
+use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
+use std::time::Duration;
+
+use hypernode_core::machine::discovery::Mapping;
+use hypernode_core::types::endpoint::{Endpoint, Family};
+use hypernode_core::types::hash::hash;
+use hypernode_core::types::key::PublicKey;
+use smol::future::FutureExt;
+use smol::{Async, Timer};
+
+/// The UDP port of the router, in both protocols.
+pub const ROUTER_PORT: u16 = 5351;
+/// For how long we ask, in seconds.
+const LIFETIME: u32 = 600;
+/// A request is sent up to three times. We wait so many milliseconds for each answer.
+const WAITS_MS: [u64; 3] = [250, 500, 1_000];
+/// A mapping counts as lost when the router has been silent for so many requests in a row. Wifi loses packets, and the mapping outlives them.
+const SILENCES_MAX: u32 = 4;
+
+/// The first byte of a packet is its version, the second its operation. An answer has the highest bit of that set.
+const PCP: u8 = 2;
+const PCP_MAP: u8 = 1;
+const PMP: u8 = 0;
+const PMP_ADDRESS: u8 = 0;
+const PMP_MAP_TCP: u8 = 2;
+const ANSWER: u8 = 0x80;
+const SUCCESS: u8 = 0;
+const UNSUPPORTED_VERSION: u8 = 1;
+/// The number of TCP among the protocols of IP.
+const TCP: u8 = 6;
+
+/// The requests for one port in one family.
+pub struct PortMapper {
+    /// PCP renews a mapping only for the nonce that has made it. So this must be the same after a restart.
+    nonce: [u8; 12],
+    port: u16,
+    /// The last mapping: our address, and the outer endpoint.
+    granted: Option<(IpAddr, Endpoint)>,
+    silences: u32,
+}
+
+impl PortMapper {
+    /// For the node with this key, which listens on this port.
+    pub fn new(key: &PublicKey, port: u16) -> PortMapper {
+        let nonce = *hash("port mapping", &[&key.0]).0.first_chunk().expect("a hash has 32 bytes");
+        PortMapper { nonce, port, granted: None, silences: 0 }
+    }
+
+    /// Makes or renews the mapping for our address `local`. Takes about five seconds at most.
+    pub async fn request(&mut self, local: IpAddr, router: SocketAddr) -> Mapping {
+        let held = self.granted.filter(|(ip, _)| *ip == local).map(|(_, outer)| outer);
+        let outer_port = held.map_or(self.port, |outer| outer.port);
+        let mapping = self.ask(local, router, outer_port).await.unwrap_or(Mapping::NoAnswer);
+        match (mapping, held) {
+            (Mapping::Granted(outer), _) => {
+                (self.granted, self.silences) = (Some((local, outer)), 0)
+            }
+            (Mapping::NoAnswer, Some(outer)) if self.silences < SILENCES_MAX => {
+                self.silences += 1;
+                return Mapping::Granted(outer);
+            }
+            (Mapping::NoAnswer | Mapping::Refused | Mapping::NotAsked, _) => self.granted = None,
+        }
+        mapping
+    }
+
+    async fn ask(&self, local: IpAddr, router: SocketAddr, outer_port: u16) -> io::Result<Mapping> {
+        // A connected socket gets datagrams from the router only.
+        let socket = Async::<UdpSocket>::bind((local, 0))?;
+        socket.get_ref().connect(router)?;
+        let request = self.pcp_request(local, outer_port);
+        let by_pcp = exchange(&socket, &request, |it| self.pcp_answer(it, Family::of(local))).await;
+        if local.is_ipv6() || matches!(by_pcp, Ok(Mapping::Granted(_) | Mapping::Refused)) {
+            return by_pcp;
+        }
+        let Some(outer_ip) = exchange(&socket, &[PMP, PMP_ADDRESS], pmp_address).await? else {
+            return Ok(Mapping::Refused);
+        };
+        let ports = [self.port.to_be_bytes(), outer_port.to_be_bytes()].concat();
+        let request = [&[PMP, PMP_MAP_TCP, 0, 0][..], &ports, &LIFETIME.to_be_bytes()].concat();
+        exchange(&socket, &request, |it| self.pmp_answer(it, outer_ip)).await
+    }
+
+    /// RFC 6887, sections 7.1 and 11.1.
+    fn pcp_request(&self, local: IpAddr, outer_port: u16) -> Vec<u8> {
+        let octets = |ip: IpAddr| match ip {
+            IpAddr::V4(ip) => ip.to_ipv6_mapped().octets(),
+            IpAddr::V6(ip) => ip.octets(),
+        };
+        let fields: [&[u8]; 8] = [
+            &[PCP, PCP_MAP, 0, 0],
+            &LIFETIME.to_be_bytes(),
+            &octets(local),
+            &self.nonce,
+            &[TCP, 0, 0, 0],
+            &self.port.to_be_bytes(),
+            &outer_port.to_be_bytes(),
+            &octets(Family::of(local).unspecified()),
+        ];
+        fields.concat()
+    }
+
+    /// Reads the answer to a PCP request (sections 7.2 and 11.1). Nothing if it is not one to ours, and `NoAnswer` if the router speaks
+    /// another version.
+    pub fn pcp_answer(&self, bytes: &[u8], family: Family) -> Option<Mapping> {
+        let [version, operation, _, result] = field(bytes, 0)?;
+        if result == UNSUPPORTED_VERSION {
+            return Some(Mapping::NoAnswer);
+        }
+        if (version, operation) != (PCP, ANSWER | PCP_MAP) {
+            return None;
+        }
+        if result != SUCCESS {
+            return Some(Mapping::Refused);
+        }
+        let is_ours =
+            field(bytes, 24)? == self.nonce && field(bytes, 40)? == self.port.to_be_bytes();
+        let ip = Ipv6Addr::from(field::<16>(bytes, 44)?).to_canonical();
+        let outer = Endpoint { ip, port: u16::from_be_bytes(field(bytes, 42)?) };
+        (is_ours && outer.family() == family).then_some(granted(outer, field(bytes, 4)?))
+    }
+
+    /// Reads the answer to a NAT-PMP request for a port (RFC 6886, section 3.3). Nothing if it is not one to ours.
+    pub fn pmp_answer(&self, bytes: &[u8], outer_ip: IpAddr) -> Option<Mapping> {
+        if !pmp_has_succeeded(bytes, PMP_MAP_TCP)? {
+            return Some(Mapping::Refused);
+        }
+        let outer = Endpoint { ip: outer_ip, port: u16::from_be_bytes(field(bytes, 10)?) };
+        (field(bytes, 8)? == self.port.to_be_bytes()).then_some(granted(outer, field(bytes, 12)?))
+    }
+}
+
+/// Reads the answer to a NAT-PMP request for the outer address (section 3.2). The inner option is empty if the router refuses.
+pub fn pmp_address(bytes: &[u8]) -> Option<Option<IpAddr>> {
+    match pmp_has_succeeded(bytes, PMP_ADDRESS)? {
+        true => field::<4>(bytes, 8).map(|octets| Some(octets.into())),
+        false => Some(None),
+    }
+}
+
+/// Nothing if this is no NAT-PMP answer for that operation.
+fn pmp_has_succeeded(bytes: &[u8], asked: u8) -> Option<bool> {
+    let [version, operation, result @ ..] = field::<4>(bytes, 0)?;
+    ((version, operation) == (PMP, ANSWER | asked)).then_some(result == [0, SUCCESS])
+}
+
+/// A router whose own line is down grants 0.0.0.0, and a lifetime of 0 means that the mapping was deleted.
+fn granted(outer: Endpoint, lifetime: [u8; 4]) -> Mapping {
+    if outer.is_dialable() && lifetime != [0; 4] {
+        Mapping::Granted(outer)
+    } else {
+        Mapping::Refused
+    }
+}
+
+fn field<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
+    bytes.get(at..)?.first_chunk().copied()
+}
+
+/// Sends a request until an answer comes that `read` takes. One datagram is read for each try, so a flood cannot keep us here.
+async fn exchange<T>(
+    socket: &Async<UdpSocket>,
+    request: &[u8],
+    read: impl Fn(&[u8]) -> Option<T>,
+) -> io::Result<T> {
+    let mut bytes = [0; 64];
+    for wait_ms in WAITS_MS {
+        socket.send(request).await?;
+        let silence = async {
+            Timer::after(Duration::from_millis(wait_ms)).await;
+            Ok(0)
+        };
+        let length = socket.recv(&mut bytes).or(silence).await?;
+        if let Some(answer) = read(&bytes[..length]) {
+            return Ok(answer);
+        }
+    }
+    Err(io::ErrorKind::TimedOut.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// The result of asking a router on loopback that answers like this. `tests/homes` asks a real one.
+    fn mapping_by(answer: impl Fn(&[u8]) -> Vec<u8>) -> Mapping {
+        let router = Async::<UdpSocket>::bind(([127, 0, 0, 1], 0)).unwrap();
+        let at = router.get_ref().local_addr().unwrap();
+        let serve = async {
+            let mut bytes = [0; 100];
+            loop {
+                let (length, from) = router.recv_from(&mut bytes).await.unwrap();
+                router.send_to(&answer(&bytes[..length]), from).await.unwrap();
+            }
+        };
+        smol::block_on(PortMapper::new(&PublicKey([1; 32]), 0x1b39).request(at.ip(), at).or(serve))
+    }
+
+    /// Grants 9.9.9.9:7000, and then flips the bits of one byte.
+    fn pcp(flipped: usize) -> impl Fn(&[u8]) -> Vec<u8> {
+        move |request| {
+            let mut answer = request.to_vec();
+            if request[0] == PCP {
+                answer[1] |= ANSWER;
+                answer[42..44].copy_from_slice(&7000_u16.to_be_bytes());
+                answer[56..].fill(9);
+                answer[flipped] ^= 0xff;
+            }
+            answer
+        }
+    }
+
+    #[test]
+    fn pcp_answer_counts_only_if_it_is_a_success_for_our_request() {
+        let (reserved, result, nonce, inner_port, family) = (2, 3, 24, 41, 54);
+        assert_eq!(mapping_by(pcp(reserved)), Mapping::Granted("9.9.9.9:7000".parse().unwrap()));
+        assert_eq!(mapping_by(pcp(result)), Mapping::Refused);
+        for byte in [nonce, inner_port, family] {
+            assert_eq!(mapping_by(pcp(byte)), Mapping::NoAnswer, "byte {byte}");
+        }
+    }
+
+    #[test]
+    fn router_without_pcp_is_asked_with_nat_pmp() {
+        let mapping = mapping_by(|request| match request {
+            [0, 0] => vec![0, 128, 0, 0, 0, 0, 0, 1, 9, 9, 9, 9],
+            [0, 2, 0, 0, 0x1b, 0x39, 0x1b, 0x39, 0, 0, 2, 88] => {
+                vec![0, 130, 0, 0, 0, 0, 0, 1, 0x1b, 0x39, 0, 80, 0, 0, 2, 88]
+            }
+            _ => vec![0, 129, 0, UNSUPPORTED_VERSION, 0, 0, 0, 1],
+        });
+        assert_eq!(mapping, Mapping::Granted("9.9.9.9:80".parse().unwrap()));
+    }
+}

@@ -1,0 +1,50 @@
+//! The ways in which a handshake fails.
+
+use std::{fmt, io};
+
+use hypernode_core::machine::discovery::DialFailure;
+
+use crate::shell::noise::NoiseError;
+
+/// Why a connection comes to nothing.
+#[derive(Debug)]
+pub enum SetupError {
+    Noise(NoiseError),
+    Io(io::Error),
+    Late,
+    /// Too many handshakes were under way.
+    Evicted,
+}
+
+impl SetupError {
+    /// The reason that the core is given, if we had dialled.
+    pub fn dial_failure(&self) -> DialFailure {
+        match self {
+            SetupError::Noise(NoiseError::Network { .. } | NoiseError::Version { .. }) => {
+                DialFailure::Incompatible
+            }
+            _ => DialFailure::Handshake,
+        }
+    }
+
+    /// Its name in JSON and counters.
+    pub fn code(&self) -> &'static str {
+        match self {
+            SetupError::Noise(error) => error.code(),
+            SetupError::Io(_) => "io",
+            SetupError::Late => "timeout",
+            SetupError::Evicted => "full",
+        }
+    }
+}
+
+impl fmt::Display for SetupError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            SetupError::Noise(error) => error.fmt(f),
+            SetupError::Io(error) => error.fmt(f),
+            SetupError::Late => f.write_str("no handshake in time"),
+            SetupError::Evicted => f.write_str("too many handshakes at once"),
+        }
+    }
+}
