@@ -123,7 +123,7 @@ pub struct Node {
     has_address_news: bool,
     /// Blocks that came before their slot has begun by our clock, or before the seal that they name.
     early: VecDeque<Announced>,
-    /// Messages that clients have submitted, and our heartbeats, each with its round. They are on disk until that is over.
+    /// Messages that clients have submitted, each with its round. They are on disk until that is over.
     submitted: BTreeMap<TxId, Round>,
     /// The tip and the seal that peers have last heard of from us, and when.
     announced: Point,

@@ -120,6 +120,12 @@ impl World {
             Some(said) => rounds.contains(&said.round) || rounds.contains(&said.round.next()),
             None => true,
         });
+        // When all hosts restart at once, the mempools are gone. Each host sends its heartbeat of the present round again, but no older one.
+        let is_lost = |said: Statement| {
+            said.subject == Subject::Heartbeat
+                && self.all_restarted_at >= Some(self.start_of(said.round.0 + 1))
+        };
+        due.retain(|key| !key.statement().is_some_and(is_lost));
         // A ballot can be lost when its host starts again. The host sends another one as long as the sealed state does not show it.
         let ballots = chained.iter().filter_map(TxKey::statement);
         let ballots: Vec<Statement> = ballots.filter(|it| it.subject == Subject::Ballot).collect();

@@ -142,6 +142,8 @@ pub struct World {
     /// Votes that a scenario loses, and how many were lost in all: by it, or on connections that ended.
     pub losses: Vec<Loss>,
     pub votes_lost: u64,
+    /// When the operators have restarted all hosts at once, to list a checkpoint.
+    pub all_restarted_at: Option<u64>,
     /// Of each host: since when events are counted, and how many there were.
     storms: Vec<(u64, u32)>,
     /// Is shown every event, where a scenario wants that.
@@ -199,6 +201,7 @@ impl World {
             step_cuts: Vec::new(),
             losses: Vec::new(),
             votes_lost: 0,
+            all_restarted_at: None,
             storms: vec![(0, 0); hosts.len()],
             event_observer: None,
             limits: Limits::default(),

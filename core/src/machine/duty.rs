@@ -399,7 +399,9 @@ fn may_forge(now: Now, inputs: &ForgeInputs, at: (Round, Slot)) -> Result<(), Mi
     if connected < least {
         return Err(MissReason::Peers);
     }
-    if sharing < least || (connected > 0 && sharing * 2 <= connected) {
+    // With half of the others on our tip we are a majority, since we are on it, too. If we asked for more, one member of three could stop
+    // the other two by showing another tip.
+    if sharing < least || sharing * 2 < connected {
         return Err(MissReason::TipsDiffer);
     }
     Ok(())

@@ -145,7 +145,7 @@ pub enum MissReason {
     Behind,
     /// Too few HNs connected.
     Peers,
-    /// Half of the HNs connected or more were on another tip.
+    /// More than half of the connected members were on another tip.
     TipsDiffer,
     /// Too few messages, or from too few senders.
     Messages,
@@ -262,7 +262,7 @@ impl fmt::Display for MissReason {
             MissReason::Clock(distrust) => distrust.fmt(f),
             MissReason::Behind => f.write_str("blocks that others have were missing"),
             MissReason::Peers => f.write_str("too few masternodes were connected"),
-            MissReason::TipsDiffer => f.write_str("half of the masternodes were on another tip"),
+            MissReason::TipsDiffer => f.write_str("most masternodes were on another tip"),
             MissReason::Messages => f.write_str("there were too few messages for a block"),
             MissReason::AlreadySigned => f.write_str("the slot was signed before a restart"),
             MissReason::SlotTaken => f.write_str("the chain was past this slot already"),

@@ -29,6 +29,7 @@ impl World {
         match self.replacement() {
             Some(listed) => {
                 self.checks.oracle.list(&listed);
+                self.all_restarted_at = Some(self.now);
                 (0..self.hosts.len()).for_each(|host| self.list_at(host, &listed));
             }
             None => {

@@ -170,6 +170,18 @@ fn dial(test: &mut Fixture) {
 }
 
 #[test]
+fn one_member_of_three_cannot_stop_the_others_by_showing_another_tip() {
+    // Five founders, so that this one cannot seal alone. Two of the others are on its dial list.
+    let mut test = Fixture::among(5, &[]);
+    let list = [2, 3].map(|it| Target::at(fixture::key(it).public(), None));
+    test.peers.set_targets(list.to_vec(), Vec::new(), Monotonic(0));
+    test.peer(2, false);
+    assert!(test.tick(1_000).0.is_none());
+    test.peer(3, true);
+    assert!(test.tick(1_001).0.is_some());
+}
+
+#[test]
 fn started_node_forges_when_connected_or_when_there_is_nobody_to_dial() {
     for (targets, connected, settled, forges) in [
         (false, false, false, true),
@@ -209,8 +221,8 @@ fn founder_who_seals_alone_forges_when_the_others_are_gone_or_behind() {
     dial(&mut test);
     assert!(test.tick(1_000).0.is_some(), "nobody is connected");
     let mut test = Fixture::among(1, &peers_min);
-    half(&mut test, 1);
-    assert!(test.tick(1_000).0.is_some(), "half of the others have another tip");
+    share_tip(&mut test, 1);
+    assert!(test.tick(1_000).0.is_some(), "most others have another tip");
 }
 
 /// Changes to the network, founders, what is arranged, and the reason due.
@@ -237,12 +249,12 @@ fn each_reason_keeps_the_node_from_forging() {
             |test| test.distrust = Some(ClockDistrust::Stepped),
             MissReason::Clock(ClockDistrust::Stepped),
         ),
-        ("half on another tip", &[], 5, |test| half(test, 1), MissReason::TipsDiffer),
+        ("most on another tip", &[], 5, |test| share_tip(test, 1), MissReason::TipsDiffer),
         (
             "fewer share the tip than must",
             &[("forge_peers_min = 0", "forge_peers_min = 4")],
             5,
-            |test| half(test, 3),
+            |test| share_tip(test, 3),
             MissReason::TipsDiffer,
         ),
         ("a seal without its block", &[], 1, behind, MissReason::Behind),
@@ -269,13 +281,12 @@ fn own_slot(test: &Fixture) -> Slot {
 }
 
 /// Of our dial list, this many share our tip, and the rest does not.
-fn half(test: &mut Fixture, sharing: u8) {
+fn share_tip(test: &mut Fixture, sharing: u8) {
     let list = (2..=5)
         .map(|it| Target::at(fixture::key(it).public(), Some(fixture::endpoint(it))))
         .collect();
     test.peers.set_targets(list, Vec::new(), Monotonic(u64::MAX));
-    let connected = if sharing == 1 { 2 } else { 4 };
-    (0..connected).for_each(|index| test.peer(2 + index, index < sharing));
+    (0..4).for_each(|index| test.peer(2 + index, index < sharing));
 }
 
 fn behind(test: &mut Fixture) {
