@@ -29,7 +29,8 @@ fuzz_target!(|bytes: &[u8]| {
         // Its own data takes it away again.
         for order in [&order, &printed] {
             let removal = Removal::read(order).expect("three parts, and its own source");
-            assert!(removal.fits(&registration.endpoint, &registration.address));
+            let endpoint = std::net::SocketAddr::V4(registration.endpoint).into();
+            assert!(removal.fits(&endpoint, &registration.address));
         }
     }
     if let Ok(removal) = Removal::read(&order) {
