@@ -63,7 +63,7 @@ pub struct RunOptions {
     pub listen: Endpoint,
     /// Where other nodes listen.
     pub peers: Vec<HostPort>,
-    /// Where other members can reach this node, if the operator says so.
+    /// The name or address under which other members should dial this node, if the operator has configured one.
     pub public: Option<HostPort>,
     pub discovery: DiscoveryOptions,
     /// Where the owner wants to be told when this node is away.

@@ -48,7 +48,7 @@ pub struct Parts {
     pub limits: Limits,
     /// The endpoint at which the driver accepts connections.
     pub listen: Endpoint,
-    /// Where other members can reach this node, if the operator says so.
+    /// The name or address under which other members should dial this node, if the operator has configured one.
     pub public: Option<HostPort>,
     /// Hosts of other nodes that the operator has named.
     pub entry_points: Vec<HostPort>,

@@ -42,7 +42,7 @@ pub struct AddressBook {
     /// The endpoints of founders in the network file.
     founders: BTreeMap<PublicKey, Endpoint>,
     entries: BTreeMap<PublicKey, Entry>,
-    /// The addresses of the keys in both. They are kept because each takes a hash.
+    /// The keys of `founders` and `entries`, by their chain addresses. This saves hashing a key for each lookup.
     keys: BTreeMap<Address, PublicKey>,
     /// When we took in the last record of a member, by our own clock: it can write any date into its records.
     taken_at: BTreeMap<PublicKey, Monotonic>,
@@ -85,7 +85,7 @@ impl AddressBook {
         }
     }
 
-    /// Where to dial a member: first at its registered endpoint, then where its record says, last where the network file says.
+    /// Lists the hosts of a member for the dialler: its registered endpoint, then those in its record, then the one in the network file.
     pub(crate) fn target(&self, member: &Registered, key: PublicKey) -> Target {
         let registered = Some(member.endpoint()).filter(Endpoint::is_dialable);
         let founder = self.founders.get(&key).copied();

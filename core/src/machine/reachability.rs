@@ -2,7 +2,8 @@
 //!
 //! A machine behind a router does not know its public IPv4 address, and no single source is enough. Its peers see where its connections
 //! come from, but they may lie, and a peer in the same flat sees a private address. The router knows its outer address, but there may be
-//! another router in front of it. So, for IPv4 and for IPv6, we take the operator's word (`public`), or else the first public one of:
+//! another router in front of it. So, for IPv4 and for IPv6, we take the address that the operator has configured. Without one, we take
+//! the first of these that is not a private address:
 //!
 //! 1. the machine's own address, which is the usual case with IPv6;
 //! 2. the address at which more than half of the connected members see us;
@@ -32,9 +33,9 @@ use port_check::PortCheck;
 /// Our own addresses, and whether our port is open at them.
 pub struct Reachability {
     listen: Endpoint,
-    /// Where the operator says that we can be reached.
+    /// The `public` setting: the name or address that the operator has given for this node.
     public: Option<HostPort>,
-    /// A family is missing until the driver has reported on it.
+    /// The driver's last report on each family. `None` means that there is no route; before the first report there is no entry.
     uplinks: BTreeMap<Family, Option<Uplink>>,
     /// One for each family in which we have an endpoint.
     checks: BTreeMap<Family, PortCheck>,
@@ -63,7 +64,7 @@ impl Reachability {
         name.chain(endpoints.map(HostPort::Ip)).collect()
     }
 
-    /// Has other members try the endpoints among `hosts`, when that is due.
+    /// Asks other members to try the endpoints among `hosts`, when that is due.
     pub fn check_ports(
         &mut self,
         ctx: &mut EventContext,
@@ -134,7 +135,7 @@ impl Reachability {
     }
 }
 
-/// The address at which more than half of the members see us that are connected in this family. Members in private networks count only if
+/// Our address, if more than half of the members connected in this family report the same one. Members in private networks count only if
 /// there are no others. Those who have not said anything yet count in the total, or the first one to answer could decide alone.
 fn seen_by_majority(family: Family, peers: &Peers) -> Option<IpAddr> {
     let members =

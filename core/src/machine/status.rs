@@ -47,7 +47,7 @@ pub struct Status {
     pub ledger: Option<LedgerStatus>,
     pub sync: SyncStatus,
     pub peers: PeerCounts,
-    /// Where other members can reach this node: at most one endpoint for IPv4 and one for IPv6. None on loopback, and none for an observer.
+    /// The endpoints that this node tells other members: at most one for IPv4 and one for IPv6. Empty on loopback, and for an observer.
     #[serde(default)]
     pub ports: Vec<PortStatus>,
     /// The members that this node dials and is not connected with.
@@ -251,7 +251,7 @@ pub struct PeerCounts {
 pub struct PortStatus {
     /// As other members dial it.
     pub endpoint: Endpoint,
-    /// Where the node listens, behind its router.
+    /// The address and port of the node inside its home network.
     pub local: Endpoint,
     /// The result of probes by other members. Null as long as there is none.
     pub state: Option<PortState>,
@@ -272,7 +272,7 @@ pub struct UnreachedMember {
 pub struct TriedHost {
     /// A name or an IP address, with a port.
     pub host: String,
-    /// Where that leads. Null for a name without an address.
+    /// The IP address and port of `host`. Null if it is a name for which we have no address.
     pub endpoint: Option<Endpoint>,
     pub code: String,
     pub message: String,

@@ -60,7 +60,7 @@ impl Node {
         self.peers.set_round(anchor, plan);
     }
 
-    /// Where to dial an active member.
+    /// The key and hosts of a member, for the dialler. Nothing if the member is not active.
     pub(super) fn dial_target(&self, state: &SealedState, address: &Address) -> Option<Target> {
         Some(self.address_book.target(state.member(address)?, state.active_at(address)?.public_key))
     }

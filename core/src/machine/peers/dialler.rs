@@ -15,6 +15,9 @@
 //! | no member | urgent | urgent | urgent |
 //! | a minority | urgent | rationed | urgent |
 //! | a majority | fading | rationed | rationed |
+//!
+//! *Urgent* means about every 30 s. *Fading* begins like that, and slows down to four dials a day. *Rationed* means a few dials a day for all
+//! endpoints of a member together. An endpoint is *trusted* if its address is in [`Target::trusted`], or if the member has answered there.
 
 mod attempt;
 mod lookups;
@@ -50,7 +53,7 @@ const ENTRY_DIALS_MAX: usize = 8;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Target {
     pub key: PublicKey,
-    /// Where to try, in this order. Empty as long as nobody has told us.
+    /// The names and addresses of the member, in the order in which we try them. Empty if we know none.
     pub hosts: Vec<HostPort>,
     /// IP addresses for which we have more than the member's word: we have met it there, or the registry or the network file names them.
     pub trusted: Vec<IpAddr>,
@@ -262,7 +265,7 @@ impl Dialler {
         let missing = self.targets().filter(|target| !(present.is_unwanted)(&target.key));
         for target in missing.cloned().collect::<Vec<_>>() {
             next = self.look_up(&target.hosts, Some(target.key), now, present, out).min(next);
-            // If we dialled two endpoints of one member at once, each side might close another of the two connections.
+            // If we dialled two endpoints of one member at once, we might close one connection as a duplicate, and the member the other.
             if self.endpoints(&target.hosts).any(|endpoint| self.is_dialling(&endpoint, now)) {
                 continue;
             }
@@ -327,10 +330,10 @@ impl Dialler {
         out: &mut Outbox,
     ) -> Option<Monotonic> {
         let pace = if self.is_minority(present) { Pace::Urgent } else { Pace::Rationed };
-        let is_free = |dialler: &Dialler, entry: &Endpoint| !dialler.is_dialling(entry, now);
-        while self.entry_points().filter(|entry| !is_free(self, entry)).count() < ENTRY_DIALS_MAX {
-            let entries =
-                self.entry_points().filter(|it| is_free(self, it) && !self.is_trusted_endpoint(it));
+        while self.entry_points().filter(|it| self.is_dialling(it, now)).count() < ENTRY_DIALS_MAX {
+            let entries = self
+                .entry_points()
+                .filter(|it| !self.is_dialling(it, now) && !self.is_trusted_endpoint(it));
             let first = entries
                 .filter_map(|it| self.candidate(it, None, pace, present))
                 .min_by_key(|it| it.due)?;
@@ -342,7 +345,7 @@ impl Dialler {
         None
     }
 
-    /// Has those names among the hosts looked up that are due. Returns when the next one is.
+    /// Asks the driver to look up each of these host names whose lookup is due. Returns the time of the next lookup.
     fn look_up(
         &mut self,
         hosts: &[HostPort],
@@ -410,7 +413,7 @@ impl Dialler {
         present.members == 0 || 2 * present.members < self.list.len()
     }
 
-    /// Without anybody to dial, the node is the only member, or has lost its database and knows nobody any more.
+    /// Entry points are needed while a member is missing. They are also needed if the dial list is empty: the node may have lost its database.
     fn needs_entry_points(&self, is_there: impl Fn(&PublicKey) -> bool) -> bool {
         self.list.is_empty() || self.list.iter().chain(&self.absentees).any(|it| !is_there(&it.key))
     }
