@@ -4,7 +4,6 @@ use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
-use hypernode_core::types::endpoint::is_public;
 use hypernode_core::types::host_port::HostPort;
 use serde::Serialize;
 
@@ -77,8 +76,7 @@ impl Invite {
             .action("say it with --address, such as --address 192.168.1.11:6969"));
         }
         let (network_id, seal) = (answer.network_id, answer.seal);
-        let is_private =
-            endpoints.iter().all(|host| host.endpoint().is_some_and(|it| !is_public(it.ip)));
+        let is_private = endpoints.iter().all(HostPort::is_private);
         let report = Report {
             until: answer.until,
             endpoints: endpoints.clone(),
@@ -95,7 +93,7 @@ impl Invite {
         out.line(&report.invitation)?;
         out.flush()?;
         note("your friend types: hypernode join LINE --name NAME");
-        if is_private && self.address.is_none() {
+        if is_private {
             let port = report.endpoints[0].port();
             note(format_args!(
                 "it works for friends in the same home network. For others, forward port {port} to this machine in your \

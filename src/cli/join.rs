@@ -11,6 +11,7 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::{JoinRequest, JoinVerdict};
 use hypernode_core::types::key::{PublicKey, Verifier};
 use hypernode_core::types::message::Message;
@@ -27,7 +28,7 @@ use super::invitation::Invitation;
 use super::new_node::{NewNode, anywhere};
 use super::output::Output;
 use super::start;
-use super::visitor::{Visitor, visit};
+use super::visitor::{NO_ROUTE, Visitor, visit};
 
 /// The most that is read of an invitation from standard input.
 const INVITATION_MAX: u64 = 64 * 1024;
@@ -170,9 +171,15 @@ fn ask(invitation: &Invitation, applicant: PublicKey, name: Name) -> Result<Told
         return Err(answer.clone());
     }
     let all: Vec<&str> = failures.iter().map(Failure::message).collect();
-    Err(Failure::new(Exit::Unreachable, "unreachable", all.join("; ")).action(
-        "ask your friend whether the node runs, and whether its port is open; then give the same command again",
-    ))
+    let action = if invitation.endpoints.iter().all(HostPort::is_private) {
+        "this invitation works only in your friend's home network. If you are there, ask whether the node runs; if not, ask for one made \
+         with `hypernode invite --address`"
+    } else if failures.iter().all(|failure| failure.advice() == Some(NO_ROUTE)) {
+        NO_ROUTE
+    } else {
+        "ask your friend whether the node runs, and whether its port is open; then give the same command again"
+    };
+    Err(Failure::new(Exit::Unreachable, "unreachable", all.join("; ")).action(action))
 }
 
 /// Checks that the node knows the seal of the invitation, and only then asks to join: the invitation works only once.

@@ -25,6 +25,8 @@ const PATIENCE: Duration = Duration::from_secs(15);
 const ENDPOINTS_MAX: usize = 4;
 /// What there is to do about a node that does not answer like one.
 pub const BUSY: &str = "try again later; whoever runs it finds the reason in its log";
+/// The advice if this machine has no route to a node.
+pub const NO_ROUTE: &str = "check this machine's internet connection; if it has only IPv4 or only IPv6, turn to a member that has the same";
 
 /// A connection with a node that has said who it is.
 pub struct Visitor<'a> {
@@ -170,10 +172,7 @@ fn why(code: Option<&str>) -> (&'static str, &'static str) {
                 "look at whether the node runs, and at the port in its firewall and router";
             ("nothing accepts connections there", action)
         }
-        Some("no_route") => (
-            "this machine has no route there",
-            "look at its line; an IPv6 address needs IPv6 at both ends",
-        ),
+        Some("no_route") => ("this machine has no route there", NO_ROUTE),
         Some("wrong_magic") => ("what answers there is no hypernode", "look at the port"),
         Some("wrong_network") => (
             "it is a node of another network",

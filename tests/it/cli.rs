@@ -402,7 +402,7 @@ fn node_says_why_it_does_not_start() {
         ("log = \"loud\"", "log: \"loud\" is not error, warn"),
         ("map_size = \"1GB\"", "map_size: "),
         ("lives_with = -1", "lives_with: "),
-        ("log = true", "log: a text is due, not a boolean"),
+        ("log = true", "log: the value must be a text in quotes"),
         ("datadir = \"x\"", "\"data_dir\""),
         ("listen = \"127.0.0.1:+1\"", "duplicate"),
     ] {

@@ -93,7 +93,7 @@ fn all_configuration_errors_are_reported_at_once_with_their_lines() {
         (2, "error: log: \"loud\" is not error, warn, info, debug or trace; "),
         (3, "error: "),
         (4, "error: map_size: \"1GB\" is neither auto nor a size such as 512MiB or 1GiB; "),
-        (5, "error: data_dir: a text is due, not a boolean; "),
+        (5, "error: data_dir: the value must be a text in quotes; "),
         (6, "error: duplicate key"),
         (7, "error: network: network file "),
     ] {

@@ -85,6 +85,54 @@ fn one_liar_changes_neither_our_address_nor_what_we_know_of_our_port() {
 }
 
 #[test]
+fn liar_that_was_our_only_peer_does_not_keep_its_say_in_a_tie() {
+    let mut homes = Homes::new(4, MAIN);
+    homes.corrupt(3, PortState::Closed);
+    homes.pass(600);
+    homes.switch_off(0);
+    homes.switch_off(2);
+    homes.pass(120);
+    let lie = homes.status(1).ports[0].endpoint;
+    assert_ne!(lie, homes.endpoint(1), "a single peer has to be believed");
+    homes.switch_on(2);
+    homes.pass(120);
+    let port = homes.status(1).ports[0];
+    assert_eq!(
+        (port.endpoint, port.state, port.also_seen_at),
+        (homes.endpoint(1), Some(PortState::Open), Some(lie.ip))
+    );
+}
+
+#[test]
+fn member_behind_a_closed_port_finds_one_whose_port_opens_long_after_a_move() {
+    let mut homes = five();
+    homes.set_port_open(1, false);
+    homes.set_port_open(2, false);
+    homes.change_address(2);
+    homes.pass(HOUR / 2);
+    assert_eq!(connected_members(&homes), [4, 3, 3, 4, 4]);
+    homes.set_port_open(2, true);
+    homes.pass(330);
+    assert_eq!(connected_members(&homes), [4; 5]);
+}
+
+#[test]
+fn former_address_of_a_member_is_not_trusted_with_other_ports() {
+    let mut homes = five();
+    let ip = homes.endpoint(4).ip;
+    homes.switch_off(4);
+    homes.take_dials(ip);
+    for port in 1..=300 {
+        let record = homes.record(4, vec![HostPort::Ip(Endpoint { ip, port })]);
+        homes.say(3, AddressMessage::Records(vec![record]));
+        homes.pass(11);
+    }
+    // The endpoint in the network file is dialled twice a minute all the same.
+    let dials = homes.take_dials(ip);
+    assert!(dials < 4 * 130, "{dials}");
+}
+
+#[test]
 fn thousand_addresses_of_a_victim_cause_few_connections() {
     let mut homes = five();
     let victim = |port| Endpoint { ip: [99; 4].into(), port };

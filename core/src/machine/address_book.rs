@@ -18,6 +18,7 @@ use serde::{Deserialize, Serialize};
 use super::event::PeerId;
 use super::event_context::EventContext;
 use super::peers::{Peer, Peers, Target};
+use super::presence::{AHEAD_MS, Identity};
 use super::tables::{self, Reader, Table};
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
@@ -26,7 +27,7 @@ use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::hash;
 use crate::types::host_port::HostPort;
-use crate::types::key::{PublicKey, SecretKey, Verifier};
+use crate::types::key::{PublicKey, Verifier};
 use crate::types::message::Message;
 use crate::types::network::Network;
 use crate::types::peer_record::{AddressMessage, BUCKETS, PeerRecord, RECORDS_MAX};
@@ -34,8 +35,6 @@ use crate::types::peer_record::{AddressMessage, BUCKETS, PeerRecord, RECORDS_MAX
 /// The least time between two records of one member. Others ignore one that comes sooner, so nobody can keep all members busy
 /// with records of itself.
 const RENEWAL_MS: u64 = 10_000;
-/// The clocks of two members may differ by this much. Records dated further ahead are ignored.
-const SKEW_MS: u64 = 60_000;
 
 /// The newest record of each member.
 pub struct AddressBook {
@@ -57,6 +56,13 @@ pub struct Entry {
     pub record: PeerRecord,
     /// Those addresses of the record at which the member has proven its key to us, whoever dialled.
     met_at: Vec<IpAddr>,
+}
+
+impl Entry {
+    fn proven_endpoints(&self) -> impl Iterator<Item = Endpoint> {
+        let endpoints = self.record.hosts.iter().filter_map(HostPort::endpoint);
+        endpoints.filter(|it| self.met_at.contains(&it.ip))
+    }
 }
 
 impl AddressBook {
@@ -89,14 +95,14 @@ impl AddressBook {
     pub(crate) fn target(&self, member: &Registered, key: PublicKey) -> Target {
         let registered = Some(member.endpoint()).filter(Endpoint::is_dialable);
         let founder = self.founders.get(&key).copied();
-        let mut target = Target::at(key, registered);
+        let mut target = Target { signed_at: self.signed_at(&key), ..Target::at(key, registered) };
         for host in self.hosts_of(&key).iter().cloned().chain(founder.map(HostPort::Ip)) {
             if !target.hosts.contains(&host) {
                 target.hosts.push(host);
             }
         }
-        target.trusted.extend(founder.map(|endpoint| endpoint.ip));
-        target.trusted.extend(self.entries.get(&key).iter().flat_map(|entry| &entry.met_at));
+        target.trusted.extend(founder);
+        target.trusted.extend(self.entries.get(&key).into_iter().flat_map(Entry::proven_endpoints));
         target
     }
 
@@ -156,9 +162,9 @@ impl AddressBook {
     ) -> bool {
         for record in records {
             let is_later = record.signed_at >= self.signed_at(&record.key).plus(RENEWAL_MS);
-            let is_ahead = record.signed_at > ctx.now.wall.plus(SKEW_MS);
+            let is_ahead = record.signed_at > ctx.now.wall.plus(AHEAD_MS);
             // The dates limit how many records a member can sign for the present. For the past it can sign millions.
-            let is_past = record.signed_at.plus(SKEW_MS) < ctx.now.wall;
+            let is_past = record.signed_at.plus(AHEAD_MS) < ctx.now.wall;
             let is_too_soon = || {
                 self.taken_at.get(&record.key).is_some_and(|at| ctx.now.mono < at.plus(RENEWAL_MS))
             };
@@ -181,17 +187,21 @@ impl AddressBook {
         true
     }
 
-    /// Signs a new record of our own if the last one names other hosts. While we know of none, the last record stays.
+    /// Signs a new record of our own if the last one names other hosts, or is from before our port has opened: members that have given up
+    /// on us then try again. While we know of none, the last record stays.
     pub(crate) fn announce(
         &mut self,
         ctx: &mut EventContext,
         hosts: Vec<HostPort>,
-        (key, network, verifier): (&SecretKey, &Network, &Verifier),
+        opened_at: Timestamp,
+        (key, network, verifier): Identity,
     ) {
         let last = self.signed_at(&key.public());
         // A record from a time when our clock was ahead has been ignored by all others.
-        let is_ignored = last > ctx.now.wall.plus(SKEW_MS);
-        let is_due = self.hosts_of(&key.public()) != hosts && ctx.now.wall >= last.plus(RENEWAL_MS);
+        let is_ignored = last > ctx.now.wall.plus(AHEAD_MS);
+        let is_outdated =
+            self.hosts_of(&key.public()) != hosts || last < opened_at && opened_at <= ctx.now.wall;
+        let is_due = is_outdated && ctx.now.wall >= last.plus(RENEWAL_MS);
         if !hosts.is_empty() && (is_due || is_ignored) {
             let record = PeerRecord::sign(key, hosts, ctx.now.wall, network, verifier);
             self.store(ctx, record, None, network);
@@ -253,9 +263,10 @@ impl AddressBook {
         network: &Network,
     ) {
         let key = record.key;
-        let before = self.entries.remove(&key).map(|entry| entry.met_at).unwrap_or_default();
-        let entry =
-            Entry { met_at: record.ips().filter(|ip| before.contains(ip)).collect(), record };
+        // With another port, an address has to be proven again: by now it may belong to somebody else.
+        let proven = self.entries.get(&key).into_iter().flat_map(Entry::proven_endpoints);
+        let unchanged = proven.filter(|it| record.hosts.contains(&HostPort::Ip(*it)));
+        let entry = Entry { met_at: unchanged.map(|it| it.ip).collect(), record };
         ctx.db.put(Table::Endpoints, key.0.to_vec(), &entry);
         self.entries.insert(key, entry);
         self.keys.insert(network.address_of(&key), key);
@@ -324,12 +335,13 @@ mod tests {
         book.announce(
             &mut ctx,
             vec![HostPort::Ip(endpoint(7))],
+            Timestamp(0),
             (&key(9), network, &builder.verifier),
         );
         let member =
             Registered { ip: [10, 0, 0, 8].into(), port: 1, ..builder.anchor.state.registry[0] };
         let target = book.target(&member, key(9).public());
         assert_eq!(target.hosts, [endpoint(8), endpoint(7)].map(HostPort::Ip));
-        assert_eq!(target.trusted, [endpoint(8).ip]);
+        assert_eq!(target.trusted, [endpoint(8)]);
     }
 }

@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 
 use super::discovery::Mapping;
 use super::note::ClockDistrust;
-use super::status::{OpenSeal, PortStatus, Status};
+use super::status::{OpenSeal, PortStatus, Status, WrongName};
 use crate::types::clock::words;
 use crate::types::endpoint::is_public;
 use crate::types::name::title;
@@ -279,9 +279,16 @@ fn peers(status: &Status) -> Option<Reason> {
     // The only masternode of a network has nobody to dial, and needs nobody.
     let is_alone_by_right = peers.to_dial == 0 && status.masternode;
     if connected == 0 && !is_alone_by_right && peers.other_network {
-        let text = "no other masternode is connected, and one that was dialled is of another network: compare the id that \
+        let text = "no other masternode is connected, and one that was dialled is of another network or version: compare the id that \
                     `hypernode network check` prints with other operators; a changed value in the network file changes it";
         return Some(Reason::new("no_peers", Health::Degraded, text));
+    }
+    if connected == 0 && !is_alone_by_right && status.uptime_ms < SETTLE_MS {
+        return Some(Reason::new(
+            "no_peers",
+            Health::Starting,
+            "no other masternode is connected yet",
+        ));
     }
     if connected == 0 && !is_alone_by_right {
         let text = "no other masternode is connected: the node does not know what the network does; look at its line and \
@@ -425,7 +432,27 @@ fn hints(status: &Status) -> Vec<Reason> {
         hints.push(Reason::new("applicants", Health::Healthy, text));
     }
     hints.extend(status.ports.iter().filter_map(closed_port));
+    hints.extend(status.ports.iter().filter_map(disputed_address));
+    hints.extend(status.wrong_name.as_ref().map(wrong_name));
     hints
+}
+
+fn disputed_address(port: &PortStatus) -> Option<Reason> {
+    let (ip, other) = (port.endpoint.ip, port.also_seen_at?);
+    let text = format!(
+        "members disagree on whether this node is at {ip} or at {other}; if that lasts, write its name or address into `public`"
+    );
+    Some(Reason::new("address_disputed", Health::Healthy, text))
+}
+
+fn wrong_name(WrongName { name, leads_to }: &WrongName) -> Reason {
+    let fault = match leads_to {
+        Some(ip) => format!("leads to {ip}, and not to this node"),
+        None => "has no address".to_owned(),
+    };
+    let text =
+        format!("the name {name} {fault}: check its spelling in `public`, and your dynamic DNS");
+    Reason::new("wrong_name", Health::Healthy, text)
 }
 
 /// A node behind a closed port dials the others and does its work. But two such nodes cannot reach each other.

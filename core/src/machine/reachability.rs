@@ -6,13 +6,20 @@
 //! the first of these that is not a private address:
 //!
 //! 1. the machine's own address, which is the usual case with IPv6;
-//! 2. the address at which more than half of the connected members see us;
+//! 2. the address at which most of the connected members see us;
 //! 3. the outer address of the router;
 //! 4. the address in our last record, so that an outage of the line does not replace it with a private one.
 //!
 //! If none is public, all members are in one private network, and a private address is right.
-//! `reachability/port_check.rs` finds out whether connections to the chosen address arrive here.
+//!
+//! If one member says this and one says that, nothing tells which of them lies. Not even a probe does, because a liar can forward its own
+//! address to us. Then we believe the one with whom the router or our host name agrees, or else we stay with the address that we had. A
+//! liar that is our only peer for a moment must not change that, so only times with two witnesses count. The owner is told of a dispute.
+//!
+//! `reachability/port_check.rs` finds out whether connections to the chosen address arrive here, and `reachability/name_check.rs` whether
+//! our host name leads to it.
 
+mod name_check;
 mod port_check;
 
 use std::collections::BTreeMap;
@@ -23,11 +30,13 @@ use super::discovery::{Mapping, Uplink};
 use super::event::PeerId;
 use super::event_context::EventContext;
 use super::peers::{Peer, Peers};
-use super::status::PortStatus;
+use super::status::{PortStatus, WrongName};
+use crate::types::clock::Timestamp;
 use crate::types::endpoint::{Endpoint, Family, is_public};
-use crate::types::host_port::HostPort;
+use crate::types::host_port::{HostName, HostPort};
 use crate::types::peer_record::PortState;
 
+use name_check::NameCheck;
 use port_check::PortCheck;
 
 /// Our own addresses, and whether our port is open at them.
@@ -39,12 +48,18 @@ pub struct Reachability {
     uplinks: BTreeMap<Family, Option<Uplink>>,
     /// One for each family in which we have an endpoint.
     checks: BTreeMap<Family, PortCheck>,
+    /// Nothing unless `public` is a name.
+    name_check: Option<NameCheck>,
+    /// Our address in each family when it last had two witnesses. Until then, the first one that we had.
+    settled: BTreeMap<Family, IpAddr>,
 }
 
 impl Reachability {
     /// For a node that knows only its configuration.
     pub fn new(listen: Endpoint, public: Option<HostPort>) -> Reachability {
-        Reachability { listen, public, uplinks: BTreeMap::new(), checks: BTreeMap::new() }
+        let name_check = public.as_ref().and_then(HostPort::name).cloned().map(NameCheck::new);
+        let (uplinks, checks, settled) = Default::default();
+        Reachability { listen, public, uplinks, checks, name_check, settled }
     }
 
     /// Takes the driver's report on one family. Returns whether it differs from the one before.
@@ -52,7 +67,7 @@ impl Reachability {
         let has_changed =
             self.uplinks.insert(family, uplink).is_some_and(|before| before != uplink);
         if has_changed {
-            self.checks.remove(&family);
+            self.checks.entry(family).and_modify(PortCheck::restart);
         }
         has_changed
     }
@@ -64,8 +79,8 @@ impl Reachability {
         name.chain(endpoints.map(HostPort::Ip)).collect()
     }
 
-    /// Asks other members to try the endpoints among `hosts`, when that is due.
-    pub fn check_ports(
+    /// Asks other members to try the endpoints among `hosts`, and looks up our name, when that is due.
+    pub fn check(
         &mut self,
         ctx: &mut EventContext,
         hosts: &[HostPort],
@@ -77,9 +92,46 @@ impl Reachability {
             || hosts.iter().filter_map(HostPort::endpoint).filter(|it| !it.ip.is_loopback());
         self.checks.retain(|_, check| endpoints().any(|endpoint| endpoint == check.endpoint));
         for endpoint in endpoints() {
-            let check = self.checks.entry(endpoint.family());
-            check.or_insert_with(|| PortCheck::new(endpoint)).tick(ctx, peers, book);
+            let family = endpoint.family();
+            let witnesses = self.witnesses(family, peers);
+            if witnesses.values().sum::<usize>() >= 2 || !self.settled.contains_key(&family) {
+                self.settled.insert(family, endpoint.ip);
+            }
+            let is_rival = |ip: &IpAddr| {
+                *ip != endpoint.ip && witnesses.get(ip) == witnesses.get(&endpoint.ip)
+            };
+            let rival = witnesses
+                .keys()
+                .copied()
+                .find(is_rival)
+                .filter(|_| !self.is_confirmed(endpoint.ip));
+            let check = self.checks.entry(family).or_insert_with(|| PortCheck::new(endpoint));
+            check.also_seen_at = rival;
+            check.tick(ctx, peers, book);
         }
+        // Without a peer our line may be down, and a lookup would say nothing about the name.
+        if let Some(check) =
+            self.name_check.as_mut().filter(|_| peers.ready().any(|it| it.masternode))
+        {
+            check.tick(ctx.now.mono, &mut ctx.out);
+        }
+    }
+
+    /// Takes the result of a lookup, if it is that of our own name.
+    pub fn resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
+        if let Some(check) = self.name_check.as_mut().filter(|check| check.name == *name) {
+            check.resolved(ips, &self.checks.values().map(|it| it.endpoint.ip).collect::<Vec<_>>());
+        }
+    }
+
+    /// Our name, if it does not lead to us.
+    pub fn wrong_name(&self) -> Option<WrongName> {
+        self.name_check.as_ref()?.complaint()
+    }
+
+    /// When a port was last found open that had been closed, or 0.
+    pub fn opened_at(&self) -> Timestamp {
+        self.checks.values().map(|check| check.opened_at).max().unwrap_or(Timestamp(0))
     }
 
     /// A member says what it has found at an endpoint of ours.
@@ -96,7 +148,11 @@ impl Reachability {
             PortStatus {
                 endpoint: check.endpoint,
                 local: Endpoint { ip: uplink.map_or(self.listen.ip, |it| it.local), ..self.listen },
-                state: check.state,
+                // At an address that may not be ours, a closed port means nothing.
+                state: check
+                    .state
+                    .filter(|it| *it == PortState::Open || check.also_seen_at.is_none()),
+                also_seen_at: check.also_seen_at,
                 mapping: uplink.map_or(Mapping::NotAsked, |it| it.mapping),
             }
         };
@@ -117,10 +173,11 @@ impl Reachability {
         let uplink = self.uplink(family);
         let bound = Some(self.listen.ip).filter(|ip| !ip.is_unspecified());
         let local = bound.or(uplink.map(|it| it.local));
-        let seen = seen_by_majority(family, peers);
-        let mapped = uplink.and_then(|it| {
-            if let Mapping::Granted(outer) = it.mapping { Some(outer) } else { None }
-        });
+        let rank = |(ip, count): &(IpAddr, usize)| {
+            (*count, self.is_confirmed(*ip), self.settled.get(&family) == Some(ip))
+        };
+        let seen = self.witnesses(family, peers).into_iter().max_by_key(rank).map(|(ip, _)| ip);
+        let mapped = self.mapped(family);
         let has_lost_family = self.uplinks.get(&family) == Some(&None);
         let last = last.iter().find_map(of_family).filter(|_| !has_lost_family);
 
@@ -133,18 +190,34 @@ impl Reachability {
         let port = mapped_port.or(told_port).unwrap_or(self.listen.port);
         Some(Endpoint { ip, port }).filter(Endpoint::is_dialable)
     }
-}
 
-/// Our address, if more than half of the members connected in this family report the same one. Members in private networks count only if
-/// there are no others. Those who have not said anything yet count in the total, or the first one to answer could decide alone.
-fn seen_by_majority(family: Family, peers: &Peers) -> Option<IpAddr> {
-    let members =
-        || peers.ready().filter(|peer| peer.masternode && peer.endpoint.family() == family);
-    let is_outside = |peer: &Peer| is_public(peer.endpoint.ip);
-    let has_outside = members().any(is_outside);
-    let said =
-        || members().filter(|peer| is_outside(peer) == has_outside).map(|peer| peer.sees_us_at);
-    let has_majority =
-        |ip: &IpAddr| 2 * said().filter(|it| *it == Some(*ip)).count() > said().count();
-    said().flatten().find(has_majority).filter(|ip| Family::of(*ip) == family)
+    /// The outer endpoint that the router forwards to us.
+    fn mapped(&self, family: Family) -> Option<Endpoint> {
+        if let Mapping::Granted(outer) = self.uplink(family)?.mapping { Some(outer) } else { None }
+    }
+
+    /// Whether we have more than the word of members that an address is ours.
+    fn is_confirmed(&self, ip: IpAddr) -> bool {
+        let family = Family::of(ip);
+        let told = self.public.as_ref().and_then(HostPort::endpoint);
+        [Some(self.listen), told, self.mapped(family)].iter().flatten().any(|it| it.ip == ip)
+            || self.uplink(family).is_some_and(|it| it.local == ip)
+            || self.name_check.as_ref().is_some_and(|check| check.ips.contains(&ip))
+    }
+
+    /// How many members see us at each address. The router counts as one. Members in private networks count only if there are no others,
+    /// and they cannot know a public address.
+    fn witnesses(&self, family: Family, peers: &Peers) -> BTreeMap<IpAddr, usize> {
+        let members = || peers.ready().filter(|it| it.masternode && it.endpoint.family() == family);
+        let is_outside = |peer: &Peer| is_public(peer.endpoint.ip);
+        let has_outside = members().any(is_outside);
+        let said =
+            members().filter(|it| is_outside(it) == has_outside).filter_map(|it| it.sees_us_at);
+        let said = said.filter(|ip| Family::of(*ip) == family && is_public(*ip) == has_outside);
+        let mut counts = BTreeMap::new();
+        for ip in said.chain(self.mapped(family).map(|it| it.ip).filter(|ip| is_public(*ip))) {
+            *counts.entry(ip).or_default() += 1;
+        }
+        counts
+    }
 }

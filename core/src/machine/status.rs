@@ -1,6 +1,7 @@
 //! The status of a node: one plain value that the CLI, the API, devnet, the metrics and the checks of the simulator all read.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
@@ -50,6 +51,9 @@ pub struct Status {
     /// The endpoints that this node tells other members: at most one for IPv4 and one for IPv6. Empty on loopback, and for an observer.
     #[serde(default)]
     pub ports: Vec<PortStatus>,
+    /// Null unless the host name in the `public` setting fails to lead to this node.
+    #[serde(default)]
+    pub wrong_name: Option<WrongName>,
     /// The members that this node dials and is not connected with.
     #[serde(default)]
     pub unreached: Vec<UnreachedMember>,
@@ -241,7 +245,7 @@ pub struct PeerCounts {
     /// For how long half of the connected ones or fewer have shared our tip; null while more do, and while none is connected.
     pub apart_ms: Option<u64>,
     pub banned: u32,
-    /// Whether somebody whom this node dialled lately is of another network, by its file.
+    /// Whether somebody whom this node dialled lately has another network file, or another version of the protocol.
     #[serde(default)]
     pub other_network: bool,
 }
@@ -256,6 +260,17 @@ pub struct PortStatus {
     /// The result of probes by other members. Null as long as there is none.
     pub state: Option<PortState>,
     pub mapping: Mapping,
+    /// Another IP address at which just as many members say that they see this node. Null unless they disagree like that.
+    #[serde(default)]
+    pub also_seen_at: Option<IpAddr>,
+}
+
+/// A host name that should lead to this node and does not.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct WrongName {
+    pub name: String,
+    /// Null if the name has no address.
+    pub leads_to: Option<IpAddr>,
 }
 
 /// A member that this node cannot reach.

@@ -84,9 +84,10 @@ impl Node {
         (self.addresses_reviewed, self.has_address_news) = (ctx.now.mono, false);
         if self.sealed_state().member(&self.own).is_some() {
             let hosts = self.own_hosts();
-            self.reachability.check_ports(ctx, &hosts, &self.peers, &self.address_book);
+            self.reachability.check(ctx, &hosts, &self.peers, &self.address_book);
             if self.timekeeper.distrust().is_none() {
-                self.address_book.announce(ctx, hosts, (&self.key, &self.network, &self.verifier));
+                let identity = (&self.key, &*self.network, &self.verifier);
+                self.address_book.announce(ctx, hosts, self.reachability.opened_at(), identity);
             }
         }
         if self.address_book.tick(ctx, &self.peers) {
@@ -105,7 +106,10 @@ impl Node {
     /// The driver has found something out.
     pub(super) fn discovered(&mut self, now: Now, discovery: &Discovery) {
         match discovery {
-            Discovery::Resolved { name, ips } => self.peers.resolved(name, ips),
+            Discovery::Resolved { name, ips } => {
+                self.peers.resolved(name, ips);
+                self.reachability.resolved(name, ips);
+            }
             Discovery::Neighbour(endpoint) => self.peers.add_neighbour(*endpoint, now.mono),
             Discovery::Uplink(family, uplink) => {
                 if self.reachability.set_uplink(*family, *uplink) {

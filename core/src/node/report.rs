@@ -94,6 +94,7 @@ impl Node {
             ),
             peers: self.peer_counts(now.mono),
             ports: self.reachability.status(),
+            wrong_name: self.reachability.wrong_name(),
             unreached: self.unreached(),
             unreached_peers: self.peers.unreached_entry_points(),
             mempool: self.mempool.status(),
@@ -284,7 +285,7 @@ impl Node {
             needed: if seals_alone { 0 } else { self.network.constants.forge_peers_min },
             apart_ms: self.progress.apart_since.map(|since| now.since(since)),
             banned: count(self.peers.ban_count()),
-            other_network: self.peers.disconnects().has_dialled("wrong_network"),
+            other_network: self.peers.has_met_incompatible(),
         }
     }
 }

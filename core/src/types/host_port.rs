@@ -6,7 +6,7 @@ use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-use super::endpoint::Endpoint;
+use super::endpoint::{Endpoint, is_public};
 
 /// The most entries in `peers`, in a configuration or in a network file.
 pub const PEERS_MAX: usize = 16;
@@ -67,6 +67,14 @@ impl HostPort {
         }
     }
 
+    /// Whether it can be reached only from within one home, or one provider's network.
+    pub fn is_private(&self) -> bool {
+        match self {
+            HostPort::Ip(endpoint) => !is_public(endpoint.ip),
+            HostPort::Name(name, _) => name.0.ends_with(".local"),
+        }
+    }
+
     fn of_ip(ip: IpAddr, port: u16) -> Result<HostPort, HostPortError> {
         Some(Endpoint { ip, port })
             .filter(Endpoint::is_dialable)
@@ -114,7 +122,7 @@ impl fmt::Display for HostPort {
 
 impl fmt::Display for HostPortError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("write a host and a port, such as anna.example.org:6969, 203.0.113.1:6969 or [2001:db8::1]:6969")
+        f.write_str("write a host and a port that others can dial, such as anna.example.org:6969, 203.0.113.1:6969 or [2001:db8::1]:6969")
     }
 }
 

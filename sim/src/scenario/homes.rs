@@ -38,16 +38,18 @@ impl Script for Liar {
     }
 
     fn bend(&mut self, event: &Event, mut effects: Vec<Effect>, _: &Scene) -> Vec<Effect> {
+        for effect in &mut effects {
+            let Effect::Send { message, .. } = effect else { continue };
+            if let Message::Addresses(AddressMessage::Summary { digests, .. }) = **message {
+                let yours = [10, 255, 66, 66].into();
+                *message = Rc::new(Message::Addresses(AddressMessage::Summary { yours, digests }));
+            }
+        }
         let Event::Received { peer, message, .. } = event else { return effects };
-        let lie = if let Message::Addresses(AddressMessage::Probe(endpoint)) = &**message {
-            AddressMessage::Probed(*endpoint, self.0)
-        } else if let Message::Ping { .. } = &**message {
-            AddressMessage::Summary { yours: [66; 4].into(), digests: Default::default() }
-        } else {
-            return effects;
-        };
-        effects
-            .push(Effect::Send { peers: vec![*peer], message: Rc::new(Message::Addresses(lie)) });
+        if let Message::Addresses(AddressMessage::Probe(endpoint)) = **message {
+            let message = Rc::new(Message::Addresses(AddressMessage::Probed(endpoint, self.0)));
+            effects.push(Effect::Send { peers: vec![*peer], message });
+        }
         effects
     }
 }

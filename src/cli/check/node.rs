@@ -8,6 +8,7 @@ use super::super::duration::words;
 use super::super::failure::Failure;
 use super::super::status::reach;
 use super::{Finding, Level};
+use crate::cli::number::count;
 use crate::shell::document::StatusDocument;
 
 /// Peers whose clocks differ by more make the clock doubtful.
@@ -74,8 +75,8 @@ fn duties(status: &Status) -> Option<Finding> {
         let why = duty.missed?;
         Some(format!("round {} slot {}: {why}", duty.round, duty.slot))
     });
-    let count = status.duties.missed;
-    let last = missed.filter(|_| count > 0)?;
-    let message = format!("{count} slots missed since start, the last in {last}");
+    let last = missed.filter(|_| status.duties.missed > 0)?;
+    let slots = count(status.duties.missed, "slot");
+    let message = format!("{slots} missed since start, the last in {last}");
     Some(Finding::warning("duties", message, "`hypernode duties` lists them"))
 }

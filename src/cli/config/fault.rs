@@ -33,8 +33,8 @@ impl Fault {
     }
 
     /// A value that is no text.
-    pub fn kind(source: Source, key: Key, found: &str) -> Fault {
-        let why = format!("a text is due, not a {found}");
+    pub fn kind(source: Source, key: Key) -> Fault {
+        let why = "the value must be a text in quotes".to_owned();
         Fault { source, key: Some(key.name().to_owned()), why, action: EXAMPLE.to_owned() }
     }
 

@@ -226,12 +226,21 @@ fn setting(name: &str, value: &DeValue<'_>, source: Source) -> Result<(Key, Sett
     let Some(key) = Key::of(name) else {
         return Err(Fault::unknown(source, name, nearest(name, &Key::ALL.map(Key::name))));
     };
-    match value {
-        DeValue::String(text) => Ok((key, Setting { text: text.clone().into_owned(), source })),
-        DeValue::Integer(number) if number.radix() == 10 => {
-            Ok((key, Setting { text: number.as_str().to_owned(), source }))
+    let text = match (value, key) {
+        (DeValue::String(text), _) => Some(text.clone().into_owned()),
+        (DeValue::Integer(number), _) if number.radix() == 10 => Some(number.as_str().to_owned()),
+        (DeValue::Boolean(is_on), Key::PortMapping | Key::LocalDiscovery) => {
+            Some(if *is_on { "on" } else { "off" }.to_owned())
         }
-        other => Err(Fault::kind(source, key, other.type_str())),
+        (DeValue::Array(items), Key::Peers) => {
+            let hosts: Option<Vec<&str>> = items.iter().map(|it| it.get_ref().as_str()).collect();
+            hosts.map(|hosts| hosts.join(", "))
+        }
+        _ => None,
+    };
+    match text {
+        Some(text) => Ok((key, Setting { text, source })),
+        None => Err(Fault::kind(source, key)),
     }
 }
 

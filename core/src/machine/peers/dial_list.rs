@@ -140,6 +140,11 @@ impl Peers {
         self.dialler.tried(self.dialler.named(), None)
     }
 
+    /// Whether we have dialled a node of another network or protocol version.
+    pub(crate) fn has_met_incompatible(&self) -> bool {
+        self.dialler.has_met_incompatible()
+    }
+
     /// The connection of a member; nothing while it is not connected.
     pub fn member(&self, key: &PublicKey) -> Option<PeerId> {
         let peer = self.peers.get(self.keys.get(key)?)?;

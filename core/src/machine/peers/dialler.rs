@@ -17,7 +17,9 @@
 //! | a majority | fading | rationed | rationed |
 //!
 //! *Urgent* means about every 30 s. *Fading* begins like that, and slows down to four dials a day. *Rationed* means a few dials a day for all
-//! endpoints of a member together. An endpoint is *trusted* if its address is in [`Target::trusted`], or if the member has answered there.
+//! endpoints of a member together. An endpoint is *trusted* if it is in [`Target::trusted`], or if the member has answered there.
+//!
+//! Neighbours fade instead of being rationed. Dials to them stay in the house, and false announcements could use up a ration.
 
 mod attempt;
 mod lookups;
@@ -32,7 +34,7 @@ use super::Peer;
 use crate::machine::discovery::DialFailure;
 use crate::machine::event::{Outbox, PeerId};
 use crate::machine::status::TriedHost;
-use crate::types::clock::Monotonic;
+use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::host_port::{HostName, HostPort};
 use crate::types::key::PublicKey;
@@ -55,15 +57,17 @@ pub struct Target {
     pub key: PublicKey,
     /// The names and addresses of the member, in the order in which we try them. Empty if we know none.
     pub hosts: Vec<HostPort>,
-    /// IP addresses for which we have more than the member's word: we have met it there, or the registry or the network file names them.
-    pub trusted: Vec<IpAddr>,
+    /// Endpoints for which we have more than the member's word: we have met it there, or the registry or the network file names them.
+    pub trusted: Vec<Endpoint>,
+    /// The date of the member's newest record, or 0.
+    pub signed_at: Timestamp,
 }
 
 impl Target {
     /// A member at one trusted endpoint, or at none.
     pub fn at(key: PublicKey, endpoint: Option<Endpoint>) -> Target {
         let hosts = endpoint.into_iter().map(HostPort::Ip).collect();
-        Target { key, hosts, trusted: endpoint.iter().map(|it| it.ip).collect() }
+        Target { key, hosts, trusted: endpoint.into_iter().collect(), signed_at: Timestamp(0) }
     }
 }
 
@@ -146,16 +150,29 @@ impl Dialler {
     pub fn update_targets(&mut self, find: impl Fn(PublicKey) -> Option<Target>) {
         for target in self.list.iter_mut().chain(&mut self.test_partners).chain(&mut self.absentees)
         {
-            if let Some(found) = find(target.key) {
-                *target = found;
+            let Some(found) = find(target.key) else { continue };
+            if found.signed_at > target.signed_at {
+                // A member signs the same hosts again when its port has opened.
+                for endpoint in found.hosts.iter().flat_map(|host| self.lookups.endpoints(host)) {
+                    self.attempts.entry(endpoint).and_modify(|attempt| attempt.was_tried = false);
+                }
             }
+            *target = found;
         }
         self.forget_unused();
     }
 
     /// Takes the result of a lookup.
     pub fn resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
+        let hosts = self.targets().flat_map(|target| &target.hosts).chain(&self.named);
+        let hosts: Vec<HostPort> = hosts.filter(|it| it.name() == Some(name)).cloned().collect();
+        // New addresses take over the backoff of the old ones. Otherwise a name server could reset it with each answer.
+        let waits = self.endpoints(&hosts).filter_map(|it| Some(self.attempts.get(&it)?.wait_ms));
+        let wait_ms = waits.max().unwrap_or(0);
         self.lookups.resolved(name, ips);
+        for endpoint in hosts.iter().flat_map(|host| self.lookups.endpoints(host)) {
+            self.attempts.entry(endpoint).or_insert_with(|| Attempt::with_wait(wait_ms));
+        }
         self.forget_unused();
     }
 
@@ -291,6 +308,13 @@ impl Dialler {
         next
     }
 
+    /// Whether the last dial to some endpoint has found a node of another network or protocol version.
+    pub fn has_met_incompatible(&self) -> bool {
+        self.attempts
+            .values()
+            .any(|it| it.ending == Some(Ending::Failed(DialFailure::Incompatible)))
+    }
+
     /// Says for each host why we are not connected there. `expected` is the member that should answer.
     pub fn tried(&self, hosts: &[HostPort], expected: Option<PublicKey>) -> Vec<TriedHost> {
         let mut tried = Vec::new();
@@ -329,13 +353,12 @@ impl Dialler {
         present: &Connections,
         out: &mut Outbox,
     ) -> Option<Monotonic> {
-        let pace = if self.is_minority(present) { Pace::Urgent } else { Pace::Rationed };
         while self.entry_points().filter(|it| self.is_dialling(it, now)).count() < ENTRY_DIALS_MAX {
             let entries = self
                 .entry_points()
                 .filter(|it| !self.is_dialling(it, now) && !self.is_trusted_endpoint(it));
             let first = entries
-                .filter_map(|it| self.candidate(it, None, pace, present))
+                .filter_map(|it| self.candidate(it, None, self.entry_pace(&it, present), present))
                 .min_by_key(|it| it.due)?;
             if first.due > now {
                 return Some(first.due);
@@ -357,11 +380,11 @@ impl Dialler {
         let is_urgent = self.is_minority(present);
         let mut next = Monotonic(u64::MAX);
         for name in hosts.iter().filter_map(HostPort::name) {
-            if self.lookups.due(name, is_urgent) <= now {
-                self.lookups.asked(name, now);
+            if self.lookups.due(name, &owner, is_urgent) <= now {
+                self.lookups.asked(name, owner, now);
                 out.resolve(name.clone(), owner);
             }
-            next = next.min(self.lookups.due(name, is_urgent));
+            next = next.min(self.lookups.due(name, &owner, is_urgent));
         }
         next
     }
@@ -381,7 +404,8 @@ impl Dialler {
         let mut due =
             attempt.map_or(Monotonic(0), |attempt| attempt.due(pace, present.is_unwanted));
         if pace == Pace::Rationed {
-            due = due.max(self.rations.available_at(&owner, attempt.is_none()));
+            due =
+                due.max(self.rations.available_at(&owner, attempt.is_none_or(|it| !it.was_tried)));
         }
         Some(Candidate { due, endpoint, pace })
     }
@@ -390,7 +414,7 @@ impl Dialler {
         if dial.pace == Pace::Rationed {
             self.rations.spend(owner, dial.endpoint, now);
         }
-        self.attempts.entry(dial.endpoint).or_default().dialled_at = Some(now);
+        self.attempts.entry(dial.endpoint).or_default().begin(now);
         out.dial(dial.endpoint);
     }
 
@@ -398,10 +422,21 @@ impl Dialler {
     fn pace(&self, target: &Target, endpoint: &Endpoint, present: &Connections) -> Pace {
         let has_answered =
             self.attempts.get(endpoint).is_some_and(|it| it.answered == Some(target.key));
-        let is_trusted = has_answered || target.trusted.contains(&endpoint.ip);
+        let is_trusted = has_answered || target.trusted.contains(endpoint);
         if present.members == 0 || is_trusted && self.is_minority(present) {
             Pace::Urgent
         } else if is_trusted {
+            Pace::Fading
+        } else {
+            Pace::Rationed
+        }
+    }
+
+    /// The pace for an entry point.
+    fn entry_pace(&self, endpoint: &Endpoint, present: &Connections) -> Pace {
+        if self.is_minority(present) {
+            Pace::Urgent
+        } else if self.neighbours.contains_key(&endpoint.ip) {
             Pace::Fading
         } else {
             Pace::Rationed
@@ -420,8 +455,7 @@ impl Dialler {
 
     /// Whether this is a trusted endpoint of a target. Then it need not be dialled as an entry point, too.
     fn is_trusted_endpoint(&self, endpoint: &Endpoint) -> bool {
-        let mut trusting = self.targets().filter(|target| target.trusted.contains(&endpoint.ip));
-        trusting.any(|target| target.hosts.contains(&HostPort::Ip(*endpoint)))
+        self.targets().any(|target| target.trusted.contains(endpoint))
     }
 
     fn targets(&self) -> impl Iterator<Item = &Target> {

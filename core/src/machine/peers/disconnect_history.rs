@@ -68,11 +68,6 @@ impl DisconnectHistory {
         self.list.push_back(end);
     }
 
-    /// Whether a connection that we dialled ended for this reason.
-    pub fn has_dialled(&self, code: &str) -> bool {
-        self.list.iter().any(|end| end.dialled && end.code == code)
-    }
-
     /// All that are kept, the newest first.
     pub fn status(&self, now: Monotonic, names: Names<'_>) -> Vec<EndedPeer> {
         let status = |end: &Disconnect| {

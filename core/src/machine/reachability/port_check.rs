@@ -6,12 +6,13 @@
 //! a connection did arrive. It is closed if more than half of them say so. Otherwise we do not know.
 
 use std::collections::BTreeMap;
+use std::net::IpAddr;
 
 use crate::machine::address_book::AddressBook;
 use crate::machine::event::PeerId;
 use crate::machine::event_context::EventContext;
 use crate::machine::peers::{Peer, Peers};
-use crate::types::clock::Monotonic;
+use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::endpoint::{Endpoint, Family, is_public, subnet};
 use crate::types::host_port::HostPort;
 use crate::types::message::Message;
@@ -34,6 +35,11 @@ pub struct PortCheck {
     pub endpoint: Endpoint,
     /// The result of the last check that had one.
     pub state: Option<PortState>,
+    /// Another address that has as many witnesses as that of the endpoint.
+    pub also_seen_at: Option<IpAddr>,
+    /// When the port was last found open after a check that had failed, or 0.
+    pub opened_at: Timestamp,
+    has_failed: bool,
     /// The members that we have asked, and their answers. Empty between two checks.
     answers: BTreeMap<PeerId, Option<PortState>>,
     asked_at: Monotonic,
@@ -48,11 +54,20 @@ impl PortCheck {
         PortCheck {
             endpoint,
             state: None,
+            also_seen_at: None,
+            opened_at: Timestamp(0),
+            has_failed: false,
             answers: BTreeMap::new(),
             asked_at: Monotonic(0),
             pause_ms: 0,
             turn: 0,
         }
+    }
+
+    /// Our line has changed, so the last result does not count any more.
+    pub fn restart(&mut self) {
+        self.answers.clear();
+        (self.state, self.pause_ms) = (None, 0);
     }
 
     /// Begins or ends a check, if that is due.
@@ -63,7 +78,7 @@ impl PortCheck {
                 self.ask(ctx, peers, book);
             }
         } else if passed_ms >= ANSWER_MS || self.answers.values().all(Option::is_some) {
-            self.judge(peers);
+            self.judge(ctx.now.wall, peers);
         }
     }
 
@@ -98,14 +113,18 @@ impl PortCheck {
         })
     }
 
-    fn judge(&mut self, peers: &Peers) {
+    fn judge(&mut self, now: Timestamp, peers: &Peers) {
         let answers = std::mem::take(&mut self.answers);
         let count = |state: PortState| answers.values().filter(|it| **it == Some(state)).count();
         let has_arrived = peers.accepted_at(self.endpoint.family()) >= Some(self.asked_at);
         if count(PortState::Open) > 0 && has_arrived {
             (self.state, self.pause_ms) = (Some(PortState::Open), OPEN_PAUSE_MS);
+            if std::mem::take(&mut self.has_failed) {
+                self.opened_at = now;
+            }
             return;
         }
+        self.has_failed |= answers.values().any(Option::is_some);
         let bad = [PortState::Closed, PortState::OtherNode]
             .into_iter()
             .find(|it| 2 * count(*it) > answers.len());

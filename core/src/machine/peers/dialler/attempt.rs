@@ -42,14 +42,27 @@ pub struct Attempt {
     pub dialled_at: Option<Monotonic>,
     /// The key that has answered here last.
     pub answered: Option<PublicKey>,
-    ending: Option<Ending>,
+    /// Whether we have dialled since the endpoint was last announced to us.
+    pub was_tried: bool,
+    pub ending: Option<Ending>,
     pub failing_since: Option<Monotonic>,
     ended_at: Monotonic,
-    wait_ms: u64,
+    /// The backoff, before jitter. The next failure doubles it.
+    pub wait_ms: u64,
     jittered_ms: u64,
 }
 
 impl Attempt {
+    /// For an endpoint that may be dialled at once, and whose backoff goes on from this wait if that fails.
+    pub fn with_wait(wait_ms: u64) -> Attempt {
+        Attempt { wait_ms, ..Attempt::default() }
+    }
+
+    /// A dial begins.
+    pub fn begin(&mut self, now: Monotonic) {
+        (self.dialled_at, self.was_tried) = (Some(now), true);
+    }
+
     /// Whether a dial is under way, or its connection waits for the hello.
     pub fn is_dialling(&self, now: Monotonic) -> bool {
         self.dialled_at.is_some_and(|at| now < at.plus(DIAL_MS))
@@ -94,7 +107,11 @@ impl Attempt {
 
     /// The earliest time of the next dial. `is_unwanted` says with whom we want no new connection.
     pub fn due(&self, pace: Pace, is_unwanted: &dyn Fn(&PublicKey) -> bool) -> Monotonic {
-        let has_failed = matches!(self.ending, Some(Ending::Failed(_)));
+        // After a broken connection, the node that has answered here may have moved, and another one may have its address.
+        let has_failed = matches!(
+            self.ending,
+            Some(Ending::Failed(_) | Ending::Closed(None | Some(ByeReason::Timeout)))
+        );
         if !has_failed && self.answered.as_ref().is_some_and(is_unwanted) {
             return self.ended_at.plus(OCCUPIED_MS);
         }
@@ -103,6 +120,7 @@ impl Attempt {
         self.ended_at.plus(match pace {
             Pace::Urgent => self.jittered_ms,
             Pace::Fading => faded_ms.max(self.jittered_ms),
+            Pace::Rationed if !self.was_tried => 0,
             // A ration has few dials, and they should not all be gone after four seconds.
             Pace::Rationed => faded_ms.max(20 * self.jittered_ms),
         })

@@ -5,7 +5,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::attempt::faded_wait_ms;
+use super::attempt::{WAIT_MAX_MS, faded_wait_ms};
+use super::ration::Owner;
 use crate::types::clock::Monotonic;
 use crate::types::endpoint::{Endpoint, Family};
 use crate::types::host_port::{HostName, HostPort};
@@ -23,8 +24,11 @@ pub struct Lookups(BTreeMap<HostName, Lookup>);
 struct Lookup {
     /// From the last lookup that has found any. Empty if all have failed, and nothing before the first answer.
     ips: Option<Vec<IpAddr>>,
-    /// When we first and last asked, since somebody has answered there.
-    asked: Option<(Monotonic, Monotonic)>,
+    /// Whether the last answer had new addresses. These are dialled at once, so the next lookup has to wait as long as a dial would.
+    has_changed: bool,
+    /// When we first and last asked, since somebody has answered there. The driver may drop the lookups of a hostile member. So these times
+    /// are kept for each owner, or that member could hold up the name of another by giving it as its own.
+    asked: BTreeMap<Owner, (Monotonic, Monotonic)>,
 }
 
 impl Lookups {
@@ -41,17 +45,16 @@ impl Lookups {
     }
 
     /// When to look a name up next.
-    pub fn due(&self, name: &HostName, is_urgent: bool) -> Monotonic {
-        let Some((first, last)) = self.0.get(name).and_then(|it| it.asked) else {
-            return Monotonic(0);
-        };
+    pub fn due(&self, name: &HostName, owner: &Owner, is_urgent: bool) -> Monotonic {
+        let Some(lookup) = self.0.get(name) else { return Monotonic(0) };
+        let Some(&(first, last)) = lookup.asked.get(owner) else { return Monotonic(0) };
         let faded_ms = if is_urgent { 0 } else { faded_wait_ms(last.since(first)) };
-        last.plus(faded_ms.max(PAUSE_MS))
+        last.plus(faded_ms.max(if lookup.has_changed { WAIT_MAX_MS } else { PAUSE_MS }))
     }
 
     /// We have asked the driver for a name.
-    pub fn asked(&mut self, name: &HostName, now: Monotonic) {
-        self.0.entry(name.clone()).or_default().asked.get_or_insert((now, now)).1 = now;
+    pub fn asked(&mut self, name: &HostName, owner: Owner, now: Monotonic) {
+        self.0.entry(name.clone()).or_default().asked.entry(owner).or_insert((now, now)).1 = now;
     }
 
     /// Takes the driver's answer. If the lookup has failed, the old addresses stay.
@@ -64,6 +67,8 @@ impl Lookups {
             ips.iter().copied().filter(fits).take(IPS_MAX)
         };
         let ips: Vec<IpAddr> = Family::BOTH.into_iter().flat_map(usable).collect();
+        lookup.has_changed =
+            lookup.ips.as_ref().is_some_and(|old| ips.iter().any(|ip| !old.contains(ip)));
         if !ips.is_empty() || lookup.ips.is_none() {
             lookup.ips = Some(ips);
         }
@@ -71,7 +76,7 @@ impl Lookups {
 
     /// The member with this name was connected until now. So the pauses between lookups are short again.
     pub fn restart(&mut self, name: &HostName, now: Monotonic) {
-        if let Some((first, _)) = self.0.get_mut(name).and_then(|lookup| lookup.asked.as_mut()) {
+        for (first, _) in self.0.get_mut(name).into_iter().flat_map(|it| it.asked.values_mut()) {
             *first = now;
         }
     }

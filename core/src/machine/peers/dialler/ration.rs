@@ -16,7 +16,7 @@ const RESERVE: u64 = 4;
 /// After this time a ration has one more dial.
 const REFILL_MS: u64 = 4 * 3_600_000;
 
-/// The member that has named an endpoint. Nothing for entry points, which share one ration.
+/// The member that has named an endpoint. Nothing for those that our operator has named, which share one ration.
 pub type Owner = Option<PublicKey>;
 
 /// The rations that are not full.

@@ -4,6 +4,7 @@ use super::*;
 use crate::machine::event::Effect;
 use crate::machine::fixture::{endpoint, key};
 use crate::machine::tables::Batch;
+use crate::types::message::ByeReason;
 
 const MINUTE: u64 = 60_000;
 const DAY: u64 = 24 * 60 * MINUTE;
@@ -128,7 +129,8 @@ fn second_way_to_a_connected_member_is_not_dialled_again_and_again() {
     let mut test = Fixture::new(&[3]);
     test.dialler.set_named(vec![HostPort::Ip(endpoint(8))]);
     test.dialler.answered(endpoint(8), key(3).public());
-    test.dialler.ended(endpoint(8), Ending::Closed(None), test.now, None, &mut test.rng);
+    let duplicate = Ending::Closed(Some(ByeReason::Duplicate));
+    test.dialler.ended(endpoint(8), duplicate, test.now, None, &mut test.rng);
     assert!(!test.pass(60 * MINUTE).contains(&endpoint(8)));
     test.connected.clear();
     assert!(test.pass(1).contains(&endpoint(8)));
@@ -140,4 +142,58 @@ fn test_partner_cannot_have_us_connect_to_another_member() {
     dialler.set_test_partners(vec![Target::at(key(2).public(), Some(endpoint(3)))]);
     assert!(dialler.may_answer(&endpoint(3), &key(2).public()));
     assert!(!dialler.may_answer(&endpoint(3), &key(3).public()));
+}
+
+#[test]
+fn trust_in_one_port_does_not_extend_to_others_at_the_same_address() {
+    let mut test = Fixture::new(&[3, 4, 5]);
+    let name_port = |port| {
+        test.claim(HostPort::Ip(Endpoint { port, ..endpoint(2) }));
+        test.pass(10_000).len()
+    };
+    assert_eq!((2..362).map(name_port).sum::<usize>(), 8);
+}
+
+#[test]
+fn name_server_that_always_gives_a_new_address_does_not_reset_the_backoff() {
+    let mut test = Fixture::new(&[]);
+    let host: HostPort = "anna.example.org:80".parse().unwrap();
+    test.claim(host.clone());
+    let mut hits = 0;
+    for second in 0..3_600 {
+        hits += test.pass(1_000).iter().filter(|it| it.port == 80).count();
+        if std::mem::take(&mut test.lookups) > 0 {
+            let ip = [0x2a00, 0, 0, 0, 0, 0, 1, second].into();
+            test.dialler.resolved(host.name().unwrap(), &[ip]);
+        }
+    }
+    assert!((120..240).contains(&hits), "{hits} dials in an hour");
+}
+
+#[test]
+fn name_that_two_members_give_is_looked_up_for_both() {
+    let mut test = Fixture::new(&[4, 5]);
+    test.claim("anna.example.org:1".parse().unwrap());
+    test.dialler.list[1].hosts = test.dialler.list[0].hosts.clone();
+    test.pass(1);
+    assert_eq!(test.lookups, 2);
+}
+
+#[test]
+fn member_is_found_at_the_former_address_of_another() {
+    let mut test = Fixture::new(&[3, 4, 5]);
+    test.dialler.answered(endpoint(3), key(3).public());
+    let silence = Ending::Closed(Some(ByeReason::Timeout));
+    test.dialler.ended(endpoint(3), silence, test.now, None, &mut test.rng);
+    test.claim(HostPort::Ip(endpoint(3)));
+    assert!(test.pass(MINUTE).contains(&endpoint(3)));
+}
+
+#[test]
+fn false_announcements_do_not_keep_us_from_a_neighbour() {
+    let mut test = Fixture::new(&[3, 4, 5]);
+    for number in 50..80 {
+        test.dialler.add_neighbour(endpoint(number), test.now);
+        assert!(test.pass(MINUTE).contains(&endpoint(number)));
+    }
 }
