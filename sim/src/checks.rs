@@ -92,6 +92,8 @@ pub struct Checks {
     pub duties: BTreeMap<(usize, Round, Slot), Option<MissReason>>,
     /// When each block was forged: before its slot, where a clock was ahead.
     pub forged: BTreeMap<BlockHash, u64>,
+    /// When each honest host has first signed each of its slots. A crash may have kept it from forging the block.
+    pub signed_at: BTreeMap<(usize, Round, Slot), u64>,
     pub messages: BTreeMap<TxId, Seen>,
     /// Those of them that hold test reports.
     pub reports: Vec<Tx>,
@@ -131,6 +133,7 @@ impl Checks {
             may_be_unproven: BTreeSet::new(),
             duties: BTreeMap::new(),
             forged: BTreeMap::new(),
+            signed_at: BTreeMap::new(),
             messages: BTreeMap::new(),
             reports: Vec::new(),
             refused: BTreeMap::new(),
@@ -224,6 +227,7 @@ impl Checks {
         if !host.honest {
             return;
         }
+        self.signed_at.entry((index, record.round, record.slot)).or_insert(time);
         let clock = self.participants.network.clock;
         let name = format!("a block of round {} slot {}", record.round, record.slot);
         // A process that starts after the step cannot know of it.

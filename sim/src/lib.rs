@@ -17,6 +17,7 @@ mod prebuilt_chain;
 mod queue;
 mod report;
 mod script;
+mod signed_ahead;
 mod trace;
 mod traffic;
 mod verdict;

@@ -243,7 +243,7 @@ pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
 }
 
 /// Lets the time pass, and looks at what has become of the network. `waits_for_ahead` says whether it can seal nothing without the hosts
-/// whose clocks were hours ahead: these are silent until the slots that they signed then are over, for a round at most.
+/// whose clocks were hours ahead: these are silent until the slots that they signed then are over.
 fn judge(world: &mut World, healed: u64, rounds: u64, waits_for_ahead: bool) {
     let clock = world.participants.network.clock;
     // Two rounds after healing, and at the end: in the middle of the seal slots, when the last block has come.
@@ -274,7 +274,12 @@ fn judge(world: &mut World, healed: u64, rounds: u64, waits_for_ahead: bool) {
     // become long.
     let allowed = (LAST_SEAL_SLOTS * clock.slot_ms).max(world.lost_to_proposers_ms());
     let extra = if waits_for_ahead { clock.round_ms() } else { 0 };
-    let late = world.start_of(rounds) + allowed + extra;
+    // A clock that was ahead twice can make the silence longer than a round.
+    let mut free = world.now;
+    while world.needs_silent_voter(free) {
+        free += clock.slot_ms;
+    }
+    let late = free.max(world.start_of(rounds) + extra) + allowed;
     let may_go_on = |world: &World| world.now < late && !world.checks.is_full();
     while may_go_on(world) && !world.all_have_sealed(Round(rounds - 1)) {
         world.run_until(world.now + clock.slot_ms);

@@ -30,7 +30,10 @@ impl World {
     pub fn check_progress(&mut self, round: Round) {
         if self.newest_sealed_round() <= round {
             self.check_agreement(round);
-            self.check_seals(Round(round.0.saturating_sub(1)));
+            let before = Round(round.0.saturating_sub(1));
+            if self.had_time_to_seal(before) {
+                self.check_seals(before);
+            }
             return;
         }
         for index in (0..self.hosts.len()).filter(|index| self.hosts[*index].honest) {
@@ -60,7 +63,7 @@ impl World {
                 self.checks.violation(self.now, Some(*index), "does not run after healing");
             }
         }
-        // Whoever has signed slots to come stays on his own blocks of them until then, for a round at most.
+        // Whoever has signed slots to come stays on his own blocks of them until then.
         let waits = |index: usize| {
             let distrust = self.status(index).and_then(|status| status.clock.distrust);
             distrust == Some(ClockDistrust::BeforeLastSignature)
@@ -85,7 +88,8 @@ impl World {
         }
         // If all of them wait, nobody forges.
         let Some(tip) = tips.first() else { return };
-        if self.checks.oracle.get(tip).is_none_or(|tip| tip.round < round) {
+        let is_old = self.checks.oracle.get(tip).is_none_or(|tip| tip.round < round);
+        if is_old && !self.is_silent_round(round) {
             self.checks.violation(self.now, None, format!("no block in round {round}"));
         }
     }
@@ -112,10 +116,15 @@ impl World {
         let forged = &self.checks.forged;
         let since = |hash: &BlockHash| forged.get(hash).is_some_and(|at| *at >= heal);
         let blocks = chain.iter().filter(|it| honest.contains(&it.forger) && since(&it.point.hash));
-        let rounds: BTreeSet<Round> = blocks.map(|block| block.round).collect();
+        let rounds: BTreeSet<Round> = blocks.clone().map(|block| block.round).collect();
         due.retain(|key| match key.statement() {
             Some(said) if said.subject == Subject::TestReports => {
-                rounds.contains(&said.round.next())
+                // Reports are valid in one round only, and a host that is silent at its start sends them afterwards.
+                let round = said.round.next();
+                let host = self.participants.host_of(&said.sender);
+                let sent = host.and_then(|host| self.silent_until(host, self.start_of(round.0)));
+                let mut of_round = blocks.clone().filter(|block| block.round == round);
+                of_round.any(|block| forged.get(&block.point.hash).copied() >= sent)
             }
             Some(said) => rounds.contains(&said.round) || rounds.contains(&said.round.next()),
             None => true,

@@ -1,0 +1,114 @@
+//! When a host may be silent although its clock is right again (`docs/protocol.md` §3).
+//!
+//! A host whose clock was hours ahead has signed slots that come only after the network has healed. When their time comes, it signs
+//! nothing: no block, no vote and no message. The same holds between two of them that are less than a round apart, because a sign state
+//! does not remember so short a gap.
+//!
+//! The checks must not ask for anything that needs such a host. They work out these times from what the host has signed, and do not ask
+//! the node. So a node that is silent for longer has no excuse.
+
+use std::ops::Range;
+
+use hypernode_core::rules::quorum::is_two_thirds;
+use hypernode_core::types::clock::Round;
+
+use super::world::World;
+
+/// Voters need so many slots for a seal after a silence, because the first views may fail.
+const SEALING_SLOTS: usize = 5;
+
+impl World {
+    /// If a host may be silent at this time: when that ends.
+    pub fn silent_until(&self, host: usize, time: u64) -> Option<u64> {
+        let clock = self.participants.network.clock;
+        let own = self.checks.signed_at.iter().filter(|((signer, ..), _)| *signer == host);
+        let early = own.filter_map(|((_, round, slot), signed_at)| {
+            let start = self.start_of(round.0) + clock.slot_ms * u64::from(slot.0);
+            (signed_at + clock.slot_ms < start).then_some(start)
+        });
+        let silences = silences(early, clock.slot_ms, clock.round_ms());
+        silences.iter().find(|it| it.contains(&time)).map(|it| it.end)
+    }
+
+    /// Whether all honest hosts may be silent in all forging slots of a round.
+    pub fn is_silent_round(&self, round: Round) -> bool {
+        let clock = self.participants.network.clock;
+        let start = self.start_of(round.0);
+        let end = start + clock.slot_ms * u64::from(clock.slots);
+        let mut honest = (0..self.hosts.len()).filter(|host| self.hosts[*host].honest);
+        honest.all(|host| self.silent_until(host, start) >= Some(end))
+    }
+
+    /// Whether a seal needs a host that may be silent at this time.
+    pub fn needs_silent_voter(&self, time: u64) -> bool {
+        self.needs_one_of(|host| self.silent_until(host, time).is_some())
+    }
+
+    /// Whether the voters have had time to seal a round since it was finished. Slots in which they needed a silent one do not count.
+    pub fn had_time_to_seal(&self, round: Round) -> bool {
+        let clock = self.participants.network.clock;
+        let start = self.start_of(round.0);
+        let slots = (u64::from(clock.slots)..).map(|slot| start + slot * clock.slot_ms);
+        let past = slots.take_while(|time| *time < self.now);
+        past.filter(|time| !self.needs_silent_voter(*time)).count() >= SEALING_SLOTS
+    }
+
+    /// Whether the honest voters on the next seal are a quorum with these hosts, and none without them. Villains need not vote.
+    pub fn needs_one_of(&self, is_one: impl Fn(usize) -> bool) -> bool {
+        let honest = (0..self.hosts.len()).filter(|host| self.hosts[*host].honest);
+        let adopted = honest.filter_map(|host| self.checks.seals.adopted(host));
+        let newest = adopted.max_by_key(|checkpoint| checkpoint.index);
+        let sealed = newest.and_then(|newest| self.checks.oracle.sealed(&newest.id()));
+        let voters = sealed.map_or(&self.participants.anchor.state.voters, |it| &it.state.voters);
+        let (mut total, mut with, mut without) = (0, 0, 0);
+        for voter in voters.iter() {
+            let weight = u64::from(voter.weight);
+            total += weight;
+            let host = self.participants.host_of(&voter.public_key);
+            if let Some(host) = host.filter(|host| self.hosts[*host].honest) {
+                with += weight;
+                without += if is_one(host) { 0 } else { weight };
+            }
+        }
+        is_two_thirds(with, total) && !is_two_thirds(without, total)
+    }
+}
+
+/// Joins slots that are less than a round apart. They are given by their starts, in ascending order.
+fn silences(starts: impl Iterator<Item = u64>, slot_ms: u64, round_ms: u64) -> Vec<Range<u64>> {
+    let mut silences: Vec<Range<u64>> = Vec::new();
+    for start in starts {
+        let end = start + slot_ms;
+        match silences.last_mut() {
+            Some(last) if end < last.end + round_ms => last.end = end,
+            Some(_) | None => silences.push(start..end),
+        }
+    }
+    silences
+}
+
+#[cfg(test)]
+mod tests {
+    use hypernode_core::types::clock::Slot;
+
+    use super::*;
+    use crate::scenario::honest_network::{honest_network, small};
+
+    #[test]
+    fn gap_of_a_whole_round_ends_a_silence() {
+        assert_eq!(silences([0, 70, 140, 220].into_iter(), 10, 80), [0..150, 220..230]);
+    }
+
+    #[test]
+    fn silent_voter_excuses_a_missing_seal_only_while_it_is_needed() {
+        let mut world = honest_network("silent", &small(4));
+        let (during, after) = (world.start_of(3), world.start_of(4));
+        world.checks.signed_at.insert((0, Round(3), Slot(0)), 0);
+        // This one was signed on time.
+        world.checks.signed_at.insert((0, Round(4), Slot(0)), after);
+        assert!(!world.needs_silent_voter(during), "three of four are enough");
+        world.hosts[1].honest = false;
+        assert!(world.needs_silent_voter(during));
+        assert!(!world.needs_silent_voter(after));
+    }
+}
