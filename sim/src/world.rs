@@ -144,6 +144,8 @@ pub struct World {
     pub votes_lost: u64,
     /// When the operators have restarted all hosts at once, to list a checkpoint.
     pub all_restarted_at: Option<u64>,
+    /// Since when the operators see that a voter has lost the prepare quorum of its lock.
+    quorum_lost_since: Option<u64>,
     /// Of each host: since when events are counted, and how many there were.
     storms: Vec<(u64, u32)>,
     /// Is shown every event, where a scenario wants that.
@@ -202,6 +204,7 @@ impl World {
             losses: Vec::new(),
             votes_lost: 0,
             all_restarted_at: None,
+            quorum_lost_since: None,
             storms: vec![(0, 0); hosts.len()],
             event_observer: None,
             limits: Limits::default(),

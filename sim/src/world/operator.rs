@@ -3,6 +3,9 @@
 //! Voters sign a seal and keep its block; then the databases of all who had both are replaced by older copies. Their votes bind them
 //! to a block that nobody has any more, so this index is never sealed again. It takes a network of one or two members. The
 //! way out is a checkpoint for the index in the network file, as for voters that are gone for good.
+//!
+//! The same is needed when a voter has locked a checkpoint, and the only copy of the prepare quorum was in the database that it has lost.
+//! It prepares nothing else, and nobody can propose that checkpoint again. If the others are no quorum without it, each view fails.
 
 use std::rc::Rc;
 
@@ -18,13 +21,22 @@ use crate::host::Host;
 
 /// Whoever was heard in so many rounds before the listed one votes on.
 const SEEN_ROUNDS: u64 = 3;
+/// A peer may still have a lost prepare quorum in memory, or the voters may agree without it. Operators wait so many slots for that.
+const PATIENCE_SLOTS: u64 = 10;
 
 impl World {
     /// The operators look whether the newest seal is lost, and list a checkpoint in its place; again a slot later while there is
     /// no block yet that they could list.
     pub fn operate(&mut self) {
         if !self.is_newest_seal_lost() && !self.is_lone_founder_bound() {
-            return;
+            if !self.needs_one_of(|host| self.has_lost_its_quorum(host)) {
+                return;
+            }
+            let patience = PATIENCE_SLOTS * self.participants.network.clock.slot_ms;
+            let until = *self.quorum_lost_since.get_or_insert(self.now) + patience;
+            if self.now < until {
+                return self.queue.add(until, Task::Operate);
+            }
         }
         match self.replacement() {
             Some(listed) => {
@@ -87,6 +99,22 @@ impl World {
         !is_sealed && !quorum.as_ref().is_some_and(has_block)
     }
 
+    /// Whether a host with an old database is locked in an open instance, and no honest host has stored a prepare quorum that it could
+    /// follow. A node that loses its quorum in any other way has a fault, which operators must not hide.
+    fn has_lost_its_quorum(&self, host: usize) -> bool {
+        let disk = &self.hosts[host].disk;
+        let Some(vote) = disk.signed.vote.filter(|_| disk.restores > 0) else { return false };
+        let Some(lock) = vote.lock else { return false };
+        let key = tables::index_key(vote.index);
+        let can_help = |host: &Host| {
+            let stored = host.disk.get(Table::Prepared, &key);
+            let quorum = stored.and_then(|bytes| tables::parse::<Quorum>(&bytes));
+            quorum.is_some_and(|it| it.view >= lock.view)
+                || host.disk.get(Table::Seals, &key).is_some()
+        };
+        !self.hosts.iter().filter(|host| host.honest).any(can_help)
+    }
+
     /// What `hypernode network checkpoint` prints for the last round that is over. A node that waits for a lost block has forged nothing
     /// for long: then the rounds are counted from its last block.
     fn replacement(&self) -> Option<Listed> {
@@ -103,10 +131,13 @@ impl World {
 
 #[cfg(test)]
 mod tests {
+    use hypernode_core::types::seal::Step;
+
     use super::*;
     use crate::scenario::honest_network::{
         adopted, end_of_forging, honest_network, round_ms, small,
     };
+    use crate::world::Loss;
 
     #[test]
     fn lone_founder_seals_again_after_its_newest_seal_was_lost() {
@@ -126,6 +157,27 @@ mod tests {
         world.run_until(world.now + 2 * round_ms(&world));
         let newest = world.checks.seals.adopted(0).expect("it was sealed before").round;
         assert!(newest >= Round(6), "the newest seal is of round {newest}");
+        assert_eq!(world.checks.violations, []);
+    }
+
+    #[test]
+    fn two_members_seal_again_after_the_only_prepare_quorum_was_lost() {
+        let mut world = honest_network("two", &small(2));
+        world.run_until(end_of_forging(&world, 2) - 5_000);
+        world.hosts[0].disk.back_up();
+        // Only host 0 sees both prepares, and locks the checkpoint.
+        let to = vec![false, true];
+        world.losses.push(Loss { index: 3, step: Step::Prepare, to, for_ms: 10_000, since: None });
+        world.run_until(end_of_forging(&world, 2) + 3_000);
+        world.switch_off(0);
+        world.hosts[0].disk.restore();
+        // When it is back, another round is over, and both would seal a later block.
+        world.start_at(0, world.start_of(4));
+        world.run_until(world.start_of(7));
+        assert_eq!([adopted(&world, 0), adopted(&world, 1)], [2, 2]);
+        world.operate();
+        world.run_until(world.start_of(11));
+        world.check_seals(Round(10));
         assert_eq!(world.checks.violations, []);
     }
 }
