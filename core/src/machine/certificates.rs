@@ -96,6 +96,8 @@ enum SealClass {
     Next,
     /// We hold the same checkpoint.
     Known,
+    /// We hold the same checkpoint from the network file, but no certificate of it. These voters have to have signed it.
+    Uncertified(Rc<Electorate>),
     /// Seals before it are missing, or the voters on it are not known here.
     Gap,
     /// In conflict with this checkpoint, which counts for its index. These voters have to have signed it.
@@ -177,7 +179,7 @@ impl Certificates {
         };
         let electorate = match &class {
             SealClass::Next => &self.electorate,
-            SealClass::Conflict(_, electorate) => electorate,
+            SealClass::Conflict(_, electorate) | SealClass::Uncertified(electorate) => electorate,
             SealClass::Known => return SealVerdict::Known,
             SealClass::Gap => return SealVerdict::Gap,
         };
@@ -200,7 +202,7 @@ impl Certificates {
         }
         let (counts, electorate) = if checkpoint.index < next {
             let Some(held) = self.held(checkpoint.index, db) else { return Ok(SealClass::Gap) };
-            if held == *checkpoint {
+            if held == *checkpoint && self.lacking_certificate(db) != Some(held.index) {
                 return Ok(SealClass::Known);
             }
             let Some(electorate) = self.electorate_of(checkpoint.index, db) else {
@@ -211,6 +213,9 @@ impl Certificates {
             (self.outranks(checkpoint).copied(), self.electorate.clone())
         };
         electorate.check_weight(&seal.certificate).map_err(SealError::Quorum)?;
+        if counts == Some(*checkpoint) {
+            return Ok(SealClass::Uncertified(electorate));
+        }
         if let Some(counts) = counts {
             return Ok(SealClass::Conflict(Box::new(counts), electorate));
         }
@@ -249,6 +254,10 @@ impl Certificates {
     fn take(&mut self, db: &mut Overlay, class: SealClass, seal: Seal) -> SealVerdict {
         match class {
             SealClass::Known => SealVerdict::Known,
+            SealClass::Uncertified(_) => {
+                self.add_certificate(db, seal.certificate);
+                SealVerdict::Known
+            }
             SealClass::Gap => SealVerdict::Gap,
             SealClass::Next => {
                 self.store(db, seal);

@@ -44,6 +44,8 @@ pub struct Fetch {
     /// Peers that have shown a block which names another seal than ours for its index: to be asked, although they show no
     /// newer seal.
     disagreeing: BTreeSet<PeerId>,
+    /// Members whom we need not ask for the certificate of a listed checkpoint: we have asked them, or lacked none when they came.
+    asked_for_listed: BTreeSet<PeerId>,
     /// How many of our own seals a question to this peer asks for again; 1 for all others.
     overlaps: BTreeMap<PeerId, u64>,
     /// Who sent our seals: from this index on, up to the next entry, they came from this peer. If they turn out to be false,
@@ -61,8 +63,8 @@ struct Request {
     /// The seals after this index were asked for.
     after: u64,
     sent: Monotonic,
-    /// The newest seal that the peer showed.
-    promised: u64,
+    /// The newest seal that the peer showed. Nothing if we ask for a certificate that it need not have.
+    promised: Option<u64>,
 }
 
 /// An answer that is being checked.
@@ -98,6 +100,7 @@ impl Fetch {
             page: None,
             passed_over: BTreeMap::new(),
             disagreeing: BTreeSet::new(),
+            asked_for_listed: BTreeSet::new(),
             overlaps: BTreeMap::new(),
             sources: BTreeMap::new(),
             due: Monotonic(0),
@@ -106,6 +109,14 @@ impl Fetch {
 
     pub fn wake(&mut self) {
         self.due = Monotonic(0);
+    }
+
+    /// Asks a peer for the seals after an index.
+    fn send(&mut self, ctx: &mut EventContext, peer: PeerId, after: u64, promised: Option<u64>) {
+        self.next_request = self.next_request.wrapping_add(1);
+        let number = self.next_request;
+        ctx.out.send(peer, Message::WantSeals { request: number, after });
+        self.request = Some(Request { peer, number, after, sent: ctx.now.mono, promised });
     }
 
     /// The peer was late, did not have what it had shown, or has other seals than we: it is asked less often, and not for a
@@ -156,6 +167,7 @@ impl Certificates {
     pub fn disconnected(&mut self, peer: PeerId) -> bool {
         self.fetch.passed_over.remove(&peer);
         self.fetch.disagreeing.remove(&peer);
+        self.fetch.asked_for_listed.remove(&peer);
         self.fetch.overlaps.remove(&peer);
         self.fetch.wake();
         self.fetch.request.take_if(|request| request.peer == peer).is_some()
@@ -188,6 +200,9 @@ impl Certificates {
         if !asked && self.listed_next().is_some() {
             // Nobody is left to ask for its certificate; or it brings its own voters, and then nobody can have one.
             self.take_listed(&mut ctx.db);
+            self.fetch.asked_for_listed.clear();
+        } else if !asked {
+            self.ask_for_listed(ctx, peers);
         }
         let deadline = self.fetch.request.as_ref().map(|request| request.sent.plus(answer_ms));
         let retries = self.fetch.passed_over.values().copied();
@@ -209,15 +224,24 @@ impl Certificates {
         let Some(peer) = peers.draw(&newer) else { return false };
         let promised = peers.get(peer).and_then(|peer| peer.tip).map_or(0, |tip| tip.seal);
         fetch.disagreeing.remove(&peer);
-        fetch.next_request = fetch.next_request.wrapping_add(1);
-        let number = fetch.next_request;
         let overlap = fetch.overlaps.get(&peer).copied().unwrap_or(1);
         // If our newest seal is a listed one without a certificate, peers do not have one either, and cannot send it again.
         let overlap = if self.is_certified { overlap } else { 0 };
         let after = self.certified.index.saturating_sub(overlap);
-        ctx.out.send(peer, Message::WantSeals { request: number, after });
-        fetch.request = Some(Request { peer, number, after, sent: ctx.now.mono, promised });
+        fetch.send(ctx, peer, after, Some(promised));
         true
+    }
+
+    /// Asks each member once for the certificate of a listed checkpoint that we have taken without one.
+    fn ask_for_listed(&mut self, ctx: &mut EventContext, peers: &Peers) {
+        for peer in peers.ready().filter(|peer| peer.masternode) {
+            let is_up_to_date = peer.tip.is_some_and(|tip| tip.seal >= self.certified.index);
+            if is_up_to_date && self.fetch.asked_for_listed.insert(peer.id) {
+                if let Some(index) = self.lacking_certificate(&ctx.db) {
+                    return self.fetch.send(ctx, peer.id, index - 1, None);
+                }
+            }
+        }
     }
 
     /// A peer sends seals: they are kept for `check`. Returns whether they were asked for. An error is the peer's fault.
@@ -238,13 +262,16 @@ impl Certificates {
         }
         if seals.is_empty() {
             // No reason to blame it: its newest seal may be a listed checkpoint, for which there is no certificate.
-            self.fetch.pass_over(peers, from, ctx.now.mono);
+            if request.promised.is_some() {
+                self.fetch.pass_over(peers, from, ctx.now.mono);
+            }
             return Ok(true);
         }
-        let whole =
-            seals.last().is_some_and(|it| it.certificate.checkpoint.index >= request.promised)
-                || seals.len() == SEALS_MAX
-                || codec::encode(&seals).len() > SEALS_BYTES_MAX / 2;
+        let whole = seals
+            .last()
+            .is_some_and(|it| Some(it.certificate.checkpoint.index) >= request.promised)
+            || seals.len() == SEALS_MAX
+            || codec::encode(&seals).len() > SEALS_BYTES_MAX / 2;
         let took_ms = ctx.now.mono.since(request.sent);
         let (left, common) = (seals.to_vec().into(), request.after == 0);
         self.fetch.page = Some(Page { from, left, checked: 0, common, new: false, whole, took_ms });
@@ -292,7 +319,9 @@ impl Certificates {
             };
             let electorate = match &class {
                 SealClass::Next => self.electorate.clone(),
-                SealClass::Conflict(_, electorate) => electorate.clone(),
+                SealClass::Conflict(_, electorate) | SealClass::Uncertified(electorate) => {
+                    electorate.clone()
+                }
                 SealClass::Known => {
                     page.common = true;
                     self.fetch.page = Some(page);
@@ -329,7 +358,9 @@ impl Certificates {
                     self.fetch.pass_over(peers, page.from, ctx.now.mono);
                     break;
                 }
-                SealVerdict::Known | SealVerdict::Gap | SealVerdict::Refused(_) => {}
+                // It was the certificate that we lacked. The rest of the page was not needed.
+                SealVerdict::Known => self.fetch.wake(),
+                SealVerdict::Gap | SealVerdict::Refused(_) => {}
             }
         }
         ctx.budget.spend(most - signatures);

@@ -5,9 +5,12 @@
 //! something else, the file is right. So it takes part in three ways: it is taken as the next seal when nobody has a
 //! certificate for it (`take_listed`), a certificate against it is refused as a conflict (`outranks`), and a node that
 //! already holds seals against it has to stop (`contradiction`).
+//!
+//! Each invitation lists a checkpoint, too, and a new node may take it before it has a peer to ask. Later newcomers cannot get past that
+//! seal without its certificate. So the node fetches the certificate afterwards (`lacking_certificate`).
 
 use super::Certificates;
-use crate::machine::tables::{Overlay, Reader};
+use crate::machine::tables::{self, Overlay, Reader, Table};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::network::Listed;
 use crate::types::seal::{Quorum, Seal};
@@ -56,6 +59,23 @@ impl Certificates {
         let voters = listed.voters.clone().filter(|_| changed);
         let certificate = Quorum::new(checkpoint, 0, &[]);
         self.store(db, Seal { certificate, registry: None, voters });
+    }
+
+    /// The index of the newest listed checkpoint that we hold without a certificate, although there may be one.
+    pub(super) fn lacking_certificate(&self, db: &dyn Reader) -> Option<u64> {
+        let listed = self.network.checkpoints.iter().filter(|listed| listed.voters.is_none());
+        let is_lacking =
+            |index: &u64| tables::seal(db, *index).is_some_and(|it| !it.is_certified());
+        listed.map(|listed| listed.checkpoint.index).rfind(is_lacking)
+    }
+
+    /// Stores the verified certificate of a listed checkpoint that we have taken without one.
+    pub(super) fn add_certificate(&mut self, db: &mut Overlay, certificate: Quorum) {
+        let index = certificate.checkpoint.index;
+        let Some(mut stored) = tables::seal(db, index) else { return };
+        stored.seal.certificate = certificate;
+        db.put(Table::Seals, tables::index_key(index), &stored);
+        self.is_certified |= index == self.certified.index;
     }
 }
 

@@ -57,6 +57,29 @@ fn listed_checkpoint_replaces_the_voters_and_outranks_their_certificate() {
 }
 
 #[test]
+fn certificate_of_a_listed_checkpoint_is_fetched_afterwards_and_served_to_newcomers() {
+    let builder = ChainBuilder::new(network());
+    let mut line = Line::new(&builder);
+    line.grow(&builder, 1, "a");
+    let mut network = Network::clone(&builder.network);
+    network.checkpoints = vec![Listed::new(line.last)];
+    let mut test = Fixture::new(Rc::new(network));
+    test.later(0);
+    assert_eq!(test.certificates.certified(), &line.last, "there was nobody to ask");
+    let mut forged = line.seals.clone();
+    forged[0].certificate.view += 1;
+    for (member, answer, served) in [(2, &[][..], 0), (3, &forged, 0), (4, &line.seals, 1)] {
+        let (peer, number, after) = test.join(member, 1).expect("each member is asked");
+        assert_eq!((peer, after), (PeerId(member.into()), 0));
+        test.answer(peer, number, answer);
+        assert_eq!(test.later(60_000), None, "but only once");
+        let (_, sent) = test.event(|_, ctx| serve::seals(ctx, PeerId(9), 1, 0));
+        assert!(matches!(&sent[0].1, Message::Seals { seals, .. } if seals.len() == served));
+    }
+    assert_eq!(test.join(5, 1), None);
+}
+
+#[test]
 fn seal_that_contradicts_a_listed_checkpoint_is_found_before_and_after_it_is_stored() {
     let builder = ChainBuilder::new(network());
     let mut line = Line::new(&builder);
