@@ -156,8 +156,7 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
             let line = format!("tip {}, round {round} slot {slot}", name(tip));
             match undone {
                 0 => (Level::Debug, line),
-                1 => (Level::Warn, format!("{line}, 1 block taken back")),
-                2.. => (Level::Warn, format!("{line}, {undone} blocks taken back")),
+                1.. => (Level::Warn, format!("{line}, blocks taken back: {undone}")),
             }
         }
         Note::Forged { point, round, slot, messages } => {

@@ -148,3 +148,14 @@ fn example_configuration_equals_file_in_repository_and_is_valid() {
     }
     bad(2, &["config", "example", "x"]);
 }
+
+#[test]
+fn peers_may_be_a_list_and_a_switch_may_be_a_boolean() {
+    let folder = tempfile::tempdir().unwrap();
+    let path = folder.path().join("hypernode.toml");
+    fs::write(&path, "peers = [\"anna:1\", \"ben:2\"]\nport_mapping = false\n").unwrap();
+    let said = json(&good(&["config", "show", "--config", path.to_str().unwrap(), "--json"]));
+    let rows = said["settings"].as_array().unwrap();
+    let value = |key: &str| &rows.iter().find(|row| row["key"] == key).unwrap()["value"];
+    assert_eq!((value("peers"), value("port_mapping")), (&json!("anna:1, ben:2"), &json!("off")));
+}
