@@ -310,8 +310,11 @@ fn endpoint(text: &str) -> Result<Endpoint, String> {
     Ok(endpoint)
 }
 
+/// A name or an address. Without a port it has the usual one.
 fn host(text: &str) -> Result<HostPort, String> {
-    text.parse().map_err(|error| format!("{text:?}: {error}"))
+    text.parse()
+        .or_else(|_| format!("{text}:{PORT}").parse())
+        .map_err(|error| format!("{text:?}: {error}"))
 }
 
 /// Where this node can be reached; with an empty text it finds that out itself.
@@ -327,9 +330,9 @@ fn is_on(text: &str) -> Result<bool, String> {
     }
 }
 
-/// Hosts with commas between them; an empty text is none.
+/// Hosts with commas or spaces between them; an empty text is none.
 fn peers(text: &str) -> Result<Vec<HostPort>, String> {
-    let list = text.split(',').map(str::trim).filter(|text| !text.is_empty());
+    let list = text.split([',', ' ']).map(str::trim).filter(|text| !text.is_empty());
     let list: Vec<HostPort> = list.map(host).collect::<Result<_, _>>()?;
     if list.len() > PEERS_MAX {
         return Err(format!("{} peers are given, and {PEERS_MAX} are possible", list.len()));

@@ -15,7 +15,7 @@ use super::invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
 use super::output::{Output, note};
 use super::secret;
 use crate::shell::clock::SystemClock;
-use crate::shell::document::InvitationDocument;
+use crate::shell::document::{InvitationDocument, StatusDocument};
 
 /// Print a line of text for a friend who wants to join the network: `hypernode join` takes it. It works once, for a week.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -93,6 +93,14 @@ impl Invite {
         out.line(&report.invitation)?;
         out.flush()?;
         note("your friend types: hypernode join LINE --name NAME");
+        let hosts: Vec<String> = report.endpoints.iter().map(HostPort::to_string).collect();
+        note(format_args!("your friend must be able to connect to {}", hosts.join(" or ")));
+        let StatusDocument { verdict, .. } = api.value("/v1/status")?;
+        for reason in
+            verdict.reasons.iter().filter(|it| ["wrong_name", "port_closed"].contains(&&*it.code))
+        {
+            note(&reason.text);
+        }
         if is_private {
             let port = report.endpoints[0].port();
             note(format_args!(

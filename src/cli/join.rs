@@ -177,7 +177,7 @@ fn ask(invitation: &Invitation, applicant: PublicKey, name: Name) -> Result<Told
     } else if failures.iter().all(|failure| failure.advice() == Some(NO_ROUTE)) {
         NO_ROUTE
     } else {
-        "ask your friend whether the node runs, and whether its port is open; then give the same command again"
+        "ask your friend whether the node runs, whether these addresses are right, and whether its port is open; then give the same command again"
     };
     Err(Failure::new(Exit::Unreachable, "unreachable", all.join("; ")).action(action))
 }

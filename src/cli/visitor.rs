@@ -170,7 +170,7 @@ fn why(code: Option<&str>) -> (&'static str, &'static str) {
         None | Some("refused" | "unreachable") => {
             let action =
                 "look at whether the node runs, and at the port in its firewall and router";
-            ("nothing accepts connections there", action)
+            ("it is off, or its port is closed", action)
         }
         Some("no_route") => ("this machine has no route there", NO_ROUTE),
         Some("wrong_magic") => ("what answers there is no hypernode", "look at the port"),

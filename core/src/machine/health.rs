@@ -292,8 +292,8 @@ fn peers(status: &Status) -> Option<Reason> {
     }
     if connected == 0 && !is_alone_by_right {
         let text = "no other masternode is connected: the node does not know what the network does; look at its line and \
-                    firewall, `hypernode peers` says how connections ended. If all members have moved, ask one for the `port` \
-                    line of its `hypernode status`, write peers = \"ADDRESS:PORT\" into hypernode.toml, and restart the node";
+                    firewall, `hypernode peers` says how connections ended. If all members have moved, ask one for its new public \
+                    address (its router shows it), add or change the line peers = \"ADDRESS:PORT\" in hypernode.toml, and restart the node";
         return Some(Reason::new("no_peers", Health::Degraded, text));
     }
     let needed = peers.needed.min(peers.to_dial);
@@ -450,8 +450,9 @@ fn wrong_name(WrongName { name, leads_to }: &WrongName) -> Reason {
         Some(ip) => format!("leads to {ip}, and not to this node"),
         None => "has no address".to_owned(),
     };
-    let text =
-        format!("the name {name} {fault}: check its spelling in `public`, and your dynamic DNS");
+    let text = format!(
+        "the name {name} {fault}: check its spelling in `public`, your dynamic DNS and your internet connection"
+    );
     Reason::new("wrong_name", Health::Healthy, text)
 }
 

@@ -8,13 +8,14 @@
 //! 1. the machine's own address, which is the usual case with IPv6;
 //! 2. the address at which most of the connected members see us;
 //! 3. the outer address of the router;
-//! 4. the address in our last record, so that an outage of the line does not replace it with a private one.
+//! 4. the address that we have last told the members, so that an outage of the line does not replace it with a private one.
 //!
 //! If none is public, all members are in one private network, and a private address is right.
 //!
-//! If one member says this and one says that, nothing tells which of them lies. Not even a probe does, because a liar can forward its own
-//! address to us. Then we believe the one with whom the router or our host name agrees, or else we stay with the address that we had. A
-//! liar that is our only peer for a moment must not change that, so only times with two witnesses count. The owner is told of a dispute.
+//! Members that tell us our address, and the router, are *witnesses*. If two addresses have equally many, we cannot tell who lies. Having
+//! others connect to both would not help, because a liar can forward connections from the false address to us. So we take the address that
+//! the router or our host name confirms. If there is none, we keep our earlier address and tell the owner of the dispute. An address that
+//! we took from a single witness does not count as the earlier one, since a liar may have been our only peer for a moment.
 //!
 //! `reachability/port_check.rs` finds out whether connections to the chosen address arrive here, and `reachability/name_check.rs` whether
 //! our host name leads to it.
@@ -50,7 +51,7 @@ pub struct Reachability {
     checks: BTreeMap<Family, PortCheck>,
     /// Nothing unless `public` is a name.
     name_check: Option<NameCheck>,
-    /// Our address in each family when it last had two witnesses. Until then, the first one that we had.
+    /// The "earlier address" that wins a tie. It begins as our first one, and is updated only while there are two witnesses or more.
     settled: BTreeMap<Family, IpAddr>,
 }
 
@@ -87,7 +88,7 @@ impl Reachability {
         peers: &Peers,
         book: &AddressBook,
     ) {
-        // There is no router between nodes on one machine.
+        // Loopback addresses are not checked: there is no router between nodes on one machine.
         let endpoints =
             || hosts.iter().filter_map(HostPort::endpoint).filter(|it| !it.ip.is_loopback());
         self.checks.retain(|_, check| endpoints().any(|endpoint| endpoint == check.endpoint));
@@ -107,20 +108,25 @@ impl Reachability {
                 .filter(|_| !self.is_confirmed(endpoint.ip));
             let check = self.checks.entry(family).or_insert_with(|| PortCheck::new(endpoint));
             check.also_seen_at = rival;
+            if !peers.ready().any(|peer| peer.masternode) {
+                // Our address may have changed, and nobody could tell us.
+                check.restart();
+            }
             check.tick(ctx, peers, book);
         }
-        // Without a peer our line may be down, and a lookup would say nothing about the name.
-        if let Some(check) =
-            self.name_check.as_mut().filter(|_| peers.ready().any(|it| it.masternode))
-        {
+        if let Some(check) = &mut self.name_check {
             check.tick(ctx.now.mono, &mut ctx.out);
         }
     }
 
     /// Takes the result of a lookup, if it is that of our own name.
-    pub fn resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
+    pub fn resolved(&mut self, name: &HostName, ips: &[IpAddr], peers: &Peers) {
+        // Without a member to tell us, the addresses that we know may be outdated.
+        let is_connected = peers.ready().any(|peer| peer.masternode);
+        let own: Vec<IpAddr> =
+            self.checks.values().filter(|_| is_connected).map(|it| it.endpoint.ip).collect();
         if let Some(check) = self.name_check.as_mut().filter(|check| check.name == *name) {
-            check.resolved(ips, &self.checks.values().map(|it| it.endpoint.ip).collect::<Vec<_>>());
+            check.resolved(ips, &own);
         }
     }
 
@@ -205,8 +211,8 @@ impl Reachability {
             || self.name_check.as_ref().is_some_and(|check| check.ips.contains(&ip))
     }
 
-    /// How many members see us at each address. The router counts as one. Members in private networks count only if there are no others,
-    /// and they cannot know a public address.
+    /// How many members see us at each address. The router counts as one. Members in private networks count only if there are no others.
+    /// If such a member names a public address, it is ignored, because it cannot have seen one.
     fn witnesses(&self, family: Family, peers: &Peers) -> BTreeMap<IpAddr, usize> {
         let members = || peers.ready().filter(|it| it.masternode && it.endpoint.family() == family);
         let is_outside = |peer: &Peer| is_public(peer.endpoint.ip);

@@ -108,7 +108,7 @@ impl Node {
         match discovery {
             Discovery::Resolved { name, ips } => {
                 self.peers.resolved(name, ips);
-                self.reachability.resolved(name, ips);
+                self.reachability.resolved(name, ips, &self.peers);
             }
             Discovery::Neighbour(endpoint) => self.peers.add_neighbour(*endpoint, now.mono),
             Discovery::Uplink(family, uplink) => {

@@ -106,6 +106,8 @@ impl Node {
         // A member that has been away for long is heard in no block, and one that has just been admitted is not heard yet.
         let heard = sealed.state.heard.iter().map(|heard| heard.public_key);
         let keys = heard.chain(self.address_book.keys().values().copied());
+        // The record of a new member takes a moment, too, and it may invite at once.
+        let keys = keys.chain([self.key.public()]).chain(peer.key);
         self.join_requests.received(ctx, peer, request, &sealed.state, keys, known)
     }
 

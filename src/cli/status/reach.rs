@@ -1,6 +1,6 @@
 //! The lines of `status`, `peers` and `check` that say whether this node can be reached, and why it cannot reach others.
 
-use hypernode_core::machine::discovery::Mapping;
+use hypernode_core::machine::discovery::{DialFailure, Mapping};
 use hypernode_core::machine::status::{PortStatus, TriedHost, UnreachedMember};
 use hypernode_core::types::peer_record::PortState;
 
@@ -33,6 +33,10 @@ pub fn reasons(member: &UnreachedMember) -> Vec<String> {
 /// Why there is no connection with one host.
 pub fn reason(tried: &TriedHost) -> String {
     let TriedHost { host, message, .. } = tried;
+    let message = match tried.endpoint.filter(|_| tried.code == DialFailure::NoRoute.code()) {
+        Some(endpoint) => format!("{message} (no {}?)", endpoint.family()),
+        None => message.clone(),
+    };
     match tried.endpoint.filter(|endpoint| endpoint.to_string() != *host) {
         Some(endpoint) => format!("{host} ({}): {message}", endpoint.ip),
         None => format!("{host}: {message}"),

@@ -75,7 +75,7 @@ impl ApiError {
         ApiError::new(
             StatusCode::UNPROCESSABLE_ENTITY,
             "cannot_invite",
-            "only members can invite, as soon as the others have heard of them, and only where no PoW ledger says who is registered",
+            "only members can invite: this node is not admitted yet, or its network takes its members from a PoW ledger",
             "a new member waits for two rounds; see `hypernode members`",
         )
     }

@@ -111,7 +111,7 @@ impl Peers {
         reason: Option<ByeReason>,
     ) {
         if peer.is_probe {
-            self.end_probe(ctx, peer.endpoint, None);
+            self.end_probe(ctx, peer.endpoint, |_| None);
         } else if peer.dialled {
             let (ending, ready) = (Ending::Closed(reason), peer.ready_since());
             self.dialler.ended(peer.endpoint, ending, ctx.now.mono, ready, &mut self.rng);

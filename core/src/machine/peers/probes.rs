@@ -3,7 +3,7 @@
 //! We are connected with that member already, and a second connection between two nodes would replace the first. So a probe never says
 //! hello. It only reads the hello of the other side, which proves who listens there, and then closes.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::Peers;
 use crate::machine::discovery::DialFailure;
@@ -25,8 +25,8 @@ const CROWDED_PAUSE_MS: u64 = 4 * 60_000;
 /// The probes under way, and recent requests.
 #[derive(Default)]
 pub struct Probes {
-    /// The member for whom we try each endpoint.
-    running: BTreeMap<Endpoint, PublicKey>,
+    /// The members for whom we try each endpoint.
+    running: BTreeMap<Endpoint, BTreeSet<PublicKey>>,
     /// When we last began a probe for a member, in each family.
     begun_at: BTreeMap<(PublicKey, Family), Monotonic>,
 }
@@ -45,13 +45,18 @@ impl Peers {
             return;
         };
         let (now, probes) = (ctx.now.mono, &mut self.probes);
+        if let Some(askers) = probes.running.get_mut(&endpoint) {
+            // Two members behind one router have one endpoint, and after a power cut they ask at the same moments.
+            askers.insert(key);
+            return;
+        }
         probes.begun_at.retain(|_, at| now < at.plus(CROWDED_PAUSE_MS));
         let asker = (key, endpoint.family());
         let is_crowded = 2 * probes.running.len() >= PROBES_MAX;
         let is_too_soon =
             probes.begun_at.get(&asker).is_some_and(|at| is_crowded || now < at.plus(PAUSE_MS));
         // Of two dials to one endpoint we could not tell which is the probe.
-        let is_taken = probes.has(&endpoint) || self.dialler.is_dialling(&endpoint, now);
+        let is_taken = self.dialler.is_dialling(&endpoint, now);
         if !endpoint.is_dialable() || is_too_soon || is_taken || probes.running.len() >= PROBES_MAX
         {
             return;
@@ -61,7 +66,7 @@ impl Peers {
             return;
         }
         probes.begun_at.insert(asker, now);
-        probes.running.insert(endpoint, key);
+        probes.running.insert(endpoint, BTreeSet::from([key]));
         ctx.out.dial(endpoint);
     }
 
@@ -69,13 +74,17 @@ impl Peers {
     pub(super) fn probe_greeted(&mut self, ctx: &mut EventContext, id: PeerId, hello: &Hello) {
         let Some(peer) = self.peers.get(&id) else { return };
         let endpoint = peer.endpoint;
-        let is_asker = self.probes.running.get(&endpoint) == Some(&hello.key)
-            && hello.is_signed(&self.network.id(), (&peer.channel, false), &self.verifier);
-        if is_asker {
+        let is_signed = hello.is_signed(&self.network.id(), (&peer.channel, false), &self.verifier);
+        if is_signed {
             self.dialler.refund_probe(hello.key, endpoint);
         }
-        let found = if is_asker { PortState::Open } else { PortState::OtherNode };
-        self.end_probe(ctx, endpoint, Some(found));
+        self.end_probe(ctx, endpoint, |asker| {
+            Some(if is_signed && *asker == hello.key {
+                PortState::Open
+            } else {
+                PortState::OtherNode
+            })
+        });
         self.close(ctx, id, ByeReason::Probe);
     }
 
@@ -91,19 +100,41 @@ impl Peers {
             DialFailure::Incompatible => Some(PortState::OtherNode),
             DialFailure::NoRoute | DialFailure::Busy | DialFailure::Handshake => None,
         };
-        self.end_probe(ctx, endpoint, found);
+        self.end_probe(ctx, endpoint, |_| found);
     }
 
-    /// Ends a probe, and tells the member the result if there is one.
+    /// Ends a probe, and tells each member that has asked for it what was `found` for its key, if anything.
     pub(super) fn end_probe(
         &mut self,
         ctx: &mut EventContext,
         endpoint: Endpoint,
-        found: Option<PortState>,
+        found: impl Fn(&PublicKey) -> Option<PortState>,
     ) {
-        let asker = self.probes.running.remove(&endpoint).and_then(|key| self.member(&key));
-        if let Some((asker, found)) = asker.zip(found) {
-            ctx.out.send(asker, Message::Addresses(AddressMessage::Probed(endpoint, found)));
+        for key in self.probes.running.remove(&endpoint).unwrap_or_default() {
+            if let Some((asker, found)) = self.member(&key).zip(found(&key)) {
+                ctx.out.send(asker, Message::Addresses(AddressMessage::Probed(endpoint, found)));
+            }
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::machine::fixture::{self, ChainBuilder, Disk, endpoint};
+
+    #[test]
+    fn two_members_that_ask_for_one_endpoint_at_once_both_get_the_answer() {
+        let builder = ChainBuilder::new(fixture::network(4, &[]));
+        let (mut peers, disk) = (builder.peers(), Disk::default());
+        let mut ctx = fixture::event_context(&builder.network, 0, &disk);
+        for member in [2, 3] {
+            assert!(builder.connect(&mut peers, &mut ctx, member.into(), member, false));
+            peers.probe(&mut ctx, PeerId(member.into()), endpoint(9));
+        }
+        fixture::sent(&mut ctx);
+        peers.dial_failed(&mut ctx, endpoint(9), DialFailure::Silent);
+        let closed = Message::Addresses(AddressMessage::Probed(endpoint(9), PortState::Closed));
+        assert_eq!(fixture::sent(&mut ctx), [(PeerId(2), closed.clone()), (PeerId(3), closed)]);
     }
 }

@@ -1,7 +1,7 @@
 //! Finds out whether the host name in the `public` setting leads to this node.
 //!
-//! Others need the name only on the day when all addresses change. Without this check, a typing error or an expired account for dynamic
-//! DNS would go unnoticed until then.
+//! Members that are connected do not need the name. So a typing error or an expired account for dynamic DNS would go unnoticed until a
+//! friend cannot join, or until all addresses change.
 
 use std::net::IpAddr;
 
@@ -11,17 +11,18 @@ use crate::types::clock::Monotonic;
 use crate::types::endpoint::{is_public, subnet};
 use crate::types::host_port::HostName;
 
-/// The time between two lookups.
+/// The time between two lookups, and the shorter one after a failure.
 const PAUSE_MS: u64 = 5 * 60_000;
+const RETRY_MS: u64 = 60_000;
 /// A name that has worked may fail this many lookups in a row. Dynamic DNS takes minutes to follow a new address.
-const FAILURES_ALLOWED: u32 = 3;
+const FAILURES_ALLOWED: u32 = 15;
 
 /// The lookups of our own name.
 pub struct NameCheck {
     pub name: HostName,
     /// The result of the last lookup.
     pub ips: Vec<IpAddr>,
-    due: Monotonic,
+    asked_at: Option<Monotonic>,
     has_worked: bool,
     failures: u32,
 }
@@ -29,30 +30,27 @@ pub struct NameCheck {
 impl NameCheck {
     /// For a name that was not looked up yet.
     pub fn new(name: HostName) -> NameCheck {
-        NameCheck { name, ips: Vec::new(), due: Monotonic(0), has_worked: false, failures: 0 }
+        NameCheck { name, ips: Vec::new(), asked_at: None, has_worked: false, failures: 0 }
     }
 
     /// Asks the driver for the name, if that is due.
     pub fn tick(&mut self, now: Monotonic, out: &mut Outbox) {
-        if now >= self.due {
-            self.due = now.plus(PAUSE_MS);
+        let pause_ms = if self.failures > 0 { RETRY_MS } else { PAUSE_MS };
+        if self.asked_at.is_none_or(|at| now >= at.plus(pause_ms)) {
+            self.asked_at = Some(now);
             out.resolve(self.name.clone(), None);
         }
     }
 
-    /// Compares the addresses of the name with our `own`.
+    /// Compares the addresses of the name with our `own`. The lookup has failed if it found none, or only those of others.
     pub fn resolved(&mut self, ips: &[IpAddr], own: &[IpAddr]) {
-        // A machine has several IPv6 addresses in its subnet. A private address proves nothing, because the name may have another one outside.
-        let is_foreign = |ip: &IpAddr| {
-            let differs =
-                |own: &IpAddr| if ip.is_ipv4() { own != ip } else { subnet(*own) != subnet(*ip) };
-            is_public(*ip) && own.iter().any(|it| is_public(*it)) && own.iter().all(differs)
-        };
         self.ips = ips.to_vec();
-        if ips.iter().all(is_foreign) {
-            self.failures = self.failures.saturating_add(1);
-        } else {
+        if ips.iter().any(|ip| own.iter().any(|own| is_same_machine(*own, *ip))) {
             (self.has_worked, self.failures) = (true, 0);
+        } else if ips.iter().any(|ip| !can_compare(*ip, own)) {
+            self.failures = 0;
+        } else {
+            self.failures = self.failures.saturating_add(1);
         }
     }
 
@@ -64,6 +62,19 @@ impl NameCheck {
             leads_to: self.ips.first().copied(),
         })
     }
+}
+
+/// A machine has one IPv4 address, but several IPv6 addresses in its subnet.
+fn is_same_machine(own: IpAddr, other: IpAddr) -> bool {
+    own == other || own.is_ipv6() && subnet(own) == subnet(other)
+}
+
+/// Whether we can tell that an address of the name is not ours. We cannot before we know our public address of that family. And a private
+/// address says nothing, because the name server at home may give another answer than the one that our friends get.
+fn can_compare(ip: IpAddr, own: &[IpAddr]) -> bool {
+    let is_unknown =
+        own.is_empty() || own.iter().any(|it| it.is_ipv4() == ip.is_ipv4() && !is_public(*it));
+    is_public(ip) && !is_unknown
 }
 
 #[cfg(test)]
@@ -82,7 +93,8 @@ mod tests {
         };
         assert_eq!(complaint(&[]), Some(None));
         assert_eq!(complaint(&[other, ours]), None);
-        assert_eq!([(); 4].map(|()| complaint(&[other])), [None, None, None, Some(Some(other))]);
+        assert!((0..FAILURES_ALLOWED).all(|_| complaint(&[other]).is_none()));
+        assert_eq!(complaint(&[other]), Some(Some(other)));
         assert_eq!(complaint(&[[192, 168, 1, 2].into()]), None);
     }
 }

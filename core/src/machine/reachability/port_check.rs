@@ -64,7 +64,7 @@ impl PortCheck {
         }
     }
 
-    /// Our line has changed, so the last result does not count any more.
+    /// Forgets the last result, and checks again as soon as a member can help.
     pub fn restart(&mut self) {
         self.answers.clear();
         (self.state, self.pause_ms) = (None, 0);
