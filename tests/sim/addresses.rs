@@ -117,6 +117,23 @@ fn member_behind_a_closed_port_finds_one_whose_port_opens_long_after_a_move() {
 }
 
 #[test]
+fn split_network_finds_a_member_whose_name_was_updated_long_before_it_returns() {
+    let mut homes = five();
+    // Hosts 1 and 2 stay connected with each other, like two boards in one home.
+    for host in [0, 3, 4] {
+        homes.switch_off(host);
+    }
+    homes.set_port_open(1, false);
+    homes.set_port_open(2, false);
+    homes.change_address(0);
+    homes.pass(HOUR / 2);
+    assert_eq!(homes.status(1).peers.masternodes, 1);
+    homes.switch_on(0);
+    homes.pass(60);
+    assert_eq!(homes.status(0).peers.masternodes, 2);
+}
+
+#[test]
 fn former_address_of_a_member_is_not_trusted_with_other_ports() {
     let mut homes = five();
     let ip = homes.endpoint(4).ip;
@@ -142,18 +159,21 @@ fn thousand_addresses_of_a_victim_cause_few_connections() {
 
     // Host 4 stays away, so that the others dial it. Host 3 brings its records, and asks for probes of the victim.
     homes.switch_off(4);
-    let before = homes.status(0);
+    let (before, probed) = (homes.status(0), [98; 4].into());
     for port in 1..=1_000 {
         homes.say(
             3,
             AddressMessage::Records(vec![homes.record(4, vec![HostPort::Ip(victim(port))])]),
         );
-        homes.say(3, AddressMessage::Probe(victim(1_000 + port)));
+        homes.say(3, AddressMessage::Probe(Endpoint { ip: probed, port }));
         homes.pass(11);
     }
-    let dials = homes.take_dials(victim(1).ip);
-    println!("1,000 records and 1,000 requests for a probe have caused {dials} connections");
-    assert!((24..=3 * (8 + 4) + 8).contains(&dials));
+    let (dials, probes) = (homes.take_dials(victim(1).ip), homes.take_dials(probed));
+    println!(
+        "1,000 records have caused {dials} connections, and 3,000 requests for a probe {probes}"
+    );
+    assert!((24..=4 * 8).contains(&dials));
+    assert!((1..=3 * (11_000 / 240 + 1)).contains(&probes));
     let after = homes.status(0);
     assert_eq!((after.seal.index, after.duties.missed), (before.seal.index + 3, 0));
 }

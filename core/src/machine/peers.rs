@@ -73,6 +73,8 @@ pub struct Peers {
     disconnects: DisconnectHistory,
     reliability: Reliability,
     dialler: Dialler,
+    /// Whether a third of the members cannot be reached, not even through others.
+    is_split: bool,
     probes: Probes,
     /// With 8 masternodes on the dial list: the fifth lowest and the fifth highest of their clocks (`Peer::clock`), or `None` if
     /// we know fewer than five. If our clock is ahead of the first, it is ahead of more than half of the list. If it is behind
@@ -114,6 +116,7 @@ impl Peers {
             disconnects: DisconnectHistory::default(),
             reliability: Reliability::default(),
             dialler: Dialler::default(),
+            is_split: false,
             probes: Probes::default(),
             majority_clocks: (None, None),
             round: None,

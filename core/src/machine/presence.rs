@@ -133,6 +133,15 @@ impl Presence {
         self.cut_off
     }
 
+    /// Whether this node is cut off, or so many active members are away that the others cannot seal: a third of them, by heads.
+    pub fn is_split(&self, peers: &Peers, state: &SealedState) -> bool {
+        let is_away = |key: PublicKey| self.away(&key).is_some();
+        let away = || state.active().filter(|it| is_away(it.public_key)).count();
+        // A look at the dial list usually saves going through hundreds of members.
+        self.cut_off.is_some()
+            || peers.dial_list().any(is_away) && 3 * away() >= state.active().count()
+    }
+
     /// Whether a member has said that it can send messages to owners, and is not away.
     pub fn can_tell(&self, member: &PublicKey) -> bool {
         let Some(Member { sign: Some(sign), absence, .. }) = self.members.get(member) else {

@@ -51,7 +51,7 @@ pub struct Reachability {
     checks: BTreeMap<Family, PortCheck>,
     /// Nothing unless `public` is a name.
     name_check: Option<NameCheck>,
-    /// The "earlier address" that wins a tie. It begins as our first one, and is updated only while there are two witnesses or more.
+    /// The "earlier address" that wins a tie. It begins as our first one, and is replaced only by one that has two witnesses and no tie.
     settled: BTreeMap<Family, IpAddr>,
 }
 
@@ -95,9 +95,6 @@ impl Reachability {
         for endpoint in endpoints() {
             let family = endpoint.family();
             let witnesses = self.witnesses(family, peers);
-            if witnesses.values().sum::<usize>() >= 2 || !self.settled.contains_key(&family) {
-                self.settled.insert(family, endpoint.ip);
-            }
             let is_rival = |ip: &IpAddr| {
                 *ip != endpoint.ip && witnesses.get(ip) == witnesses.get(&endpoint.ip)
             };
@@ -106,6 +103,11 @@ impl Reachability {
                 .copied()
                 .find(is_rival)
                 .filter(|_| !self.is_confirmed(endpoint.ip));
+            if witnesses.get(&endpoint.ip) >= Some(&2) && rival.is_none()
+                || !self.settled.contains_key(&family)
+            {
+                self.settled.insert(family, endpoint.ip);
+            }
             let check = self.checks.entry(family).or_insert_with(|| PortCheck::new(endpoint));
             check.also_seen_at = rival;
             if !peers.ready().any(|peer| peer.masternode) {
@@ -179,20 +181,29 @@ impl Reachability {
         let uplink = self.uplink(family);
         let bound = Some(self.listen.ip).filter(|ip| !ip.is_unspecified());
         let local = bound.or(uplink.map(|it| it.local));
+        let has_lost_family = self.uplinks.get(&family) == Some(&None);
+        let last = last.iter().find_map(of_family).filter(|_| !has_lost_family);
         let rank = |(ip, count): &(IpAddr, usize)| {
-            (*count, self.is_confirmed(*ip), self.settled.get(&family) == Some(ip))
+            (
+                *count,
+                self.is_confirmed(*ip),
+                self.settled.get(&family) == Some(ip),
+                last.is_some_and(|it| it.ip == *ip),
+            )
         };
         let seen = self.witnesses(family, peers).into_iter().max_by_key(rank).map(|(ip, _)| ip);
         let mapped = self.mapped(family);
-        let has_lost_family = self.uplinks.get(&family) == Some(&None);
-        let last = last.iter().find_map(of_family).filter(|_| !has_lost_family);
 
         let sources = [local, seen, mapped.map(|it| it.ip), last.map(|it| it.ip)];
         let ip =
             sources.into_iter().flatten().find(|ip| is_public(*ip)).or(bound).or(seen).or(local)?;
         let mapped_port = mapped.filter(|_| is_public(ip)).map(|it| it.port);
         // A port that the operator has forwarded for IPv4 says nothing about IPv6, where nothing is translated.
-        let told_port = self.public.as_ref().filter(|_| family == Family::V4).map(HostPort::port);
+        let told_port = self
+            .public
+            .as_ref()
+            .filter(|it| family == Family::V4 && it.name().is_some())
+            .map(HostPort::port);
         let port = mapped_port.or(told_port).unwrap_or(self.listen.port);
         Some(Endpoint { ip, port }).filter(Endpoint::is_dialable)
     }

@@ -90,6 +90,7 @@ impl Node {
                 self.address_book.announce(ctx, hosts, self.reachability.opened_at(), identity);
             }
         }
+        self.peers.set_split(self.presence.is_split(&self.peers, self.sealed_state()));
         if self.address_book.tick(ctx, &self.peers) {
             let (state, book) = (&self.chain.anchor_of(round).state, &self.address_book);
             let find = |key| Some(book.target(state.member(&self.network.address_of(&key))?, key));

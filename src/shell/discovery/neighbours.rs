@@ -8,7 +8,7 @@ use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
 use hypernode_core::machine::discovery::Discovery;
-use hypernode_core::types::endpoint::{Endpoint, Family, is_public, subnet};
+use hypernode_core::types::endpoint::{Endpoint, Family, subnet};
 use hypernode_core::types::hash::{Hash, hash};
 use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
 use smol::channel::Sender;
@@ -56,8 +56,13 @@ pub async fn listen(
         let neighbour = Endpoint { ip: from.ip(), port: u16::from_be_bytes([high, low]) };
         let Some(local) = local_ip(listen, family) else { continue };
         // The sender may be forged, and the IPv6 socket also gets datagrams from the internet. Neither may make us dial outside the house.
-        let is_private = family == Family::V4 && !is_public(neighbour.ip);
-        let is_local = is_private || subnet(local) == subnet(neighbour.ip);
+        let is_local = match (local, neighbour.ip) {
+            // Some home networks are larger than a /24.
+            (IpAddr::V4(ours), IpAddr::V4(theirs)) if ours.is_private() => {
+                ours.octets()[..2] == theirs.octets()[..2]
+            }
+            _ => subnet(local) == subnet(neighbour.ip),
+        };
         let is_own = neighbour == Endpoint { ip: local, ..listen };
         if is_local && !is_own && results.send(Discovery::Neighbour(neighbour)).await.is_err() {
             return;

@@ -358,8 +358,11 @@ impl Certificates {
                     self.fetch.pass_over(peers, page.from, ctx.now.mono);
                     break;
                 }
-                // It was the certificate that we lacked. The rest of the page was not needed.
-                SealVerdict::Known => self.fetch.wake(),
+                // It was the certificate that we lacked. The rest of the page was not needed, but we may lack an older one.
+                SealVerdict::Known => {
+                    self.fetch.asked_for_listed.clear();
+                    self.fetch.wake();
+                }
                 SealVerdict::Gap | SealVerdict::Refused(_) => {}
             }
         }

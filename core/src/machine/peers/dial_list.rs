@@ -74,12 +74,20 @@ impl Peers {
         self.due = Monotonic(0);
     }
 
+    /// Says whether the network is split. While it is, the dialler tries all addresses urgently.
+    pub(crate) fn set_split(&mut self, is_split: bool) {
+        if std::mem::replace(&mut self.is_split, is_split) != is_split {
+            self.due = Monotonic(0);
+        }
+    }
+
     /// Begins the dials that are due. Returns when to call again.
     pub(super) fn dial(&mut self, ctx: &mut EventContext) -> Monotonic {
         let is_dialled =
             |to: &Endpoint| self.peers.values().any(|it| it.dialled && it.endpoint == *to);
         let present = Connections {
             members: self.peers.values().filter(|peer| peer.masternode).count(),
+            is_split: self.is_split,
             is_unwanted: &|key| {
                 self.keys.contains_key(key) || self.bans.contains(key) || *key == self.own
             },

@@ -12,12 +12,15 @@
 //!
 //! | we are connected with | trusted endpoint of a target | other endpoint of a target | entry point |
 //! |---|---|---|---|
-//! | no member | urgent | urgent | urgent |
+//! | no member, or the network is split | urgent | urgent | urgent |
 //! | a minority | urgent | rationed | urgent |
 //! | a majority | fading | rationed | rationed |
 //!
 //! *Urgent* means about every 30 s. *Fading* begins like that, and slows down to four dials a day. *Rationed* means a few dials a day for all
 //! endpoints of a member together. An endpoint is *trusted* if it is in [`Target::trusted`], or if the member has answered there.
+//!
+//! The network is *split* if nobody whom we can ask reaches a third of the members. Having few connections does not show that: behind a
+//! closed port it is normal.
 //!
 //! Neighbours fade instead of being rationed. Dials to them stay in the house, and false announcements could use up a ration.
 
@@ -75,6 +78,8 @@ impl Target {
 pub struct Connections<'a> {
     /// How many members are connected.
     pub members: usize,
+    /// Whether a third of the members cannot be reached, not even through others.
+    pub is_split: bool,
     /// Whether we want no new connection with a key: it is connected, banned, or our own.
     pub is_unwanted: &'a dyn Fn(&PublicKey) -> bool,
     /// Whether we have a connection to an endpoint, or a probe.
@@ -151,10 +156,10 @@ impl Dialler {
         for target in self.list.iter_mut().chain(&mut self.test_partners).chain(&mut self.absentees)
         {
             let Some(found) = find(target.key) else { continue };
-            if found.signed_at > target.signed_at {
+            if found.signed_at > target.signed_at && found.hosts == target.hosts {
                 // A member signs the same hosts again when its port has opened.
                 for endpoint in found.hosts.iter().flat_map(|host| self.lookups.endpoints(host)) {
-                    self.attempts.entry(endpoint).and_modify(|attempt| attempt.was_tried = false);
+                    self.attempts.entry(endpoint).and_modify(|attempt| attempt.dials = 0);
                 }
             }
             *target = found;
@@ -237,20 +242,6 @@ impl Dialler {
                 self.lookups.restart(name, now);
             }
         }
-    }
-
-    /// Takes a dial from the ration of a member, for a probe. False if none is left.
-    pub fn ration_probe(&mut self, key: PublicKey, endpoint: Endpoint, now: Monotonic) -> bool {
-        let is_available = self.rations.available_at(&Some(key), false) <= now;
-        if is_available {
-            self.rations.spend(Some(key), endpoint, now);
-        }
-        is_available
-    }
-
-    /// Gives that dial back, because the probe has found the member.
-    pub fn refund_probe(&mut self, key: PublicKey, endpoint: Endpoint) {
-        self.rations.refund(endpoint, |owner| *owner == Some(key));
     }
 
     /// Connections to close because the round has others. For each of the list that we have not reached, one that we dialled
@@ -405,7 +396,7 @@ impl Dialler {
             attempt.map_or(Monotonic(0), |attempt| attempt.due(pace, present.is_unwanted));
         if pace == Pace::Rationed {
             due =
-                due.max(self.rations.available_at(&owner, attempt.is_none_or(|it| !it.was_tried)));
+                due.max(self.rations.available_at(&owner, attempt.is_none_or(|it| it.dials == 0)));
         }
         Some(Candidate { due, endpoint, pace })
     }
@@ -423,7 +414,7 @@ impl Dialler {
         let has_answered =
             self.attempts.get(endpoint).is_some_and(|it| it.answered == Some(target.key));
         let is_trusted = has_answered || target.trusted.contains(endpoint);
-        if present.members == 0 || is_trusted && self.is_minority(present) {
+        if present.members == 0 || present.is_split || is_trusted && self.is_minority(present) {
             Pace::Urgent
         } else if is_trusted {
             Pace::Fading
@@ -443,9 +434,9 @@ impl Dialler {
         }
     }
 
-    /// Whether we are alone, or we and the connected members are at most half of those who should be together.
+    /// Whether we are alone or split off, or we and the connected members are at most half of those who should be together.
     fn is_minority(&self, present: &Connections) -> bool {
-        present.members == 0 || 2 * present.members < self.list.len()
+        present.members == 0 || present.is_split || 2 * present.members < self.list.len()
     }
 
     /// Entry points are needed while a member is missing. They are also needed if the dial list is empty: the node may have lost its database.

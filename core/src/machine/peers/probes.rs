@@ -18,9 +18,10 @@ use crate::types::peer_record::{AddressMessage, PortState};
 /// The most probes under way. They must leave room for our own dials.
 const PROBES_MAX: usize = 8;
 /// A member has to wait this long between two requests for one family. While half of the probes are taken, it has to wait much longer:
-/// so members that ask all the time leave the other half to those that ask rarely.
+/// so members that ask all the time leave the other half to those that ask rarely. The long pause also holds for any other address
+/// than the one from which it asks, since that may be the address of a victim.
 const PAUSE_MS: u64 = 5_000;
-const CROWDED_PAUSE_MS: u64 = 4 * 60_000;
+const LONG_PAUSE_MS: u64 = 4 * 60_000;
 
 /// The probes under way, and recent requests.
 #[derive(Default)]
@@ -50,19 +51,17 @@ impl Peers {
             askers.insert(key);
             return;
         }
-        probes.begun_at.retain(|_, at| now < at.plus(CROWDED_PAUSE_MS));
+        probes.begun_at.retain(|_, at| now < at.plus(LONG_PAUSE_MS));
         let asker = (key, endpoint.family());
         let is_crowded = 2 * probes.running.len() >= PROBES_MAX;
-        let is_too_soon =
-            probes.begun_at.get(&asker).is_some_and(|at| is_crowded || now < at.plus(PAUSE_MS));
+        let is_too_soon = probes
+            .begun_at
+            .get(&asker)
+            .is_some_and(|at| is_crowded || endpoint.ip != ip || now < at.plus(PAUSE_MS));
         // Of two dials to one endpoint we could not tell which is the probe.
         let is_taken = self.dialler.is_dialling(&endpoint, now);
         if !endpoint.is_dialable() || is_too_soon || is_taken || probes.running.len() >= PROBES_MAX
         {
-            return;
-        }
-        // Any other address than the one from which it asks may be that of a victim.
-        if endpoint.ip != ip && !self.dialler.ration_probe(key, endpoint, now) {
             return;
         }
         probes.begun_at.insert(asker, now);
@@ -75,9 +74,6 @@ impl Peers {
         let Some(peer) = self.peers.get(&id) else { return };
         let endpoint = peer.endpoint;
         let is_signed = hello.is_signed(&self.network.id(), (&peer.channel, false), &self.verifier);
-        if is_signed {
-            self.dialler.refund_probe(hello.key, endpoint);
-        }
         self.end_probe(ctx, endpoint, |asker| {
             Some(if is_signed && *asker == hello.key {
                 PortState::Open

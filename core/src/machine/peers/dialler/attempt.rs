@@ -42,8 +42,8 @@ pub struct Attempt {
     pub dialled_at: Option<Monotonic>,
     /// The key that has answered here last.
     pub answered: Option<PublicKey>,
-    /// Whether we have dialled since the endpoint was last announced to us.
-    pub was_tried: bool,
+    /// How often we have dialled since the endpoint was last announced to us.
+    pub dials: u32,
     pub ending: Option<Ending>,
     pub failing_since: Option<Monotonic>,
     ended_at: Monotonic,
@@ -60,7 +60,7 @@ impl Attempt {
 
     /// A dial begins.
     pub fn begin(&mut self, now: Monotonic) {
-        (self.dialled_at, self.was_tried) = (Some(now), true);
+        (self.dialled_at, self.dials) = (Some(now), self.dials.saturating_add(1));
     }
 
     /// Whether a dial is under way, or its connection waits for the hello.
@@ -120,9 +120,13 @@ impl Attempt {
         self.ended_at.plus(match pace {
             Pace::Urgent => self.jittered_ms,
             Pace::Fading => faded_ms.max(self.jittered_ms),
-            Pace::Rationed if !self.was_tried => 0,
             // A ration has few dials, and they should not all be gone after four seconds.
-            Pace::Rationed => faded_ms.max(20 * self.jittered_ms),
+            Pace::Rationed => match self.dials {
+                0 => 0,
+                1 => 10_000,
+                2 => 60_000,
+                3.. => faded_ms.max(5 * 60_000),
+            },
         })
     }
 }

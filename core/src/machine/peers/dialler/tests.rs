@@ -37,8 +37,12 @@ impl Fixture {
     fn pass(&mut self, ms: u64) -> Vec<Endpoint> {
         let (until, mut dials) = (self.now.plus(ms), Vec::new());
         let is_unwanted = &|key: &PublicKey| self.connected.contains(key);
-        let present =
-            Connections { members: self.connected.len(), is_unwanted, is_in_use: &|_| false };
+        let present = Connections {
+            members: self.connected.len(),
+            is_split: false,
+            is_unwanted,
+            is_in_use: &|_| false,
+        };
         while self.now < until {
             let mut out = Outbox::default();
             let mut next = self.dialler.dial(self.now, &present, &mut out);
