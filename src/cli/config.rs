@@ -428,7 +428,11 @@ mod tests {
         }
         let two = peers("[::1]:1, anna.local:1").map(|list| list.len());
         assert_eq!((two, peers("")), (Ok(2), Ok(Vec::new())));
-        assert!(peers("127.0.0.1:1 127.0.0.2:1").is_err());
+        assert_eq!(
+            peers("anna.local [::1]").unwrap(),
+            peers("anna.local:6969, [::1]:6969").unwrap()
+        );
+        assert!(peers("127.0.0.1:1; 127.0.0.2:1").is_err() && peers("2001:db8::1").is_err());
         assert_eq!(map_size("512MiB"), Ok(Some(512 << 20)));
         assert_eq!((map_size("1GiB"), map_size("auto")), (Ok(Some(1 << 30)), Ok(None)));
         let over = map_size(&format!("{}MiB", (MAP_MAX_BYTES >> 20) + 1));
