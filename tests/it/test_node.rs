@@ -27,6 +27,9 @@ use rustix::process::Signal;
 
 use crate::cluster::{send, wait_for};
 
+/// Lines of its log that a node shows when a test fails.
+const LAST_LINES: usize = 30;
+
 /// A node, running or not.
 pub struct TestNode {
     dir: PathBuf,
@@ -248,6 +251,19 @@ impl TestNode {
         fs::read_to_string(self.dir.join("log")).unwrap()
     }
 
+    /// Prints its status, its peers and the end of its log. It must not panic, because it runs during a panic.
+    fn print_last_state(&self) {
+        println!("--- {}", self.dir.display());
+        for path in ["/v1/status", "/v1/peers"] {
+            if let Ok(answer) = client::get(&self.socket(), path) {
+                println!("{}", String::from_utf8_lossy(&answer.body));
+            }
+        }
+        let log = fs::read_to_string(self.dir.join("log")).unwrap_or_default();
+        let lines: Vec<&str> = log.lines().collect();
+        println!("{}", lines[lines.len().saturating_sub(LAST_LINES)..].join("\n"));
+    }
+
     fn socket(&self) -> PathBuf {
         self.dir.join("api.sock")
     }
@@ -283,6 +299,10 @@ pub fn copy(from: &Path, to: &Path) {
 
 impl Drop for TestNode {
     fn drop(&mut self) {
+        // The directory is about to be deleted, and a failure that happens once in a hundred runs cannot be repeated at will.
+        if std::thread::panicking() {
+            self.print_last_state();
+        }
         if let Some(mut process) = self.process.take() {
             let _ = process.kill();
             let _ = process.wait();

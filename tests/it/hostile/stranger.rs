@@ -3,7 +3,7 @@
 use std::io::{ErrorKind, Read, Write};
 use std::net::{Ipv4Addr, SocketAddrV4, TcpStream};
 use std::rc::Rc;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use hypernode::shell::frame::{FrameDecoder, Owed};
 use hypernode::shell::noise::{Channel, Handshake, Preamble, Role, StaticKey};
@@ -174,11 +174,13 @@ impl Stranger {
 
     /// Reads until such a message.
     pub fn hear(&mut self, is_it: impl Fn(&Message) -> bool) -> Option<Message> {
+        let start = Instant::now();
         loop {
             let message = self.next()?;
             if is_it(&message) {
                 return Some(message);
             }
+            assert!(start.elapsed() < PATIENCE, "the node sends only other messages");
         }
     }
 
