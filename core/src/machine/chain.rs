@@ -236,7 +236,7 @@ impl Chain {
             || self.awaits_seal()
             || self
                 .tree
-                .incomplete()
+                .incomplete_tips()
                 .any(|entry| entry.chain_weight() > weight && now.since(entry.seen) < within_ms)
     }
 

@@ -48,6 +48,9 @@ const PATIENCE_MS: u64 = 1_000;
 /// Answer times after which a peer is asked again about a tip that it still shows. The headers that it sent may have left our tree
 /// since, because there were too many without bodies, and a network that stands still shows no new tip.
 const LOOK_AGAIN: u64 = 4;
+/// While bodies are fetched, each look at the chain walks through a whole window of headers. A peer may send a thousand tips a
+/// second, so new tips then cause a look only this often.
+const TIP_PAUSE_MS: u64 = 100;
 /// The span over which the rate of blocks is measured.
 const RATE_MS: u64 = 10_000;
 
@@ -66,7 +69,7 @@ pub(crate) struct Sync {
     target: Option<BlockHash>,
     /// When the target was chosen, or a body came.
     progress_at: Monotonic,
-    /// Blocks whose bodies nobody delivers. Until this time, chains that need them come after all others.
+    /// Blocks whose bodies nobody delivers, and when we gave up on each. Chains that need them come after all others.
     stalled: BTreeMap<BlockHash, Monotonic>,
     /// Peers that are not asked until then.
     passed_over: BTreeMap<PeerId, Monotonic>,
@@ -84,7 +87,8 @@ pub(crate) struct Sync {
     is_told: bool,
     /// Heights reached lately, for the rate.
     reached: VecDeque<(Monotonic, u64)>,
-    /// When `tick` has something to do next.
+    /// When `tick` last looked at the chain, and when it has something to do next.
+    ticked_at: Monotonic,
     due: Monotonic,
 }
 
@@ -115,6 +119,7 @@ impl Sync {
             running: false,
             is_told: false,
             reached: VecDeque::new(),
+            ticked_at: Monotonic(0),
             due: Monotonic(0),
         }
     }
@@ -127,7 +132,8 @@ impl Sync {
     /// The tip of a peer has changed: it may have the bodies now that it lacked.
     pub fn tip_moved(&mut self, peer: PeerId) {
         self.lacks.remove(&peer);
-        self.wake();
+        let pause_ms = if self.target.is_some() { TIP_PAUSE_MS } else { 0 };
+        self.due = self.due.min(self.ticked_at.plus(pause_ms));
     }
 
     /// When `tick` has something to do next.
@@ -162,17 +168,19 @@ impl Sync {
         if now < self.due {
             return;
         }
-        self.due = now.plus(60_000);
+        (self.ticked_at, self.due) = (now, now.plus(60_000));
         self.passed_over.retain(|_, until| *until > now);
         self.look_at_window(now, inputs);
         self.pass_over_late(now, peers);
+        // Before the headers: once the target is stalled, lighter chains are worth a question again.
+        self.check_stall(now, inputs);
         self.ask_headers(ctx, inputs, peers);
         self.ask_bodies(ctx, inputs, peers);
         self.measure(ctx, inputs);
         let deadlines = self.bodies.values().map(|request| request.sent.plus(self.answer_ms));
         let headers = self.headers_deadline();
         let retries = self.passed_over.values().copied();
-        let next = deadlines.chain(headers).chain(retries).min();
+        let next = deadlines.chain(headers).chain(retries).chain(self.stalls_at()).min();
         self.due = next.map_or(self.due, |next| self.due.min(next));
     }
 

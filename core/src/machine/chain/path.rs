@@ -10,7 +10,7 @@ use std::rc::Rc;
 use super::{Chain, ChainTip, Entry};
 use crate::machine::tables::{self, Reader, StoredHeader};
 use crate::rules::chain::{Fork, compare_forks};
-use crate::types::clock::{Height, Round};
+use crate::types::clock::{Height, Monotonic, Round};
 use crate::types::header::{Header, SignedHeader};
 use crate::types::message::{HEADERS_MAX, LOCATOR_MAX};
 use crate::types::point::Point;
@@ -137,31 +137,35 @@ impl Chain {
     /// bodies.
     ///
     /// A forger could show a header and keep its body back; if we waited for that, no other chain would ever be fetched. So
-    /// a chain comes last when its lowest missing body is `stalled`, which says that nobody has delivered it for a while.
-    /// Between the two comes the block that voters are agreeing on.
-    pub fn sync_target(&self, stalled: impl Fn(&Point) -> bool, db: &dyn Reader) -> Option<&Entry> {
-        let waits = |entry: &Entry| self.lacking(entry).first().is_some_and(&stalled);
-        let mut found: Option<(u8, &Entry)> = None;
+    /// a chain comes last when its lowest missing body is stalled: `stalled_at` says when we last gave up waiting for it. Of
+    /// stalled chains, the one that we tried longest ago comes first. The block that voters are agreeing on comes before these.
+    pub fn sync_target(
+        &self,
+        stalled_at: impl Fn(&Point) -> Option<Monotonic>,
+        db: &dyn Reader,
+    ) -> Option<&Entry> {
+        let stalled_at = |entry: &Entry| self.lacking(entry).first().and_then(&stalled_at);
+        let mut found: Option<(Option<Monotonic>, &Entry)> = None;
         for entry in self.tree.incomplete_tips() {
             let chain = entry.as_tip();
             if !self.is_better(&chain, &self.tip, db) {
                 continue;
             }
-            let candidate = (u8::from(!waits(entry)), entry);
-            let first = found.is_none_or(|other| {
-                let same = candidate.0 == other.0;
-                candidate.0 > other.0 || same && self.is_better(&chain, &other.1.as_tip(), db)
+            // `None`, which is not stalled, sorts before every time.
+            let at = stalled_at(entry);
+            let first = found.is_none_or(|(other_at, other)| {
+                at < other_at || at == other_at && self.is_better(&chain, &other.as_tip(), db)
             });
             if first {
-                found = Some(candidate);
+                found = Some((at, entry));
             }
         }
         // The block that voters are agreeing on may be on none of the better chains.
         let wanted = self.wanted.and_then(|point| self.tree.get(&point.hash));
-        let wanted = wanted.filter(|entry| !entry.full && !waits(entry));
+        let wanted = wanted.filter(|entry| !entry.full && stalled_at(entry).is_none());
         match found {
-            Some((1.., entry)) => Some(entry),
-            Some((0, entry)) => wanted.or(Some(entry)),
+            Some((None, entry)) => Some(entry),
+            Some((Some(_), entry)) => wanted.or(Some(entry)),
             None => wanted,
         }
     }

@@ -217,7 +217,7 @@ fn chain_of_equal_weight_is_fetched_if_its_fork_is_better() {
         test.feed(&mut chain, &mut disk, std::slice::from_ref(ours));
         let header = Rc::new(theirs.header.clone());
         chain.add_header(test.now, header, false, &Overlay::new(&disk));
-        let found = chain.sync_target(|_| false, &disk).map(|entry| entry.point);
+        let found = chain.sync_target(|_| None, &disk).map(|entry| entry.point);
         assert_eq!(found, fetched.then(|| theirs.header.point()));
     }
 }

@@ -146,17 +146,14 @@ impl Tree {
         entry.full
     }
 
-    pub fn incomplete(&self) -> impl Iterator<Item = &Entry> {
-        self.incomplete.iter().filter_map(|hash| self.entries.get(hash))
-    }
-
     pub fn best_incomplete(&self, above: ChainWeight) -> Option<&Entry> {
-        self.incomplete()
+        self.incomplete_tips()
             .filter(|entry| entry.chain_weight() > above)
             .max_by_key(|entry| (entry.chain_weight(), std::cmp::Reverse(entry.point.hash)))
     }
 
-    /// Ends of chains that lack bodies.
+    /// Ends of chains that lack bodies. Each is heavier and newer than the incomplete blocks below it, so questions that come
+    /// with every event look only here. A peer can fill the tree with thousands of headers, but with few tips.
     pub fn incomplete_tips(&self) -> impl Iterator<Item = &Entry> {
         self.tips().filter(|entry| !entry.full)
     }

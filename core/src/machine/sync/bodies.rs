@@ -5,7 +5,8 @@
 //! another one.
 //!
 //! A forger can show the header of a better chain and keep its body back. Nobody can deliver it then, and we must not wait
-//! for ever. So when no body comes for a while, this chain counts as *stalled*, and others are fetched first (`stall`).
+//! for ever. So when no body comes for a while, this chain counts as *stalled*, and others are fetched first (`check_stall`).
+//! An honest chain can stall, too, when our line is down for some seconds. So stalled chains take turns, whatever they weigh.
 
 use std::collections::BTreeSet;
 
@@ -104,13 +105,13 @@ impl Sync {
         peers: &mut Peers,
         chain: &mut Chain,
     ) -> Result<bool, Refusal> {
-        self.wake();
         // An answer may come after we have given up waiting for it: that is no fault, but another peer has been asked by
         // now.
         if self.bodies.get(&from).is_none_or(|request| request.number != number) {
             return Ok(false);
         }
         let Some(mut request) = self.bodies.remove(&from) else { return Ok(false) };
+        self.wake();
         self.progress_at = ctx.now.mono;
         let took_ms = ctx.now.mono.since(request.sent);
         for (point, messages) in request.points.iter().zip(bodies) {
@@ -166,12 +167,8 @@ impl Sync {
     /// Chooses the target, and fills the queue with the bodies that are missing on the way there.
     fn plan_queue(&mut self, ctx: &EventContext, inputs: &SyncInputs) {
         let now = ctx.now.mono;
-        self.stalled.retain(|_, until| *until > now);
-        if now.since(self.progress_at) >= 2 * self.answer_ms && self.target.is_some() {
-            self.stall(now, inputs);
-        }
-        let stalled = |point: &Point| self.stalled.contains_key(&point.hash);
-        let Some(tip) = inputs.chain.sync_target(stalled, &ctx.db) else {
+        let stalled_at = |point: &Point| self.stalled.get(&point.hash).copied();
+        let Some(tip) = inputs.chain.sync_target(stalled_at, &ctx.db) else {
             self.queue.clear();
             self.target = None;
             return;
@@ -197,11 +194,19 @@ impl Sync {
             self.target = Some(tip.point.hash);
             self.progress_at = now;
         }
-        self.due = self.due.min(self.progress_at.plus(2 * self.answer_ms));
     }
 
-    /// No body has come for a while: the lowest one that is missing counts as stalled, and other chains come first.
-    fn stall(&mut self, now: Monotonic, inputs: &SyncInputs) {
+    /// When the target counts as stalled, unless a body comes before.
+    pub(super) fn stalls_at(&self) -> Option<Monotonic> {
+        self.target.map(|_| self.progress_at.plus(2 * self.answer_ms))
+    }
+
+    /// If no body has come for a while, the lowest one that is missing counts as stalled, and other chains come first.
+    pub(super) fn check_stall(&mut self, now: Monotonic, inputs: &SyncInputs) {
+        self.stalled.retain(|_, at| now.since(*at) < STALLED_MS);
+        if self.stalls_at().is_none_or(|at| now < at) {
+            return;
+        }
         self.progress_at = now;
         let entry = self.target.and_then(|hash| inputs.chain.entry(&hash));
         let lowest = entry.and_then(|entry| inputs.chain.lacking(entry).first().copied());
@@ -209,7 +214,7 @@ impl Sync {
             if self.stalled.len() >= STALLED_MAX {
                 self.stalled.pop_first();
             }
-            self.stalled.insert(point.hash, now.plus(STALLED_MS));
+            self.stalled.insert(point.hash, now);
             self.queue.clear();
         }
     }

@@ -145,7 +145,6 @@ impl Sync {
         point: Point,
         chain: &Chain,
     ) -> Option<ByeReason> {
-        self.wake();
         let request = self.request_of(from, number)?;
         let Asked::Find(locator) = &request.asked else {
             return Some(ByeReason::Protocol);
@@ -155,6 +154,7 @@ impl Sync {
             return Some(ByeReason::Protocol);
         }
         self.go_on(ctx, point, chain.ahead(&point));
+        self.wake();
         None
     }
 
@@ -167,7 +167,6 @@ impl Sync {
         number: u32,
         headers: &[SignedHeader],
     ) -> bool {
-        self.wake();
         let asked = self.headers.as_mut().filter(|it| it.peer == from && it.number == number);
         let Some(request) = asked else { return false };
         let Asked::Above(above) = request.asked else { return false };
