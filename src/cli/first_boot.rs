@@ -31,6 +31,7 @@ use section::{Accounts, Meaning, SSH_FILE};
 mod change;
 mod join;
 mod section;
+mod ssh_key;
 #[cfg(test)]
 mod tests;
 
@@ -75,20 +76,21 @@ impl FirstBoot {
         if self.join {
             return join::run(&self.file, out);
         }
-        if !self.check && !file::is_there(&self.file)? {
+        let report = self.file.with_file_name(REPORT);
+        // A card without a report is new, and its owner has to be told that the file is missing.
+        let is_set_up = !self.check && file::is_there(&report)?;
+        if is_set_up && !file::is_there(&self.file)? && !self.misnamed().exists() {
             note(format_args!("there is no {}, so there is nothing to do", self.file.display()));
             return Ok(Exit::Done);
         }
-        let text = file::read(&self.file, FILE_MAX, "file")?;
-        let taken = match text.parse::<Table>() {
+        let taken = match self.sections() {
             Ok(sections) => take_in(sections, !self.check),
             // Nobody can say how far the mistake reaches, so nothing is taken in.
-            Err(error) => Taken { mistakes: vec![syntax(&text, &error)], ..Taken::default() },
+            Err(mistake) => Taken { mistakes: vec![mistake], ..Taken::default() },
         };
         if !self.check {
-            let report = self.file.with_file_name(REPORT);
             let reported = file::replace(&report, self.report(&taken).as_bytes(), 0o644);
-            if !taken.done.is_empty() || !taken.ignored.is_empty() {
+            if taken.mistakes.is_empty() || !taken.done.is_empty() || !taken.ignored.is_empty() {
                 // After a power cut the file sets the board up again. So it may go only when all changes are on disk.
                 rustix::fs::sync();
                 self.keep(&taken.left)?;
@@ -105,6 +107,27 @@ impl FirstBoot {
         let message = format!("not all of {} is right", self.file.display());
         let action = "correct it, and start the board again";
         Err(Failure::new(Exit::Configuration, "first_boot", message).action(action))
+    }
+
+    /// Reads the file, or says in one line why it cannot be read.
+    fn sections(&self) -> Result<Table, String> {
+        let text =
+            file::read(&self.file, FILE_MAX, "file").map_err(|failure| match failure.exit() {
+                Exit::Missing if self.misnamed().exists() => {
+                    "your editor has added .txt to the name of the file: take that away".to_owned()
+                }
+                Exit::Missing => format!(
+                    "there is no {}; on a card, rpi-preseed.example.toml shows how to write it",
+                    self.file.display()
+                ),
+                _ => format!("{}; it has to be plain text", failure.message()),
+            })?;
+        text.parse().map_err(|error| syntax(&text, &error))
+    }
+
+    /// The name that Notepad gives the file, and that Windows shows without its ending.
+    fn misnamed(&self) -> PathBuf {
+        self.file.with_extension("toml.txt")
     }
 
     /// The text of the report, which the owner reads when he puts the card into his computer.

@@ -48,9 +48,10 @@ impl Wish {
                 Invitation::parse(invitation).map_err(|why| format!("join: {}", why.message()))?;
             }
             (None, Some(network)) if !is_name(network) => {
-                return Err(format!(
-                    "network: {network:?} has to be of letters, digits and dashes"
-                ));
+                // The value is not shown, because it may be an invitation.
+                return Err("network: has to be a short name of letters, digits and dashes; an \
+                            invitation belongs after join ="
+                    .to_owned());
             }
             (None, Some(_)) => {}
         }
@@ -124,7 +125,7 @@ fn fulfil(wish: &Wish) -> Result<String, Failure> {
     if wish.network.is_some() {
         // The power may have gone when the network was made and the wish was still there.
         if file::is_there(Path::new(config::FILE))? {
-            return Ok("The network is made.\n".to_owned());
+            return Ok("This board has a network already, so no other one was made.\n".to_owned());
         }
         // Its first round begins by our clock, for ever.
         if !SystemClock::start().now().synchronised {

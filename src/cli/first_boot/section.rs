@@ -4,6 +4,7 @@
 //! knows, such as Raspberry Pi Connect, are ignored. A misspelt key is a mistake: its owner would wait for an effect that never comes.
 //! The most important thing is that the owner can log in: then he can correct everything else.
 
+use std::ops::Range;
 use std::path::Path;
 
 use serde::Deserialize;
@@ -12,6 +13,7 @@ use toml::{Table, Value};
 
 use super::change::Change;
 use super::join::Wish;
+use super::ssh_key;
 use crate::cli::update::settings::{self, Settings};
 
 /// The sections that we know, in the order in which they are taken in: a user has to be there before his SSH key.
@@ -31,10 +33,8 @@ const FOREIGN: [&str; 9] = [
 /// Says whether a password is enough to log in. Of two files that disagree sshd takes the first. While it is missing nobody can log in.
 pub const SSH_FILE: &str = "/etc/ssh/sshd_config.d/10-first-boot.conf";
 const ZONES: &str = "/usr/share/zoneinfo";
-/// The first number of a person's account. Those below belong to programs.
-const FIRST_PERSON: u32 = 1_000;
-/// The last ones belong to nobody.
-const NOBODY: u32 = 60_000;
+/// The numbers of people's accounts. All others belong to programs.
+const PERSONS: Range<u32> = 1_000..60_000;
 
 /// The result of reading a section.
 #[derive(Debug, PartialEq, Eq)]
@@ -52,6 +52,8 @@ pub struct Accounts {
     groups: String,
     /// The person who may log in: the one that the file names, or who is there already.
     person: Option<String>,
+    /// Whether that person has a password, in the file or on this machine.
+    has_password: bool,
 }
 
 #[derive(Deserialize)]
@@ -60,10 +62,13 @@ struct System {
     hostname: String,
 }
 
-/// Other keys, such as `keymap`, are for a screen and a keyboard. They are ignored.
 #[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
 struct Locale {
     timezone: Option<String>,
+    /// Imager writes this, and our boards have no keyboard.
+    #[serde(rename = "keymap")]
+    _keymap: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -150,16 +155,18 @@ fn read<T: DeserializeOwned>(section: Value) -> Result<T, String> {
     if !is_of_type(&error) {
         return Err(error);
     }
-    // That message shows the value, and it may be a password without its quotes. So we look for the key without which there is
-    // another message or none.
-    let keys = section.as_table().into_iter().flatten().map(|(key, _)| key);
-    let mut wrong = keys.filter(|key| {
-        let mut rest = section.clone();
-        rest.as_table_mut().map(|rest| rest.remove(key.as_str()));
-        !rest.try_into::<T>().is_err_and(|error| is_of_type(error.message()))
+    // That message shows the value, and it may be a password without its quotes. So we try each key alone, to name the wrong one.
+    let wrong = section.as_table().into_iter().flatten().find(|(key, value)| {
+        let alone = Table::from_iter([((*key).clone(), (*value).clone())]);
+        alone.try_into::<T>().is_err_and(|error| is_of_type(error.message()))
     });
-    let key = wrong.next().map_or("key", String::as_str);
-    Err(format!("{key}: a text has to be in quotes, and a list in brackets: {key} = \"…\""))
+    Err(match wrong {
+        Some((key, Value::String(_))) => {
+            format!("{key}: a list has to be in brackets, [\"…\"], and true or false has no quotes")
+        }
+        Some((key, _)) => format!("{key}: a text has to be in quotes: {key} = \"…\""),
+        None => "has to stand in brackets, on a line of its own".to_owned(),
+    })
 }
 
 /// The section `[update]` becomes the settings of `hypernode update`, word for word.
@@ -178,14 +185,18 @@ impl Accounts {
             false => String::new(),
         };
         let (users, groups) = (read("/etc/passwd"), read("/etc/group"));
-        let mut accounts = Accounts { users, groups, person: None };
-        let named = sections.get("user").and_then(|user| user.get("name")?.as_str());
+        let mut accounts = Accounts { users, groups, ..Accounts::default() };
+        let of_user = |key| sections.get("user").and_then(|user| user.get(key)?.as_str());
         let mut persons = accounts.users.lines().filter_map(|line| {
             let number = number(line)?;
-            line.split(':').next().filter(|_| (FIRST_PERSON..NOBODY).contains(&number))
+            line.split(':').next().filter(|_| PERSONS.contains(&number))
         });
-        let person = named.or_else(|| persons.next()).map(str::to_owned);
+        let person = of_user("name").or_else(|| persons.next()).map(str::to_owned);
         accounts.person = person.filter(|name| accounts.check(name).is_ok());
+        accounts.has_password = accounts.person().is_some_and(|name| {
+            let is_hash = |line: &str| line.starts_with(&format!("{name}:$"));
+            of_user("password").is_some() || read("/etc/shadow").lines().any(is_hash)
+        });
         accounts
     }
 
@@ -202,7 +213,7 @@ impl Accounts {
         if !begins || !name.chars().all(is_plain) || name.len() > 32 {
             return Err(format!("name: {name:?} has to be of small letters and digits"));
         }
-        if name == "root" || self.number_of(name).is_some_and(|number| number < FIRST_PERSON) {
+        if name == "root" || self.number_of(name).is_some_and(|number| !PERSONS.contains(&number)) {
             return Err(format!("name: {name:?} is no account for a person; choose another"));
         }
         Ok(())
@@ -260,8 +271,10 @@ impl User {
             let words = ["useradd", "--create-home", "--shell", "/bin/bash", &name];
             changes.push(Change::command(&words));
         }
-        // The power may have gone before useradd had made it.
+        // The power may have gone before useradd had made the home directory, or before it had given it to the user.
         changes.push(Change::command(&["mkhomedir_helper", &name]));
+        let home = format!("/home/{name}");
+        changes.push(Change::command(&["install", "-d", "-o", &name, "-m", "700", &home]));
         // Whoever has only a key has no password that sudo could ask for.
         let is_asked = password.is_some() && !passwordless_sudo;
         if let Some(password) = password {
@@ -276,11 +289,11 @@ impl User {
                 if password_encrypted { &["chpasswd", "--encrypted"] } else { &["chpasswd"] };
             changes.push(Change::with_input(words, format!("{name}:{password}\n")));
         }
-        if !is_asked {
-            let text = format!("{name} ALL=(ALL) NOPASSWD: ALL\n");
-            let path = "/etc/sudoers.d/first-boot".into();
-            changes.push(Change::File { path, text, mode: 0o440 });
-        }
+        // An empty file takes back what an earlier start has allowed.
+        let text =
+            if is_asked { String::new() } else { format!("{name} ALL=(ALL) NOPASSWD: ALL\n") };
+        let path = format!("/etc/sudoers.d/first-boot-{name}").into();
+        changes.push(Change::File { path, text, mode: 0o440 });
         // The group of the node may ask it how it is. A group that this system lacks is one of Raspberry Pi OS.
         let groups = groups.iter().map(String::as_str).chain(["sudo", "hypernode"]);
         for group in groups.filter(|group| accounts.has_group(group)) {
@@ -293,16 +306,22 @@ impl User {
 impl Ssh {
     fn changes(self, accounts: &Accounts) -> Result<Vec<Change>, String> {
         let mut changes = Vec::new();
+        let keys = self.authorized_keys.join("\n").replace('\r', "") + "\n";
+        if keys.contains("PRIVATE KEY") {
+            return Err("authorized_keys: this is a private key, which should stay on your \
+                        computer; take the line in the file that ends in .pub"
+                .to_owned());
+        }
         // Imager takes over all lines of a file of keys, comments too, and sshd reads past them.
-        let has_key = self.authorized_keys.iter().any(|line| is_ssh_key(line));
-        if !has_key && (!self.authorized_keys.is_empty() || !self.password_authentication) {
-            return Err("authorized_keys: there is no public key, such as the line in \
+        let has_key = keys.lines().any(ssh_key::is_whole);
+        let takes_password = self.password_authentication && accounts.has_password;
+        if !has_key && (!self.authorized_keys.is_empty() || !takes_password) {
+            return Err("authorized_keys: there is no whole public key, such as the line in \
                         ~/.ssh/id_ed25519.pub on your computer, so nobody could log in"
                 .to_owned());
         }
         if has_key {
             let person = accounts.person().ok_or("there is nobody to log in: add [user] name")?;
-            let keys = self.authorized_keys.join("\n").replace('\r', "") + "\n";
             // As that user, so that a link in his directory leads root nowhere.
             let script = format!(
                 "umask 077; cd ~{person} && mkdir -p .ssh && cat > .ssh/new && mv .ssh/new .ssh/authorized_keys"
@@ -316,13 +335,6 @@ impl Ssh {
         changes.push(Change::file(SSH_FILE, format!("PasswordAuthentication {choice}\n")));
         Ok(changes)
     }
-}
-
-fn is_ssh_key(line: &str) -> bool {
-    let kinds = ["ssh-", "ecdsa-", "sk-ssh-", "sk-ecdsa-"];
-    let mut words = line.split_whitespace();
-    let has_kind = words.next().is_some_and(|kind| kinds.iter().any(|it| kind.starts_with(it)));
-    has_kind && words.next().is_some_and(|text| text.len() > 32)
 }
 
 impl Wlan {
@@ -370,6 +382,12 @@ impl Wlan {
         }
         if !(8..=63).contains(&password.len()) || password.contains(char::is_control) {
             return Err("password: that of a wifi has 8 to 63 characters".to_owned());
+        }
+        // In the file of wpa_supplicant the quote would end the password, and the rest would be a comment.
+        if password.contains('"') && password.contains('#') {
+            return Err("password: one with both \" and # has to be given as the 64 digits that \
+                        wpa_passphrase prints, with password_encrypted = true"
+                .to_owned());
         }
         Ok(match self.key_mgmt {
             KeyManagement::Sae => {

@@ -19,7 +19,7 @@ groups = ["sudo"]
 enabled = true
 password_authentication = false
 authorized_keys = [
-  "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIB0example0example0example0 anna@laptop",
+  "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEh8JcWqQ2Zr19VHPZkYRUw230MBAmurN0+jg6PBVroU anna@laptop",
 ]
 
 [wlan]
@@ -90,9 +90,18 @@ fn mistake_is_named_with_its_section_and_what_is_due() {
         ("[user]\nname = \"Anna\"", "[user] name: \"Anna\" has to be of small letters"),
         ("[user]\nname = \"root\"", "[user] name: \"root\" is no account for a person"),
         ("[ssh]\nauthorized_keys = [\"-----BEGIN OPENSSH\"]", "[ssh] authorized_keys: "),
-        ("[ssh]\nenabled = true", "[ssh] authorized_keys: there is no public key"),
+        ("[ssh]\nauthorized_keys = [\"PRIVATE KEY\"]", "[ssh] authorized_keys: this is a private"),
+        ("[ssh]\nauthorized_keys = \"ssh-rsa A\"", "[ssh] authorized_keys: a list has to be in"),
+        ("[ssh]\nenabled = true", "[ssh] authorized_keys: there is no whole public key"),
         (
-            "[ssh]\nauthorized_keys = [\"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIB0example0example\"]",
+            "[user]\nname = \"anna\"\n[ssh]\npassword_authentication = true",
+            "[ssh] authorized_keys: there is no whole public key",
+        ),
+        ("[locale]\ntimezone = \"UTC\"\njoin = \"hn1abc\"", "[locale] unknown field \"join\""),
+        ("[wlan]\nssid = 1234\npassword = 12345678", "[wlan] password: a text has to be in quotes"),
+        ("[wlan]\nssid = \"home\"\npassword = 'secret\"#1'", "[wlan] password: one with both"),
+        (
+            "[ssh]\nauthorized_keys = [\"ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEh8JcWqQ2Zr19VHPZkYRUw230MBAmurN0+jg6PBVroU\"]",
             "[ssh] there is nobody to log in: add [user] name",
         ),
         (
@@ -106,7 +115,7 @@ fn mistake_is_named_with_its_section_and_what_is_due() {
             "[hypernode]\nnetwork = \"--help\"\njoin = \"a\"",
             "[hypernode] has either join or network",
         ),
-        ("[hypernode]\nnetwork = \"a b\"", "[hypernode] network: \"a b\" has to be of letters"),
+        ("[hypernode]\nnetwork = \"a b\"", "[hypernode] network: has to be a short name"),
         ("[hypernode]\nnetwork = \"a\"\nname = \"a b\"", "[hypernode] name: "),
         ("[hypernode]\njoin = \"hn1abc\"", "[hypernode] join: this is no invitation: a character"),
         ("[update]\nsource = \"/stick\"", "[update] missing field `keys`"),
@@ -117,6 +126,42 @@ fn mistake_is_named_with_its_section_and_what_is_due() {
         let found = mistakes(text);
         assert!(found.len() == 1 && found[0].starts_with(expected), "{text}\n{found:?}");
     }
+}
+
+#[test]
+fn password_is_enough_to_log_in_when_the_file_has_one() {
+    let text = "[user]\nname = \"a\"\npassword = \"b\"\n[ssh]\npassword_authentication = true";
+    assert_eq!(mistakes(text), [""; 0]);
+}
+
+#[test]
+fn ssh_key_that_is_cut_off_or_split_is_not_taken() {
+    let keys = [
+        "ssh-ed25519 AAAAC3NzaC1lZDI1NTE5AAAAIEh8JcWqQ2Zr19VHPZkYRUw230MBAmurN0+jg6PBVroU",
+        "ecdsa-sha2-nistp256 AAAAE2VjZHNhLXNoYTItbmlzdHAyNTYAAAAIbmlzdHAyNTYAAABBBChMGacodrS4k5R1TClYCE6RnM2+MOxyOSmLgOT5n7C3UxGI6kbCcj+69xNEpHxOApzbdhLO+KRlRT1opbdSHN4=",
+    ];
+    for key in keys {
+        assert!(ssh_key::is_whole(key), "{key}");
+        for at in 1..key.len() {
+            let (start, end) = key.split_at(at);
+            let is_in_key = start.contains(' ') && !start.ends_with(' ');
+            assert!(!is_in_key || !ssh_key::is_whole(&format!("{start} {end}")), "{start}");
+        }
+        assert!(!ssh_key::is_whole(&key.replace(' ', "\u{a0}")));
+    }
+}
+
+#[test]
+fn file_that_is_missing_misnamed_or_no_text_is_a_mistake_with_advice() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("rpi-preseed.toml");
+    let command = FirstBoot { file: file.clone(), check: true, join: false };
+    let mistake = || command.sections().expect_err("it cannot be read");
+    assert!(mistake().contains("rpi-preseed.example.toml"), "{}", mistake());
+    std::fs::write(folder.path().join("rpi-preseed.toml.txt"), "").expect("it is written");
+    assert!(mistake().contains("has added .txt"), "{}", mistake());
+    std::fs::write(&file, b"[wlan]\nssid = \"M\xfcller\"").expect("it is written");
+    assert!(mistake().contains("no text in UTF-8"), "{}", mistake());
 }
 
 #[test]
