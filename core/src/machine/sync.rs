@@ -67,7 +67,7 @@ pub(crate) struct Sync {
     queue: VecDeque<Point>,
     /// The sync target: the tip of the chain whose bodies are being fetched.
     target: Option<BlockHash>,
-    /// When the target was chosen, or a body came.
+    /// When a body came, or we turned to a chain that lacks another one.
     progress_at: Monotonic,
     /// Blocks whose bodies nobody delivers, and when we gave up on each. Chains that need them come after all others.
     stalled: BTreeMap<BlockHash, Monotonic>,

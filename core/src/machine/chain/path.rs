@@ -138,7 +138,8 @@ impl Chain {
     ///
     /// A forger could show a header and keep its body back; if we waited for that, no other chain would ever be fetched. So
     /// a chain comes last when its lowest missing body is stalled: `stalled_at` says when we last gave up waiting for it. Of
-    /// stalled chains, the one that we tried longest ago comes first. The block that voters are agreeing on comes before these.
+    /// stalled chains, the one that we tried longest ago comes first. The block that voters are agreeing on comes after the
+    /// chains that are not stalled, and before those that are.
     pub fn sync_target(
         &self,
         stalled_at: impl Fn(&Point) -> Option<Monotonic>,

@@ -191,9 +191,18 @@ impl Sync {
             self.bodies.values().flat_map(|request| request.points.iter().copied()).collect();
         self.queue = lacking.into_iter().filter(|point| !asked.contains(point)).collect();
         if self.target != Some(tip.point.hash) {
+            let before = self.lowest_missing(inputs.chain);
             self.target = Some(tip.point.hash);
-            self.progress_at = now;
+            // One more header on the same chain is no progress. Otherwise a forger could keep us waiting with a header now and then.
+            if self.lowest_missing(inputs.chain) != before {
+                self.progress_at = now;
+            }
         }
+    }
+
+    /// The lowest block on the way to the target whose body is missing.
+    fn lowest_missing(&self, chain: &Chain) -> Option<Point> {
+        chain.lacking(chain.entry(&self.target?)?).first().copied()
     }
 
     /// When the target counts as stalled, unless a body comes before.
@@ -208,9 +217,7 @@ impl Sync {
             return;
         }
         self.progress_at = now;
-        let entry = self.target.and_then(|hash| inputs.chain.entry(&hash));
-        let lowest = entry.and_then(|entry| inputs.chain.lacking(entry).first().copied());
-        if let Some(point) = lowest {
+        if let Some(point) = self.lowest_missing(inputs.chain) {
             if self.stalled.len() >= STALLED_MAX {
                 self.stalled.pop_first();
             }

@@ -1,5 +1,7 @@
 //! Fetching blocks from peers that are honest, lack them, lie, stall, or leave in between.
 
+mod without_bodies;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
@@ -408,66 +410,6 @@ fn sync_turns_to_others_when_a_peer_sends_single_blocks() {
     test.join(3, 3, tip_of(&blocks), Nature::Honest(blocks.clone()));
     let took = test.run(&blocks, 10 * 60_000).expect("one is honest");
     assert!(took < 6 * ANSWER_MS, "{took}");
-}
-
-#[test]
-fn headers_whose_bodies_are_nowhere_fill_one_window_and_leave_room_for_a_better_chain() {
-    let mut test = Fixture::new();
-    // The first chain has a block in every second slot. The better one has one in every slot, and they share none.
-    let hollow = test.line(1, 2, WINDOW_MAX + 100);
-    let better = test.line(0, 1, hollow.len() + 100);
-    test.join(2, 2, tip_at(tip_of(&hollow).point, 99_999), Nature::Hollow(hollow.clone()));
-    assert_eq!(test.run(&better, 8 * ANSWER_MS), None);
-    assert_eq!(fixture::headers_ahead(&test.chain), WINDOW_MAX, "no more than a window");
-    test.event(|test, ctx| test.peers.disconnected(ctx, PeerId(2), Fault::None));
-    test.join(3, 3, tip_of(&better), Nature::Honest(better.clone()));
-    assert!(test.run(&better, 10 * 60_000).is_some());
-    assert!(fixture::headers_ahead(&test.chain) <= WINDOW_MAX);
-}
-
-/// A node that holds the headers of a long chain whose bodies nobody has. The peer that sent them is gone.
-fn with_headers_without_bodies() -> Fixture {
-    let mut test = Fixture::new();
-    let hollow = test.line(1, 2, 200);
-    test.join(2, 2, tip_of(&hollow), Nature::Hollow(hollow.clone()));
-    assert_eq!(test.run(&hollow, 1_000), None);
-    test.event(|test, ctx| test.peers.disconnected(ctx, PeerId(2), Fault::None));
-    test
-}
-
-#[test]
-fn lighter_chain_is_fetched_as_soon_as_the_heavier_one_stalls() {
-    let mut test = with_headers_without_bodies();
-    let blocks = test.line(0, 1, 9);
-    test.join(3, 3, tip_of(&blocks), Nature::Honest(blocks.clone()));
-    assert!(test.run(&blocks, 2 * ANSWER_MS).is_some());
-}
-
-#[test]
-fn lighter_chain_that_has_stalled_once_gets_another_turn() {
-    let mut test = with_headers_without_bodies();
-    let blocks = test.line(0, 1, 9);
-    test.join(3, 3, tip_of(&blocks), Nature::Hollow(blocks.clone()));
-    assert_eq!(test.run(&blocks, 20 * ANSWER_MS), None);
-    test.join(4, 4, tip_of(&blocks), Nature::Honest(blocks.clone()));
-    assert!(test.run(&blocks, 3 * ANSWER_MS).is_some());
-}
-
-#[test]
-fn flood_of_tips_and_unwanted_answers_causes_few_looks_at_the_chain() {
-    let mut test = with_headers_without_bodies();
-    let tip = tip_at(genesis(&test.builder.network), 0);
-    test.join(3, 3, tip, Nature::Gone);
-    let mut looks = BTreeSet::new();
-    for _ in 0..1_000 {
-        test.ms += 1;
-        test.event(|test, _| test.show(3, tip));
-        test.receive(PeerId(3), &Message::Intersect { request: 0, point: tip.point });
-        test.receive(PeerId(3), &Message::Headers { request: 0, headers: Vec::new() });
-        test.receive(PeerId(3), &Message::Bodies { request: 0, bodies: vec![Vec::new()] });
-        looks.insert(test.sync.ticked_at);
-    }
-    assert_eq!(looks.len(), 11);
 }
 
 #[test]

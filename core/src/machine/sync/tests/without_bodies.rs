@@ -1,0 +1,79 @@
+//! A peer shows the headers of a heavy chain, and nobody has its bodies.
+
+use super::*;
+
+#[test]
+fn headers_whose_bodies_are_nowhere_fill_one_window_and_leave_room_for_a_better_chain() {
+    let mut test = Fixture::new();
+    // The first chain has a block in every second slot. The better one has one in every slot, and they share none.
+    let hollow = test.line(1, 2, WINDOW_MAX + 100);
+    let better = test.line(0, 1, hollow.len() + 100);
+    test.join(2, 2, tip_at(tip_of(&hollow).point, 99_999), Nature::Hollow(hollow.clone()));
+    assert_eq!(test.run(&better, 8 * ANSWER_MS), None);
+    assert_eq!(fixture::headers_ahead(&test.chain), WINDOW_MAX, "no more than a window");
+    test.event(|test, ctx| test.peers.disconnected(ctx, PeerId(2), Fault::None));
+    test.join(3, 3, tip_of(&better), Nature::Honest(better.clone()));
+    assert!(test.run(&better, 10 * 60_000).is_some());
+    assert!(fixture::headers_ahead(&test.chain) <= WINDOW_MAX);
+}
+
+/// A node that holds the headers of a long chain whose bodies nobody has. The peer that sent them is gone.
+fn with_headers_without_bodies() -> Fixture {
+    let mut test = Fixture::new();
+    let hollow = test.line(1, 2, 200);
+    test.join(2, 2, tip_of(&hollow), Nature::Hollow(hollow.clone()));
+    assert_eq!(test.run(&hollow, 1_000), None);
+    test.event(|test, ctx| test.peers.disconnected(ctx, PeerId(2), Fault::None));
+    test
+}
+
+#[test]
+fn lighter_chain_is_fetched_as_soon_as_the_heavier_one_stalls() {
+    let mut test = with_headers_without_bodies();
+    let blocks = test.line(0, 1, 9);
+    test.join(3, 3, tip_of(&blocks), Nature::Honest(blocks.clone()));
+    assert!(test.run(&blocks, 2 * ANSWER_MS).is_some());
+}
+
+#[test]
+fn lighter_chain_that_has_stalled_once_gets_another_turn() {
+    let mut test = with_headers_without_bodies();
+    let blocks = test.line(0, 1, 9);
+    test.join(3, 3, tip_of(&blocks), Nature::Hollow(blocks.clone()));
+    assert_eq!(test.run(&blocks, 20 * ANSWER_MS), None);
+    test.join(4, 4, tip_of(&blocks), Nature::Honest(blocks.clone()));
+    assert!(test.run(&blocks, 3 * ANSWER_MS).is_some());
+}
+
+#[test]
+fn flood_of_tips_and_unwanted_answers_causes_few_looks_at_the_chain() {
+    let mut test = with_headers_without_bodies();
+    let tip = tip_at(genesis(&test.builder.network), 0);
+    test.join(3, 3, tip, Nature::Gone);
+    let mut looks = BTreeSet::new();
+    for _ in 0..1_000 {
+        test.ms += 1;
+        test.event(|test, _| test.show(3, tip));
+        test.receive(PeerId(3), &Message::Intersect { request: 0, point: tip.point });
+        test.receive(PeerId(3), &Message::Headers { request: 0, headers: Vec::new() });
+        test.receive(PeerId(3), &Message::Bodies { request: 0, bodies: vec![Vec::new()] });
+        looks.insert(test.sync.ticked_at);
+    }
+    assert_eq!(looks.len(), 11);
+}
+
+#[test]
+fn chain_stalls_although_it_gets_a_new_header_now_and_then() {
+    let mut test = Fixture::new();
+    let (hollow, blocks) = (test.line(1, 2, 60), test.line(0, 1, 9));
+    test.join(2, 2, tip_of(&hollow[..40]), Nature::Hollow(hollow[..40].to_vec().into()));
+    assert_eq!(test.run(&hollow, 1_000), None);
+    test.join(3, 3, tip_of(&blocks), Nature::Honest(blocks.clone()));
+    for length in 41..=46 {
+        test.natures.insert(PeerId(2), Nature::Hollow(hollow[..length].to_vec().into()));
+        test.event(|test, _| test.show(2, tip_of(&hollow[..length])));
+        test.run(&hollow, ANSWER_MS / 2);
+        assert_eq!(fixture::headers_ahead(&test.chain), length);
+    }
+    assert_eq!(test.chain.tip().point, tip_of(&blocks).point);
+}
