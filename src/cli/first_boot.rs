@@ -5,7 +5,7 @@
 //! the file can also be written by hand. It has two sections of our own: `[hypernode]` says what network to join, and `[update]` where
 //! new versions come from.
 //!
-//! The board runs this command whenever it starts and the file is there:
+//! The board runs this command whenever it starts. If the file is there:
 //!
 //! 1. `section` turns each section into changes to the system: files to write and commands to run. A mistake in one section does not
 //!    keep the others from being taken in: with a misspelt time zone the owner can still log in.
@@ -83,11 +83,7 @@ impl FirstBoot {
             note(format_args!("there is no {}, so there is nothing to do", self.file.display()));
             return Ok(Exit::Done);
         }
-        let taken = match self.sections() {
-            Ok(sections) => take_in(sections, !self.check),
-            // Nobody can say how far the mistake reaches, so nothing is taken in.
-            Err(mistake) => Taken { mistakes: vec![mistake], ..Taken::default() },
-        };
+        let taken = self.take_file();
         if !self.check {
             let reported = file::replace(&report, self.report(&taken).as_bytes(), 0o644);
             if taken.mistakes.is_empty() || !taken.done.is_empty() || !taken.ignored.is_empty() {
@@ -109,13 +105,24 @@ impl FirstBoot {
         Err(Failure::new(Exit::Configuration, "first_boot", message).action(action))
     }
 
+    /// Takes in what can be taken in, or only looks for mistakes.
+    fn take_file(&self) -> Taken {
+        let mut taken = match self.sections() {
+            Ok(sections) => take_in(sections, !self.check),
+            // Nobody can say how far the mistake reaches, so nothing is taken in.
+            Err(mistake) => Taken { mistakes: vec![mistake], ..Taken::default() },
+        };
+        if self.misnamed().exists() {
+            let name = self.file.file_name().unwrap_or_default().to_string_lossy();
+            taken.mistakes.push(format!("{name}.txt was not read: rename it to {name}"));
+        }
+        taken
+    }
+
     /// Reads the file, or says in one line why it cannot be read.
     fn sections(&self) -> Result<Table, String> {
         let text =
             file::read(&self.file, FILE_MAX, "file").map_err(|failure| match failure.exit() {
-                Exit::Missing if self.misnamed().exists() => {
-                    "your editor has added .txt to the name of the file: take that away".to_owned()
-                }
                 Exit::Missing => format!(
                     "there is no {}; on a card, rpi-preseed.example.toml shows how to write it",
                     self.file.display()

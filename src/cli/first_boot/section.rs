@@ -1,12 +1,13 @@
 //! Turns each section of the file into changes to the system.
 //!
-//! The format is that of Raspberry Pi's package `rpi-preseed`, because Imager writes it. Sections and keys that only Raspberry Pi OS
+//! The format is that of Raspberry Pi's package `rpi-preseed`, because Imager writes it. Sections that only Raspberry Pi OS
 //! knows, such as Raspberry Pi Connect, are ignored. A misspelt key is a mistake: its owner would wait for an effect that never comes.
 //! The most important thing is that the owner can log in: then he can correct everything else.
 
 use std::ops::Range;
 use std::path::Path;
 
+use hypernode_core::types::hex;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
@@ -165,7 +166,7 @@ fn read<T: DeserializeOwned>(section: Value) -> Result<T, String> {
             format!("{key}: a list has to be in brackets, [\"…\"], and true or false has no quotes")
         }
         Some((key, _)) => format!("{key}: a text has to be in quotes: {key} = \"…\""),
-        None => "has to stand in brackets, on a line of its own".to_owned(),
+        None => "is the name of a section: write it in brackets, on a line of its own".to_owned(),
     })
 }
 
@@ -341,7 +342,7 @@ impl Wlan {
     fn changes(self) -> Result<Vec<Change>, String> {
         let ssid = match (&self.ssid, &self.ssid_hex) {
             (_, Some(hex)) => hex.clone(),
-            (Some(name), None) => name.bytes().map(|byte| format!("{byte:02x}")).collect(),
+            (Some(name), None) => hex::encode(name.as_bytes()),
             (None, None) => return Err("ssid is missing: the name of the wifi".to_owned()),
         };
         if !(2..=64).contains(&ssid.len()) || ssid.len() % 2 > 0 || !is_hex(&ssid) {
@@ -383,20 +384,17 @@ impl Wlan {
         if !(8..=63).contains(&password.len()) || password.contains(char::is_control) {
             return Err("password: that of a wifi has 8 to 63 characters".to_owned());
         }
+        if self.key_mgmt == KeyManagement::Sae {
+            let password = hex::encode(password.as_bytes());
+            return Ok(format!("key_mgmt=SAE\n  ieee80211w=2\n  sae_password={password}"));
+        }
         // In the file of wpa_supplicant the quote would end the password, and the rest would be a comment.
         if password.contains('"') && password.contains('#') {
             return Err("password: one with both \" and # has to be given as the 64 digits that \
                         wpa_passphrase prints, with password_encrypted = true"
                 .to_owned());
         }
-        Ok(match self.key_mgmt {
-            KeyManagement::Sae => {
-                format!("key_mgmt=SAE\n  ieee80211w=2\n  sae_password=\"{password}\"")
-            }
-            KeyManagement::WpaPsk | KeyManagement::None | KeyManagement::Owe => {
-                format!("psk=\"{password}\"")
-            }
-        })
+        Ok(format!("psk=\"{password}\""))
     }
 }
 

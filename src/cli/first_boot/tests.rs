@@ -156,12 +156,14 @@ fn file_that_is_missing_misnamed_or_no_text_is_a_mistake_with_advice() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("rpi-preseed.toml");
     let command = FirstBoot { file: file.clone(), check: true, join: false };
-    let mistake = || command.sections().expect_err("it cannot be read");
-    assert!(mistake().contains("rpi-preseed.example.toml"), "{}", mistake());
-    std::fs::write(folder.path().join("rpi-preseed.toml.txt"), "").expect("it is written");
-    assert!(mistake().contains("has added .txt"), "{}", mistake());
+    let mistakes = || command.take_file().mistakes.concat();
+    assert!(mistakes().contains("rpi-preseed.example.toml"), "{}", mistakes());
     std::fs::write(&file, b"[wlan]\nssid = \"M\xfcller\"").expect("it is written");
-    assert!(mistake().contains("no text in UTF-8"), "{}", mistake());
+    assert!(mistakes().contains("no text in UTF-8"), "{}", mistakes());
+    // Notepad has saved the owner's invitation beside the file that Imager wrote.
+    std::fs::write(&file, IMAGER).expect("it is written");
+    std::fs::write(folder.path().join("rpi-preseed.toml.txt"), "").expect("it is written");
+    assert_eq!(mistakes(), "rpi-preseed.toml.txt was not read: rename it to rpi-preseed.toml");
 }
 
 #[test]
