@@ -252,6 +252,7 @@ impl TestNode {
     }
 
     /// Prints its status, its peers and the end of its log. It must not panic, because it runs during a panic.
+    #[allow(clippy::print_stdout, reason = "the test harness shows it with the failure")]
     fn print_last_state(&self) {
         println!("--- {}", self.dir.display());
         for path in ["/v1/status", "/v1/peers"] {
