@@ -25,6 +25,8 @@ const FILE: &str = "/var/lib/hypernode-first-boot/network.toml";
 const FILE_MAX: u64 = 64 * 1024;
 /// On the boot partition, for the owner.
 const REPORT: &str = "hypernode-network.txt";
+/// Ends the report of a success. The owner may read it months later, when his request has long been granted.
+const STAYS: &str = "This file is not updated. To see how the board is now, log in.";
 
 /// The section `[hypernode]`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -97,7 +99,7 @@ pub fn run(preseed: &Path, out: &mut Output) -> Outcome {
     });
     let again = "To try again, write [hypernode] and join = \"INVITATION\" into rpi-preseed.toml.";
     let text = match &outcome {
-        Ok(told) => told.clone(),
+        Ok(told) => format!("{told}\n{STAYS}\n"),
         Err(failure) if failure.exit() == Exit::Later => {
             format!("{}\nThis board tries it again and again.\n", failure.message())
         }

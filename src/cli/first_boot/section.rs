@@ -157,13 +157,15 @@ fn read<T: DeserializeOwned>(section: Value) -> Result<T, String> {
         return Err(error);
     }
     // That message shows the value, and it may be a password without its quotes. So we try each key alone, to name the wrong one.
-    let wrong = section.as_table().into_iter().flatten().find(|(key, value)| {
-        let alone = Table::from_iter([((*key).clone(), (*value).clone())]);
-        alone.try_into::<T>().is_err_and(|error| is_of_type(error.message()))
+    let wrong = section.as_table().into_iter().flatten().find_map(|(key, value)| {
+        let alone = Table::from_iter([(key.clone(), value.clone())]);
+        let error = alone.try_into::<T>().err().filter(|error| is_of_type(error.message()))?;
+        Some((key, error.message().rsplit("expected ").next()?.to_owned()))
     });
-    Err(match wrong {
-        Some((key, Value::String(_))) => {
-            format!("{key}: a list has to be in brackets, [\"…\"], and true or false has no quotes")
+    Err(match wrong.as_ref().map(|(key, expected)| (key, expected.as_str())) {
+        Some((key, "a boolean")) => format!("{key}: has to be true or false, without quotes"),
+        Some((key, "a sequence")) => {
+            format!("{key}: a list has to be in brackets: {key} = [\"…\"]")
         }
         Some((key, _)) => format!("{key}: a text has to be in quotes: {key} = \"…\""),
         None => "is the name of a section: write it in brackets, on a line of its own".to_owned(),

@@ -109,6 +109,8 @@ fn mistake_is_named_with_its_section_and_what_is_due() {
             "[wlan] password: a text has to be in quotes",
         ),
         ("[wlan]\nssid = \"home\"\npassword = \"short\"", "[wlan] password: that of a wifi has 8"),
+        ("[wlan]\nssid = \"home\"\nhidden = 1", "[wlan] hidden: has to be true or false"),
+        ("[wlan]\nssid = \"home\"\nhidden = \"true\"", "[wlan] hidden: has to be true or false"),
         ("[wlan]\npassword = \"long enough\"", "[wlan] ssid is missing"),
         ("[hypernode]\nname = \"anna\"", "[hypernode] needs join = \"INVITATION\""),
         (
