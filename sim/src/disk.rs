@@ -6,7 +6,8 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use hypernode_core::machine::tables::{Batch, Reader, Table};
+use hypernode_core::machine::tables::{self, Batch, Reader, Table};
+use hypernode_core::types::seal::Quorum;
 use hypernode_core::types::sign::{ProtectionState, SignRecord, SignState};
 
 type Rows = BTreeMap<Vec<u8>, Vec<u8>>;
@@ -104,6 +105,11 @@ impl Disk {
     /// All rows of a table in order.
     pub fn rows(&self, table: Table) -> impl Iterator<Item = (&Vec<u8>, &Vec<u8>)> {
         self.tables[table as usize].iter()
+    }
+
+    /// The prepare quorum that is stored for the seal of this index.
+    pub fn prepared(&self, index: u64) -> Option<Quorum> {
+        tables::parse(&self.get(Table::Prepared, &tables::index_key(index))?)
     }
 }
 

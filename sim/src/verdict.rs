@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::machine::consensus::instance::timeout_ms;
-use hypernode_core::machine::health::judge;
+use hypernode_core::machine::health::{Reason, judge};
 use hypernode_core::machine::limits::Limits;
 use hypernode_core::machine::note::ClockDistrust;
 use hypernode_core::machine::tables::{self, Reader, StoredSeal, Table};
@@ -26,25 +26,40 @@ use super::world::World;
 const LOST_VIEWS_MAX: u32 = 64;
 
 impl World {
-    /// Blocks and seals go on. Where a round that is still to come is sealed they cannot, and every honest host says so.
+    /// Blocks and seals go on, unless clocks were ahead (`docs/protocol.md` §3). If a round that is still to come is sealed, both
+    /// wait for it. If it is only prepared, seals wait. Then the hosts must say so.
     pub fn check_progress(&mut self, round: Round) {
-        if self.newest_sealed_round() <= round {
-            self.check_agreement(round);
-            let before = Round(round.0.saturating_sub(1));
-            if self.had_time_to_seal(before) {
-                self.check_seals(before);
-            }
-            return;
+        if self.newest_sealed_round() > round {
+            let honest = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
+            return self.check_reason(honest.collect(), "sealed_ahead");
         }
-        for index in (0..self.hosts.len()).filter(|index| self.hosts[*index].honest) {
+        self.check_agreement(round);
+        let before = Round(round.0.saturating_sub(1));
+        let waiting = self.prepared_after(round);
+        if !waiting.is_empty() {
+            self.check_reason(waiting, "prepared_ahead");
+        } else if self.had_time_to_seal(before) {
+            self.check_seals(before);
+        }
+    }
+
+    /// Each of these hosts gives this reason for its health. Or it gives `clock`, because its own key has signed later slots.
+    fn check_reason(&mut self, hosts: Vec<usize>, code: &str) {
+        for index in hosts {
             let reasons = self.status(index).map(|status| judge(&status).reasons);
-            // Or it says that its own key has signed later slots.
-            let says_so = |code: &str| ["sealed_ahead", "clock"].contains(&code);
-            if !reasons.is_some_and(|it| it.iter().any(|reason| says_so(&reason.code))) {
-                let what = "does not say that a round still to come is sealed";
+            let says_so = |reason: &Reason| reason.code == code || reason.code == "clock";
+            if !reasons.is_some_and(|it| it.iter().any(says_so)) {
+                let what = format!("does not say why it waits ({code})");
                 self.checks.violation(self.now, Some(index), what);
             }
         }
+    }
+
+    /// The honest hosts whose next seal is prepared for a later round than this one.
+    pub fn prepared_after(&self, round: Round) -> Vec<usize> {
+        let honest = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
+        let prepared = |index: usize| self.checks.prepared_round(index, &self.hosts[index]);
+        honest.filter(|index| prepared(*index) > Some(round)).collect()
     }
 
     /// The round of the newest seal that an honest host has adopted.

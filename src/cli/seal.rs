@@ -160,6 +160,7 @@ mod tests {
             needed_percent: 67,
             missing: Vec::new(),
             missing_names: Vec::new(),
+            prepared_round: None,
             missing_count: 3,
         };
         let names = ["a".to_owned(), "b".to_owned()];

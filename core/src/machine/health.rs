@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::discovery::Mapping;
 use super::note::ClockDistrust;
 use super::status::{OpenSeal, PortStatus, Status, WrongName};
-use crate::types::clock::words;
+use crate::types::clock::{Round, words};
 use crate::types::endpoint::is_public;
 use crate::types::name::title;
 use crate::types::peer_record::PortState;
@@ -127,7 +127,8 @@ pub fn judge(status: &Status) -> Verdict {
     } else if !is_clock_wrong {
         // By a wrong clock others seem to be late, or silent.
         reasons.extend(tip(status));
-        reasons.extend(sealed_ahead(status).or_else(|| progress(status)));
+        let ahead = sealed_ahead(status).or_else(|| prepared_ahead(status));
+        reasons.extend(ahead.or_else(|| progress(status)));
     }
     reasons.extend(hints(status));
     for reason in &mut reasons {
@@ -341,15 +342,33 @@ fn tip(status: &Status) -> Option<Reason> {
 /// until then. The seal looks young, and so nothing else would tell.
 fn sealed_ahead(status: &Status) -> Option<Reason> {
     let (now, sealed) = (status.round?, status.seal.round);
-    let rounds = sealed.0.checked_sub(now.0).filter(|rounds| *rounds > 0)?;
-    let minutes = rounds.saturating_mul(status.round_ms) / 60_000;
-    let wait = if minutes < 120 { format!("{minutes} min") } else { format!("{} h", minutes / 60) };
+    let wait = time_until(status, sealed)?;
     let text = format!(
         "round {sealed} is sealed, and the clock shows round {now}: no block can come for about {wait}; if the clock is behind, \
          set it; if it is right, clocks were ahead when that round was sealed: wait, or see \"after a clock that was ahead\" in \
          the manual"
     );
     Some(Reason::new("sealed_ahead", Health::Degraded, text))
+}
+
+/// Whether the voters have prepared a round that is still to come by the clock, and were interrupted before they sealed it. They
+/// must propose it again and again, and cannot accept it before it is over (§3).
+fn prepared_ahead(status: &Status) -> Option<Reason> {
+    let (now, prepared) = (status.round?, status.seal.open.as_ref()?.prepared_round?);
+    let wait = time_until(status, prepared)?;
+    let text = format!(
+        "the voters have begun to seal round {prepared}, and the clock shows round {now}: no round can be sealed for about \
+         {wait}, and the blocks until then will be taken back; if the clock is behind, set it; if it is right, see \"after a \
+         clock that was ahead\" in the manual"
+    );
+    Some(Reason::new("prepared_ahead", Health::Degraded, text))
+}
+
+/// About how long it is until a round, in words; nothing if it has begun.
+fn time_until(status: &Status, round: Round) -> Option<String> {
+    let rounds = round.0.checked_sub(status.round?.0).filter(|rounds| *rounds > 0)?;
+    let minutes = rounds.saturating_mul(status.round_ms) / 60_000;
+    Some(if minutes < 120 { format!("{minutes} min") } else { format!("{} h", minutes / 60) })
 }
 
 /// Whether rounds are sealed. A node whose network stands still is degraded even if it does everything right itself.

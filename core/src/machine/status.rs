@@ -203,6 +203,9 @@ pub struct OpenSeal {
     #[serde(default)]
     pub missing_names: Vec<Option<Name>>,
     pub missing_count: u32,
+    /// The round of the checkpoint that more than two thirds have prepared last; null if they have prepared none.
+    #[serde(default)]
+    pub prepared_round: Option<Round>,
 }
 
 impl OpenSeal {

@@ -5,8 +5,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::machine::tables::{self, Reader, Table};
 use hypernode_core::types::checkpoint::Voter;
+use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::Message;
@@ -238,15 +238,8 @@ impl Checks {
         record: &VoteRecord,
         value: Hash,
     ) -> Result<(), &'static str> {
-        let step = (record.index, record.view, Step::Prepare);
-        // Its own prepare counts, even if nobody was there to hear it.
-        let own = (host.public(), record.index, record.view, Step::Prepare);
-        let own = self.votes.guarded.get(&own).filter(|own| own.value == Some(value));
-        let own = own.map(|_| host.public());
-        let lists = self.oracle.voters_of(record.index);
-        if !lists.is_empty()
-            && !lists.iter().any(|voters| self.votes.has_quorum(step, value, voters, own))
-        {
+        let knows_voters = !self.oracle.voters_of(record.index).is_empty();
+        if knows_voters && !self.is_prepared(host, record.index, record.view, value) {
             return Err("without two thirds of the prepares");
         }
         if record.lock.is_none_or(|lock| (lock.view, lock.value) != (record.view, value)) {
@@ -254,14 +247,27 @@ impl Checks {
         }
         Ok(())
     }
+
+    /// Whether more than two thirds have prepared a value in a view. The prepare of `host` counts even if nobody was there to hear it.
+    fn is_prepared(&self, host: &Host, index: u64, view: u32, value: Hash) -> bool {
+        let own = self.votes.guarded.get(&(host.public(), index, view, Step::Prepare));
+        let own = own.filter(|own| own.value == Some(value)).map(|_| host.public());
+        let step = (index, view, Step::Prepare);
+        let lists = self.oracle.voters_of(index);
+        lists.iter().any(|voters| self.votes.has_quorum(step, value, voters, own))
+    }
+
+    /// The round that a host has stored as prepared for its next seal, if the voters have really prepared it.
+    pub fn prepared_round(&self, index: usize, host: &Host) -> Option<Round> {
+        let Quorum { checkpoint, view, .. } = host.disk.prepared(self.seals.open_at(index))?;
+        self.is_prepared(host, checkpoint.index, view, checkpoint.id()).then_some(checkpoint.round)
+    }
 }
 
 /// Whether the prepare quorum that a commit rests on, or a later one, is on disk.
 fn keeps_quorum(host: &Host, record: &VoteRecord) -> bool {
-    let quorum = host.disk.get(Table::Prepared, &tables::index_key(record.index));
-    let quorum: Option<Quorum> = quorum.and_then(|bytes| tables::parse(&bytes));
     record.value.is_none_or(|value| {
-        quorum.is_some_and(|quorum| {
+        host.disk.prepared(record.index).is_some_and(|quorum| {
             quorum.view > record.view
                 || quorum.view == record.view && quorum.checkpoint.id() == value
         })

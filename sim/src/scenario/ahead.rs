@@ -81,6 +81,7 @@ mod tests {
     use hypernode_core::machine::health::{Health, judge};
 
     use super::*;
+    use crate::host::{Crash, Moment};
 
     /// The codes of what is not well, and the health.
     fn health(world: &World) -> (Health, Vec<String>) {
@@ -110,6 +111,62 @@ mod tests {
         world.operate();
         world.run_until(world.now + 2 * round_ms(&world));
         assert_eq!(health(&world), (Health::Healthy, vec![]));
+        assert_eq!(world.checks.violations, []);
+    }
+
+    /// The round that `prepared_ahead` leaves prepared.
+    const PREPARED: Round = Round(BEGINS + 10);
+
+    /// A lone founder with its clock ahead loses its power between the prepare and the commit, and comes back with the right time.
+    /// Three rounds pass. The campaign found this with seed 20869.
+    fn prepared_ahead() -> World {
+        let mut world = honest_network("prepared ahead", &small(1));
+        let ahead_ms = i64::try_from((PREPARED.0 - BEGINS) * round_ms(&world)).expect("some hours");
+        world.run_until(world.start_of(BEGINS));
+        world.hosts[HOST].clock.step(ahead_ms);
+        world.hosts[HOST].clock_set(world.now, ahead_ms);
+        let until = world.start_of(BEGINS + 1);
+        let (moment, down_ms) = (Moment::Locking, round_ms(&world));
+        let crash = Crash { moment, effects_left: 1, until, down_ms, power: true, restore: false };
+        world.expect_crash(HOST, crash);
+        world.run_until(until);
+        world.hosts[HOST].clock.step(-ahead_ms);
+        world.hosts[HOST].clock_set(world.now, -ahead_ms);
+        world.run_until(world.start_of(BEGINS + 5) - 1);
+        assert_eq!(world.checks.prepared_round(HOST, &world.hosts[HOST]), Some(PREPARED));
+        world
+    }
+
+    /// It only said that no round was sealed, and that all voters were there.
+    #[test]
+    fn lone_founder_that_prepared_a_round_ahead_says_so_and_seals_it_in_its_time() {
+        let mut world = prepared_ahead();
+        assert_eq!(health(&world), (Health::Degraded, vec!["prepared_ahead".to_owned()]));
+        world.check_progress(Round(BEGINS + 4));
+        let meanwhile = world.checks.tips[HOST];
+
+        world.run_until(world.start_of(PREPARED.0 + 3));
+        world.check_seals(Round(PREPARED.0 + 2));
+        assert_eq!(health(&world), (Health::Healthy, vec![]));
+        let is_kept = world.checks.oracle.goes_through(&world.checks.tips[HOST].hash, &meanwhile);
+        assert!(!is_kept, "the manual warns that these blocks are taken back");
+        assert_eq!(world.checks.violations, []);
+    }
+
+    #[test]
+    fn listed_checkpoint_ends_the_wait_for_a_round_prepared_ahead() {
+        let mut world = prepared_ahead();
+        let (host, last) = (&world.hosts[HOST], Round(BEGINS + 4));
+        let listed = host.node().expect("it runs").listing(last, Round(BEGINS), &[], &host.disk);
+        let listed = listed.expect("the round has blocks");
+        let meanwhile = world.checks.tips[HOST];
+        world.checks.oracle.list(&listed);
+        world.list_at(HOST, &listed);
+
+        world.run_until(world.start_of(last.0 + 3));
+        world.check_seals(Round(last.0 + 2));
+        assert_eq!(health(&world), (Health::Healthy, vec![]));
+        assert!(world.checks.oracle.goes_through(&world.checks.tips[HOST].hash, &meanwhile));
         assert_eq!(world.checks.violations, []);
     }
 }

@@ -91,8 +91,7 @@ impl World {
             return false;
         }
         let key = tables::index_key(vote.index);
-        let stored = host.disk.get(Table::Prepared, &key);
-        let quorum = stored.and_then(|bytes| tables::parse::<Quorum>(&bytes));
+        let quorum = host.disk.prepared(vote.index);
         let has_block =
             |quorum: &Quorum| tables::header(&host.disk, &quorum.checkpoint.point()).is_some();
         let is_sealed = host.disk.get(Table::Seals, &key).is_some();
@@ -107,9 +106,7 @@ impl World {
         let Some(lock) = vote.lock else { return false };
         let key = tables::index_key(vote.index);
         let can_help = |host: &Host| {
-            let stored = host.disk.get(Table::Prepared, &key);
-            let quorum = stored.and_then(|bytes| tables::parse::<Quorum>(&bytes));
-            quorum.is_some_and(|it| it.view >= lock.view)
+            host.disk.prepared(vote.index).is_some_and(|it| it.view >= lock.view)
                 || host.disk.get(Table::Seals, &key).is_some()
         };
         !self.hosts.iter().filter(|host| host.honest).any(can_help)

@@ -181,9 +181,8 @@ fn trouble(reason: &Reason, is_cut_off: bool) -> Option<Condition> {
         "clock" => Event::Clock,
         "storage" => Event::Disk,
         "update_needed" => Event::Update,
-        "no_seal" | "first_seal" | "votes_missing" | "no_blocks" | "sealed_ahead" => {
-            Event::SealLate
-        }
+        "no_seal" | "first_seal" | "votes_missing" | "no_blocks" | "sealed_ahead"
+        | "prepared_ahead" => Event::SealLate,
         _ => Event::Trouble,
     };
     // Without a line all of this follows by itself.

@@ -39,7 +39,12 @@ fn open(voted_percent: u8, late: bool) -> Option<OpenSeal> {
         missing: vec![],
         missing_names: vec![],
         missing_count: 1,
+        prepared_round: None,
     })
+}
+
+fn prepared(round: Round) -> Option<OpenSeal> {
+    open(100, false).map(|open| OpenSeal { prepared_round: Some(round), ..open })
 }
 
 fn nobody(status: &mut Status) {
@@ -61,7 +66,7 @@ type Change = fn(&mut Status);
 
 /// Each case: its name, the change that is made to the status of a healthy node, the health expected, and the codes of the
 /// reasons.
-const CASES: [(&str, Change, Health, &[&str]); 36] = [
+const CASES: [(&str, Change, Health, &[&str]); 38] = [
     ("all is well", |_| (), Healthy, &[]),
     (
         "somebody wants to join",
@@ -75,6 +80,18 @@ const CASES: [(&str, Change, Health, &[&str]); 36] = [
         |it| (it.seal.round, it.seal.age_rounds) = (Round(99), Some(0)),
         Degraded,
         &["sealed_ahead"],
+    ),
+    (
+        "a round that is still to come is prepared",
+        |it| it.seal.open = prepared(Round(99)),
+        Degraded,
+        &["prepared_ahead"],
+    ),
+    (
+        "the present round is prepared",
+        |it| it.seal.open = it.round.and_then(prepared),
+        Healthy,
+        &[],
     ),
     ("an observer", |it| it.masternode = false, Healthy, &["observer"]),
     // Peers.

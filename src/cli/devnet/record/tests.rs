@@ -204,6 +204,7 @@ fn late_seal_names_nodes_first_and_then_members_that_joined_later() {
         late: true,
         voted_percent: 50,
         needed_percent: 67,
+        prepared_round: None,
         missing: vec!["tA".to_owned(), "tB".to_owned(), node],
         missing_names: vec![None, Name::parse("cleo").ok(), Name::parse("anna").ok()],
         missing_count: 3,
