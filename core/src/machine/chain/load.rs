@@ -129,6 +129,8 @@ impl Chain {
             self.state = ChainState::from_sealed(&self.sealed.state, sealed.seal, sealed.anchor);
         }
         let mut cached = CachedBuilder::new(self.sealed.clone());
+        let mut listed = self.network.checkpoints.iter().map(|listed| &listed.checkpoint);
+        let listed = listed.find(|listed| listed.index > checkpoint.index).copied();
         let mut height = checkpoint.height;
         while height < self.tip.point.height {
             height = height.next();
@@ -138,8 +140,9 @@ impl Chain {
             let header = &signed.header;
             self.state.apply(header, &body);
             // The first question will be about the end of a finished round, and the builder cannot go back. So the last round,
-            // which may still go on, is left out.
-            if header.round < last {
+            // which may still go on, is left out. So are the blocks above a listed checkpoint that is not adopted yet: their
+            // rounds may count as planned with its state (`naming`), which we do not have before.
+            if header.round < last && listed.is_none_or(|listed| height <= listed.height) {
                 cached.apply(self, point, (header, &body), db).ok_or("the state of an anchor")?;
             }
         }

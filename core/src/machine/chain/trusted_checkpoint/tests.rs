@@ -10,7 +10,7 @@ use crate::machine::tables::{Table, header};
 use crate::rules::refusal::Refusal;
 use crate::types::block::Block;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::Height;
+use crate::types::clock::{Height, Round};
 use crate::types::hash::{BlockHash, hash};
 use crate::types::network::{Listed, Network};
 use crate::types::seal::Seal;
@@ -320,5 +320,33 @@ fn catching_up_to_a_listed_checkpoint_continues_after_a_restart() {
         assert_eq!(new.chain.sealed().checkpoint, sealed);
         new.prove(&past.path()[3 * usize::try_from(sealed.index).expect("few")..]);
         past.arrives(&mut new);
+    }
+}
+
+/// With an empty round after the listed block, the node called its database damaged and did not start (seed 23720).
+#[test]
+fn node_starts_with_a_listed_checkpoint_whatever_rounds_have_blocks_above_it() {
+    // Each bit says whether one of the four rounds after the listed block has blocks.
+    for rounds in 0..16 {
+        let mut before = SingleNode::new(network());
+        before.round(1, &[0, 1], &[1, 2, 3, 4]);
+        before.seal();
+        before.round(2, &[0, 1], &[1, 2, 3, 4]);
+        for round in (0..4).filter(|bit| rounds >> bit & 1 == 1) {
+            before.round(3 + round, &[0, 1], &[1, 2]);
+        }
+        let listed = before.chain.listing(Round(2), Round(1), &[], &before.disk).expect("heard");
+        let checkpoint = listed.checkpoint;
+        let mut listing = Network::clone(&network());
+        listing.checkpoints = vec![listed];
+
+        let new = SingleNode::on(Rc::new(listing), before.disk);
+        let mut new = new.unwrap_or_else(|what| panic!("rounds {rounds:04b}: {what}"));
+        new.take_listed();
+        assert_eq!(new.chain.sealed().checkpoint, checkpoint, "rounds {rounds:04b}");
+        assert_eq!(new.chain.tip().point, checkpoint.point(), "rounds {rounds:04b}");
+        new.round(7, &[0], &[1, 2, 3, 4]);
+        new.seal();
+        new.restart();
     }
 }
