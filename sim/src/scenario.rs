@@ -29,6 +29,8 @@ pub mod cuts;
 pub mod flood;
 /// Two halves that learn a seal at different times.
 pub mod halves;
+/// A listed checkpoint after empty rounds and forks.
+pub mod listing;
 /// Tests between members, of whom some are broken or lie.
 pub mod member_tests;
 /// An outage in which three go on.

@@ -8,7 +8,7 @@ use hypernode_sim::scenario::halves::{self, halves};
 use hypernode_sim::scenario::outage::{Away, outage};
 use hypernode_sim::scenario::power::{self, Cut, power};
 use hypernode_sim::scenario::{
-    Absences, away, changes, decisions, late_registry, outdated, recovery, unheard,
+    Absences, away, changes, decisions, late_registry, listing, outdated, recovery, unheard,
 };
 
 use super::wish;
@@ -97,6 +97,16 @@ fn halves_that_learn_a_seal_at_different_times_meet_on_one_chain() {
         }
         assert_eq!(it.sealed_round, it.last_round);
     }
+}
+
+#[test]
+fn listed_checkpoint_brings_sealing_back_after_empty_rounds_and_forks() {
+    let first_violation = |seed: u64| {
+        let violations = listing::after_mishaps(&seed.to_string());
+        violations.first().map(|violation| format!("seed {seed}: {violation}"))
+    };
+    let found: Vec<String> = (1..=wish("SEEDS", 12)).filter_map(first_violation).collect();
+    assert!(found.is_empty(), "\n{}", found.join("\n"));
 }
 
 #[test]

@@ -1,0 +1,99 @@
+//! Operators list a checkpoint after a history that the seed draws (`docs/operating.md`, "When voters are gone for good").
+//!
+//! `recovery.rs` goes through these steps once, in a network that is otherwise well. But operators take them when things have gone
+//! wrong: their chains have empty rounds and forks, and they may choose any round that is not sealed. A drawn plan of faults comes to
+//! a listed checkpoint very seldom, so here every run has one.
+
+use hypernode_core::types::clock::Round;
+use hypernode_core::types::network::Listed;
+use hypernode_core::types::rng::Rng;
+
+use super::honest_network::{end_of_forging, honest_network, round_ms, small};
+use crate::checks::Violation;
+use crate::host::{Crash, Moment};
+use crate::world::World;
+
+/// So many hosts stay, at most. As many are gone.
+const STAY_MAX: usize = 4;
+/// The round in which those go.
+const GOES: u64 = 2;
+/// So many mishaps come after that, at most.
+const MISHAPS_MAX: u64 = 6;
+/// So many rounds after the last restart, all must agree and seal again.
+const RECOVERY_ROUNDS: u64 = 4;
+
+/// Half of the voters go, the others have mishaps, and then list a checkpoint. Returns all that happened and must not.
+pub fn after_mishaps(seed: &str) -> Vec<Violation> {
+    let mut rng = Rng::from_text(seed).fork("listing");
+    let stay = 1 + rng.index(STAY_MAX);
+    let mut world = honest_network(seed, &small(2 * stay));
+    world.run_until(world.start_of(GOES) + rng.below(round_ms(&world)));
+    (stay..2 * stay).for_each(|host| world.switch_off(host));
+    world.run_until(world.start_of(GOES + 2));
+    for _ in 0..rng.below(MISHAPS_MAX + 1) {
+        mishap(&mut world, stay, &mut rng);
+    }
+
+    let listed = choose(&world, &mut rng);
+    world.checks.oracle.list(&listed);
+    for host in 0..stay {
+        restart(&mut world, host, &listed, &mut rng);
+    }
+    let last = present(&world) + RECOVERY_ROUNDS;
+    world.run_until(end_of_forging(&world, last) + round_ms(&world) / 16);
+    // The checks ask nothing of hosts that are not honest.
+    (stay..2 * stay).for_each(|host| world.hosts[host].honest = false);
+    world.check_agreement(Round(last));
+    world.check_seals(Round(last - 1));
+    world.check_disks();
+    world.checks.violations
+}
+
+/// For up to three rounds, some hosts are off, or cut off from the others. Then all is well for up to two rounds.
+fn mishap(world: &mut World, stay: usize, rng: &mut Rng) {
+    let all = rng.one_in(3);
+    let hit: Vec<usize> = (0..stay).filter(|_| all || rng.one_in(2)).collect();
+    let until = world.now + rng.below(3 * round_ms(world));
+    if rng.one_in(2) {
+        hit.iter().for_each(|host| world.switch_off(*host));
+        world.run_until(until);
+        hit.iter().for_each(|host| world.start_at(*host, until));
+    } else {
+        let sides = (0..world.hosts.len()).map(|host| usize::from(hit.contains(&host))).collect();
+        world.split(&sides, rng.one_in(2));
+        world.run_until(until);
+        world.rejoin(&sides);
+    }
+    world.run_until(until + 1 + rng.below(2 * round_ms(world)));
+}
+
+/// The checkpoint of any round that is over since the others went, by the chain of host 0.
+fn choose(world: &World, rng: &mut Rng) -> Listed {
+    let first = GOES + 1;
+    let round = first + rng.below(present(world) - first);
+    let host = &world.hosts[0];
+    let listed = host.node().expect("it runs").listing(Round(round), Round(first), &[], &host.disk);
+    listed.expect("those who stay have forged since")
+}
+
+/// A host restarts with the new file. It may lose its power while it takes the checkpoint in. Any but host 0 may begin with a new
+/// database; host 0 may be the only one that has the listed block.
+fn restart(world: &mut World, host: usize, listed: &Listed, rng: &mut Rng) {
+    if host > 0 && rng.one_in(4) {
+        world.switch_off(host);
+        world.hosts[host].disk.wipe();
+    }
+    world.list_at(host, listed);
+    let slot_ms = world.participants.network.clock.slot_ms;
+    if rng.one_in(2) {
+        let (moment, effects_left, until) = (Moment::Any, rng.below(20), world.now + slot_ms);
+        let crash =
+            Crash { moment, effects_left, until, down_ms: 5_000, power: true, restore: false };
+        world.expect_crash(host, crash);
+    }
+    world.run_until(world.now + rng.below(2 * slot_ms));
+}
+
+fn present(world: &World) -> u64 {
+    (world.now - world.start_of(0)) / round_ms(world)
+}
