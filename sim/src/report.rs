@@ -284,10 +284,8 @@ fn judge(world: &mut World, healed: u64, rounds: u64, waits_for_ahead: bool) {
     while may_go_on(world) && !world.all_have_sealed(Round(rounds - 1)) {
         world.run_until(world.now + clock.slot_ms);
     }
-    // If the seals wait for a round that is prepared already, `check_progress` has seen to it that the hosts say so.
-    let can_seal = world.prepared_after(Round(rounds - 1)).is_empty();
-    if can_seal && !world.checks.is_full() && !world.checks.seals.may_break {
-        world.check_seals(Round(rounds - 1));
+    if !world.checks.is_full() && !world.checks.seals.may_break {
+        world.check_seals_or_reason(Round(rounds - 1));
     }
     world.check_broken();
 }

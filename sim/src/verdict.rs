@@ -35,11 +35,19 @@ impl World {
         }
         self.check_agreement(round);
         let before = Round(round.0.saturating_sub(1));
-        let waiting = self.prepared_after(round);
-        if !waiting.is_empty() {
-            self.check_reason(waiting, "prepared_ahead");
-        } else if self.had_time_to_seal(before) {
-            self.check_seals(before);
+        if self.had_time_to_seal(before) {
+            self.check_seals_or_reason(before);
+        }
+    }
+
+    /// As `check_seals`, unless a round that is still to come is prepared. Then the hosts that know of it must say so.
+    pub fn check_seals_or_reason(&mut self, round: Round) {
+        let honest = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
+        let prepared = |index: usize| self.checks.prepared_round(index, &self.hosts[index]);
+        let waiting: Vec<usize> = honest.filter(|index| prepared(*index) > self.round()).collect();
+        match waiting.is_empty() {
+            true => self.check_seals(round),
+            false => self.check_reason(waiting, "prepared_ahead"),
         }
     }
 
@@ -53,13 +61,6 @@ impl World {
                 self.checks.violation(self.now, Some(index), what);
             }
         }
-    }
-
-    /// The honest hosts whose next seal is prepared for a later round than this one.
-    pub fn prepared_after(&self, round: Round) -> Vec<usize> {
-        let honest = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
-        let prepared = |index: usize| self.checks.prepared_round(index, &self.hosts[index]);
-        honest.filter(|index| prepared(*index) > Some(round)).collect()
     }
 
     /// The round of the newest seal that an honest host has adopted.

@@ -217,6 +217,11 @@ impl World {
         world
     }
 
+    /// The present round by the true time; nothing before the first.
+    pub fn round(&self) -> Option<Round> {
+        self.participants.network.clock.at(self.start.plus(self.now)).map(|(round, _)| round)
+    }
+
     /// Makes a host the villain of a scenario: it is not honest from the start, and does what the script says.
     pub fn corrupt(&mut self, host: usize, script: Box<dyn Script>) {
         self.hosts[host].honest = false;

@@ -352,14 +352,14 @@ fn sealed_ahead(status: &Status) -> Option<Reason> {
 }
 
 /// Whether the voters have prepared a round that is still to come by the clock, and were interrupted before they sealed it. They
-/// must propose it again and again, and cannot accept it before it is over (§3).
+/// must propose its checkpoint again and again, and cannot accept that checkpoint before the round is over (§3).
 fn prepared_ahead(status: &Status) -> Option<Reason> {
     let (now, prepared) = (status.round?, status.seal.open.as_ref()?.prepared_round?);
     let wait = time_until(status, prepared)?;
     let text = format!(
         "the voters have begun to seal round {prepared}, and the clock shows round {now}: no round can be sealed for about \
-         {wait}, and the blocks until then will be taken back; if the clock is behind, set it; if it is right, see \"after a \
-         clock that was ahead\" in the manual"
+         {wait}, and then the blocks forged meanwhile are taken back; if the clock is behind, set it; if it is right, \"after a \
+         clock that was ahead\" in the manual says how to keep these blocks"
     );
     Some(Reason::new("prepared_ahead", Health::Degraded, text))
 }

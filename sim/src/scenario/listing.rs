@@ -13,9 +13,9 @@ use crate::checks::Violation;
 use crate::host::{Crash, Moment};
 use crate::world::World;
 
-/// So many hosts stay, at most. As many are gone.
+/// So many hosts stay, at most. The network begins with twice as many, and the other half is switched off for good.
 const STAY_MAX: usize = 4;
-/// The round in which those go.
+/// The round in which that half is switched off.
 const GOES: u64 = 2;
 /// So many mishaps come after that, at most.
 const MISHAPS_MAX: u64 = 6;
@@ -95,5 +95,5 @@ fn restart(world: &mut World, host: usize, listed: &Listed, rng: &mut Rng) {
 }
 
 fn present(world: &World) -> u64 {
-    (world.now - world.start_of(0)) / round_ms(world)
+    world.round().expect("the network has begun").0
 }

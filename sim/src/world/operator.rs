@@ -115,8 +115,7 @@ impl World {
     /// What `hypernode network checkpoint` prints for the last round that is over. A node that waits for a lost block has forged nothing
     /// for long: then the rounds are counted from its last block.
     fn replacement(&self) -> Option<Listed> {
-        let (round, _) = self.participants.network.clock.at(self.start.plus(self.now))?;
-        let over = Round(round.0.checked_sub(1)?);
+        let over = Round(self.round()?.0.checked_sub(1)?);
         let mut running = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
         running.find_map(|index| {
             let last = self.status(index)?.tip.round.map_or(over, |tip| tip.min(over));

@@ -189,8 +189,7 @@ impl World {
 
     /// The faulty phase is over: clocks are set right, whoever is down starts, and what must survive is noted.
     pub(super) fn heal(&mut self) {
-        let round =
-            self.participants.network.clock.at(self.start.plus(self.now)).map(|(round, _)| round);
+        let round = self.round();
         self.checks.expect_messages(&self.hosts, round.unwrap_or_default());
         for index in 0..self.hosts.len() {
             self.correct_clock(index);

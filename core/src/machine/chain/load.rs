@@ -140,8 +140,10 @@ impl Chain {
             let header = &signed.header;
             self.state.apply(header, &body);
             // The first question will be about the end of a finished round, and the builder cannot go back. So the last round,
-            // which may still go on, is left out. So are the blocks above a listed checkpoint that is not adopted yet: their
-            // rounds may count as planned with its state (`naming`), which we do not have before.
+            // which may still go on, is left out.
+            //
+            // Blocks above a listed checkpoint are left out, too. The rounds after that checkpoint can have it as their anchor
+            // (`naming`), and its state is known only once it is adopted.
             if header.round < last && listed.is_none_or(|listed| height <= listed.height) {
                 cached.apply(self, point, (header, &body), db).ok_or("the state of an anchor")?;
             }
