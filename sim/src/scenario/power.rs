@@ -1,8 +1,7 @@
 //! Power cuts around the commit: a voter that has locked a value must come back with its lock, whatever effect of the
 //! commit was its last.
 
-use hypernode_core::machine::tables::{self, Reader, Table};
-use hypernode_core::types::seal::{Quorum, Step};
+use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::Lock;
 
 use super::honest_network::{
@@ -72,7 +71,8 @@ pub fn power(seed: &str, cut: Cut, effects_left: u64) -> Power {
     let is_up = |world: &World, host: usize| world.hosts[host].node().is_some();
     run_while(&mut world, end + 20_000, 500, |world| struck.clone().any(|host| is_up(world, host)));
     let down: Vec<usize> = struck.clone().filter(|host| !is_up(&world, *host)).collect();
-    let prepared = down.iter().filter(|host| quorum_on(&world, **host).is_some()).count();
+    let prepared =
+        down.iter().filter(|host| world.hosts[**host].disk.prepared(INDEX).is_some()).count();
     let locks: Vec<Lock> = down.iter().filter_map(|host| lock_on(&world, *host)).collect();
     let votes_lost = world.votes_lost;
     world.run_until(world.now + down_ms);
@@ -103,12 +103,6 @@ fn finished_round(world: &World, host: usize) -> u64 {
     let mut chain = world.checks.oracle.down(&world.checks.tips[host].hash);
     let finished = chain.find(|block| end_of_forging(world, block.round.0) < world.now);
     finished.map_or(0, |block| block.round.0)
-}
-
-/// The prepare quorum on a host's disk.
-fn quorum_on(world: &World, host: usize) -> Option<Quorum> {
-    let stored = world.hosts[host].disk.get(Table::Prepared, &tables::index_key(INDEX));
-    stored.and_then(|bytes| tables::parse(&bytes))
 }
 
 /// The lock in a host's sign state.

@@ -2,7 +2,8 @@
 //!
 //! Voters sign a seal and keep its block; then the databases of all who had both are replaced by older copies. Their votes bind them
 //! to a block that nobody has any more, so this index is never sealed again. It takes a network of one or two members. The
-//! way out is a checkpoint for the index in the network file, as for voters that are gone for good.
+//! way out is a checkpoint for the index in the network file, as for voters that are gone for good. If several seals are
+//! lost, each needs a checkpoint of its own.
 //!
 //! The same is needed when a voter has locked a checkpoint, and the only copy of the prepare quorum was in the database that it has lost.
 //! It prepares nothing else, and nobody can propose that checkpoint again. If the others are no quorum without it, each view fails.
@@ -26,7 +27,7 @@ const PATIENCE_SLOTS: u64 = 10;
 
 impl World {
     /// The operators look whether the newest seal is lost, and list a checkpoint in its place; again a slot later while there is
-    /// no block yet that they could list.
+    /// no block yet that they could list, or while a further seal is lost.
     pub fn operate(&mut self) {
         if !self.is_newest_seal_lost() && !self.is_lone_founder_bound() {
             if !self.needs_one_of(|host| self.has_lost_its_quorum(host)) {
@@ -38,21 +39,27 @@ impl World {
                 return self.queue.add(until, Task::Operate);
             }
         }
-        match self.replacement() {
-            Some(listed) => {
-                self.checks.oracle.list(&listed);
-                self.all_restarted_at = Some(self.now);
-                (0..self.hosts.len()).for_each(|host| self.list_at(host, &listed));
-            }
-            None => {
-                self.queue.add(self.now + self.participants.network.clock.slot_ms, Task::Operate)
+        if let Some(listed) = self.replacement() {
+            self.checks.oracle.list(&listed);
+            self.all_restarted_at = Some(self.now);
+            (0..self.hosts.len()).for_each(|host| self.list_at(host, &listed));
+            if !self.has_voted_beyond(listed.checkpoint.index) {
+                return;
             }
         }
+        self.queue.add(self.now + self.participants.network.clock.slot_ms, Task::Operate);
     }
 
-    /// A host starts again with a network file that lists this checkpoint.
+    /// Whether the key of an honest host has voted on a later seal than the one of this index.
+    fn has_voted_beyond(&self, index: u64) -> bool {
+        let honest = self.hosts.iter().filter(|host| host.honest);
+        honest.filter_map(|host| host.disk.signed.vote).any(|vote| vote.index > index)
+    }
+
+    /// A host starts again after this checkpoint was added to its network file.
     pub fn list_at(&mut self, host: usize, listed: &Listed) {
-        let mut network = Network::clone(&self.participants.network);
+        let present = self.hosts[host].network.as_ref().unwrap_or(&self.participants.network);
+        let mut network = Network::clone(present);
         network.checkpoints.push(listed.clone());
         // Written and read again, as an operator would have it.
         let text = network.to_toml();
@@ -153,6 +160,28 @@ mod tests {
         world.run_until(world.now + 2 * round_ms(&world));
         let newest = world.checks.seals.adopted(0).expect("it was sealed before").round;
         assert!(newest >= Round(6), "the newest seal is of round {newest}");
+        assert_eq!(world.checks.violations, []);
+    }
+
+    /// The campaign found this with seed 33706.
+    #[test]
+    fn lone_founder_seals_again_after_two_seals_were_lost() {
+        let mut world = honest_network("alone", &small(1));
+        world.run_until(end_of_forging(&world, 2) - 70_000);
+        world.hosts[0].disk.back_up();
+        world.run_until(end_of_forging(&world, 3) + 30_000);
+        assert_eq!(adopted(&world, 0), 4);
+        world.switch_off(0);
+        world.hosts[0].disk.restore();
+        world.start_at(0, world.now);
+        world.run_until(end_of_forging(&world, 5));
+        assert_eq!(adopted(&world, 0), 2);
+        world.operate();
+        world.run_until(world.start_of(9));
+        let network = world.hosts[0].network.as_ref().expect("the file was changed");
+        let listed: Vec<u64> = network.checkpoints.iter().map(|it| it.checkpoint.index).collect();
+        assert_eq!(listed, [3, 4]);
+        world.check_seals(Round(8));
         assert_eq!(world.checks.violations, []);
     }
 
