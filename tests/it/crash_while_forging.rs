@@ -70,8 +70,8 @@ struct TestNetwork {
 
 impl TestNetwork {
     /// Starts a network whose round 0 begins at `origin`.
-    fn start(folder: &Path, number: u64, origin: u64) -> TestNetwork {
-        let sample = network_with_one_juror(number, origin);
+    fn start(folder: &Path, name: &str, number: u64, origin: u64) -> TestNetwork {
+        let sample = network(name, number, origin);
         let dir = folder.join(number.to_string());
         let node = |place: usize| {
             TestNode::new(dir.join(place.to_string()), &sample.network, &sample.keys()[place])
@@ -154,32 +154,37 @@ impl TestNetwork {
     }
 }
 
-/// A network in which the node under test is the juror of all slots of round 0.
-fn network_with_one_juror(number: u64, origin: u64) -> Sample {
+/// A name with which the node under test is the juror of all slots of round 0.
+///
+/// The search can take seconds. Ports do not change the draw, so one name serves all networks of this origin.
+fn name_with_one_juror(origin: u64) -> String {
+    let is_ours = |name: &String| {
+        let sample = network(name, 0, origin);
+        (0..3).all(|slot| sample.juror(0, slot).public() == sample.keys()[NODE].public())
+    };
+    (0..).map(|attempt: u32| format!("crash-{attempt}")).find(is_ours).unwrap()
+}
+
+/// A network whose round 0 begins at `origin`. Each `number` has a port of its own.
+fn network(name: &str, number: u64, origin: u64) -> Sample {
     let [_, _, high, low] = std::process::id().to_be_bytes();
     let place = format!("127.{high}.{low}.");
     let port = format!(":{}", 4_100 + number);
     let (origin, seconds) =
         (format!("origin = {origin}"), format!("slot_seconds = {SLOT_SECONDS}"));
-    let try_name = |attempt: u32| {
-        let name = format!("name = \"crash-{attempt}\"");
-        let edits = [
-            ("name = \"sample\"", name.as_str()),
-            ("origin = 1700000000", &origin),
-            ("slot_seconds = 2", &seconds),
-            ("slots = 5", "slots = 3"),
-            ("127.1.0.", &place),
-            (":6969", &port),
-            ("messages_min = 0", "messages_min = 2"),
-            ("dial_count = 4", "dial_count = 8"),
-            ("forge_peers_min = 0", "forge_peers_min = 1"),
-        ];
-        Sample::edited(&WEIGHTS, &edits)
-    };
-    let is_ours = |sample: &Sample| {
-        (0..3).all(|slot| sample.juror(0, slot).public() == sample.keys()[NODE].public())
-    };
-    (0..).map(try_name).find(is_ours).unwrap()
+    let name = format!("name = \"{name}\"");
+    let edits = [
+        ("name = \"sample\"", name.as_str()),
+        ("origin = 1700000000", &origin),
+        ("slot_seconds = 2", &seconds),
+        ("slots = 5", "slots = 3"),
+        ("127.1.0.", &place),
+        (":6969", &port),
+        ("messages_min = 0", "messages_min = 2"),
+        ("dial_count = 4", "dial_count = 8"),
+        ("forge_peers_min = 0", "forge_peers_min = 1"),
+    ];
+    Sample::edited(&WEIGHTS, &edits)
 }
 
 /// The blocks of the fatal slot that a node has ever seen.
@@ -205,9 +210,10 @@ fn node_killed_at_any_write_of_its_slot_signs_no_second_block() {
     let folder = tempfile::tempdir().unwrap();
     // All networks are made and started before it.
     let origin = wall_ms() / 1000 + SETUP_SECONDS;
-    let mut networks: Vec<TestNetwork> =
-        (1..=CRASH_POINTS).map(|point| TestNetwork::start(folder.path(), point, origin)).collect();
-    let mut restored = TestNetwork::start(folder.path(), CRASH_POINTS + 1, origin);
+    let name = name_with_one_juror(origin);
+    let start = |number| TestNetwork::start(folder.path(), &name, number, origin);
+    let mut networks: Vec<TestNetwork> = (1..=CRASH_POINTS).map(start).collect();
+    let mut restored = start(CRASH_POINTS + 1);
     for network in networks.iter_mut().chain([&mut restored]) {
         network.wait_for_block(Slot(0));
     }
@@ -286,7 +292,7 @@ fn check_restored_node(network: &mut TestNetwork, only: BlockHash, late: &mut Te
 #[test]
 fn node_with_truncated_sign_state_does_not_start() {
     let folder = tempfile::tempdir().unwrap();
-    let sample = network_with_one_juror(0, wall_ms() / 1000);
+    let sample = network("damaged", 0, wall_ms() / 1000);
     let key = &sample.keys()[NODE];
     let mut node = TestNode::new(folder.path().join("node"), &sample.network, key);
     let sign_dir = node.sign_state().parent().unwrap().to_owned();
