@@ -60,7 +60,9 @@ impl World {
     pub fn list_at(&mut self, host: usize, listed: &Listed) {
         let present = self.hosts[host].network.as_ref().unwrap_or(&self.participants.network);
         let mut network = Network::clone(present);
-        network.checkpoints.push(listed.clone());
+        if !network.checkpoints.contains(listed) {
+            network.checkpoints.push(listed.clone());
+        }
         // Written and read again, as an operator would have it.
         let text = network.to_toml();
         let network = Network::parse(&text).expect("the file of a network that lists a checkpoint");
