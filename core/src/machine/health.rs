@@ -367,8 +367,7 @@ fn prepared_ahead(status: &Status) -> Option<Reason> {
 /// About how long it is until a round, in words; nothing if it has begun.
 fn time_until(status: &Status, round: Round) -> Option<String> {
     let rounds = round.0.checked_sub(status.round?.0).filter(|rounds| *rounds > 0)?;
-    let minutes = rounds.saturating_mul(status.round_ms) / 60_000;
-    Some(if minutes < 120 { format!("{minutes} min") } else { format!("{} h", minutes / 60) })
+    Some(words(rounds.saturating_mul(status.round_ms)))
 }
 
 /// Whether rounds are sealed. A node whose network stands still is degraded even if it does everything right itself.

@@ -144,20 +144,26 @@ mod tests {
     };
     use crate::world::Loss;
 
-    #[test]
-    fn lone_founder_seals_again_after_its_newest_seal_was_lost() {
+    /// A network of one member, in round 5, whose database has lost so many seals after the second one.
+    fn lone_founder_that_lost(seals: u64) -> World {
         let mut world = honest_network("alone", &small(1));
-        // A copy without the last block of round 2, put back when the seal of that block is made.
+        // A copy without the last block of round 2, put back when that block is sealed.
         world.run_until(end_of_forging(&world, 2) - 70_000);
         world.hosts[0].disk.back_up();
-        world.run_until(end_of_forging(&world, 2) + 30_000);
-        assert_eq!(adopted(&world, 0), 3);
+        world.run_until(end_of_forging(&world, 1 + seals) + 30_000);
+        assert_eq!(adopted(&world, 0), 2 + seals);
         world.switch_off(0);
         world.hosts[0].disk.restore();
         world.start_at(0, world.now);
         // Its vote is for a block that nobody has: it forges, and seals nothing.
         world.run_until(end_of_forging(&world, 5));
         assert_eq!(adopted(&world, 0), 2);
+        world
+    }
+
+    #[test]
+    fn lone_founder_seals_again_after_its_newest_seal_was_lost() {
+        let mut world = lone_founder_that_lost(1);
         world.operate();
         world.run_until(world.now + 2 * round_ms(&world));
         let newest = world.checks.seals.adopted(0).expect("it was sealed before").round;
@@ -168,16 +174,7 @@ mod tests {
     /// The campaign found this with seed 33706.
     #[test]
     fn lone_founder_seals_again_after_two_seals_were_lost() {
-        let mut world = honest_network("alone", &small(1));
-        world.run_until(end_of_forging(&world, 2) - 70_000);
-        world.hosts[0].disk.back_up();
-        world.run_until(end_of_forging(&world, 3) + 30_000);
-        assert_eq!(adopted(&world, 0), 4);
-        world.switch_off(0);
-        world.hosts[0].disk.restore();
-        world.start_at(0, world.now);
-        world.run_until(end_of_forging(&world, 5));
-        assert_eq!(adopted(&world, 0), 2);
+        let mut world = lone_founder_that_lost(2);
         world.operate();
         world.run_until(world.start_of(9));
         let network = world.hosts[0].network.as_ref().expect("the file was changed");
