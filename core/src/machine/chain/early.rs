@@ -10,7 +10,8 @@
 //! come back into the tree, like any other fork.
 
 use super::Chain;
-use crate::machine::tables::{self, Reader, StoredHeader, Table};
+use super::load::stored_headers;
+use crate::machine::tables::Reader;
 use crate::rules::validity::FUTURE_MS;
 use crate::types::clock::{Height, Round, Slot, Timestamp};
 use crate::types::header::Header;
@@ -66,12 +67,7 @@ impl Chain {
             return;
         }
         // In memory are only the last rounds of the best chain. An early block may be lower than these.
-        let unsealed = tables::height_key(self.sealed.checkpoint.height.next());
-        for (key, value) in tables::entries(db, Table::Headers, unsealed) {
-            let stored: Option<StoredHeader> = tables::parse(&value);
-            let (Some(point), Some(stored)) = (tables::parse_point_key(&key), stored) else {
-                continue;
-            };
+        for (point, stored) in stored_headers(db, self.sealed.checkpoint.height.next()) {
             self.remember_early(point.height, &stored.header.header, now);
         }
         if self.early.is_some() {
@@ -191,6 +187,31 @@ mod tests {
         node.event(1_000, |it, db| it.chain.skip_early(now, db));
         clock_says(&mut node, EARLY);
         assert!(node.chain.tree.get(&early[0].header.hash()).is_some());
+    }
+
+    /// The campaign found this with seed 34433.
+    #[test]
+    fn early_blocks_come_back_after_a_restart_although_the_chain_is_empty() {
+        let mut node = SingleNode::new(fixture::network(4, &[("slots = 19", "slots = 3")]));
+        let early = node.round(EARLY, &[0, 1], &[1, 2, 3, 4]);
+        clock_says(&mut node, 2);
+        assert_eq!(node.chain.tip().point.height, Height(0));
+        node.restart();
+        clock_says(&mut node, EARLY);
+        assert_eq!(node.chain.tip().point, early[1].header.point());
+    }
+
+    #[test]
+    fn early_blocks_come_back_when_their_slot_has_begun_while_the_node_was_off() {
+        let mut node = SingleNode::new(fixture::network(1, &[("slots = 19", "slots = 3")]));
+        let rounds = EARLY..EARLY + 6;
+        let early: Vec<Block> = rounds.flat_map(|round| node.round(round, &[0], &[1])).collect();
+        clock_says(&mut node, 2);
+        // This chain is far higher, but lighter: a forger counts once in each round.
+        (2..7).for_each(|round| drop(node.round(round, &[0, 1, 2], &[1])));
+        node.restart();
+        clock_says(&mut node, EARLY + 6);
+        assert_eq!(node.chain.tip().point, early[5].header.point());
     }
 
     #[test]

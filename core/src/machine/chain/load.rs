@@ -73,10 +73,22 @@ impl Chain {
     /// Reads everything, and returns the bodies of the last two rounds.
     fn load(&mut self, db: &dyn Reader) -> Result<Vec<BlockBody>, &'static str> {
         self.load_seals(db)?;
-        let recent = self.load_blocks(db)?;
+        let recent = self.load_best_chain(db)?;
+        let lowest_recent = recent.last().map(|(point, _)| point.height);
+        if let Some(from) = lowest_recent.into_iter().chain(self.lowest_heavier(db)).min() {
+            self.load_tree(from, db);
+            self.trim();
+        }
         self.load_finality(db)?;
         self.orphan_bodies = self.find_orphan_bodies(db);
-        Ok(recent)
+        Ok(recent.into_iter().rev().map(|(_, body)| body).collect())
+    }
+
+    /// The height of the lowest stored block whose chain is heavier than the one that we followed. It may be far below the last
+    /// two rounds: blocks whose slots have not begun are taken back and kept (`early.rs`), and the chain grows on without them.
+    fn lowest_heavier(&self, db: &dyn Reader) -> Option<Height> {
+        let mut unsealed = stored_headers(db, self.sealed.checkpoint.height.next());
+        unsealed.find(|(_, stored)| stored.weight > self.tip.weight).map(|(point, _)| point.height)
     }
 
     /// Bodies without a header in the database. They came before the bodies below them, so their headers were in memory
@@ -88,8 +100,11 @@ impl Chain {
         orphans.filter_map(|key| tables::parse_point_key(&key)).collect()
     }
 
-    /// Reads the best chain, its state and the tree, and returns the bodies of the last two rounds, lowest first.
-    fn load_blocks(&mut self, db: &dyn Reader) -> Result<Vec<BlockBody>, &'static str> {
+    /// Reads the best chain and its state, and returns the bodies of its last two rounds, newest first.
+    fn load_best_chain(
+        &mut self,
+        db: &dyn Reader,
+    ) -> Result<Vec<(Point, BlockBody)>, &'static str> {
         let Some((key, value)) = db.last(Table::Main) else { return Ok(Vec::new()) };
         let height = key.try_into().map(u64::from_be_bytes).map_err(|_| "a key of table main")?;
         let record: tables::MainRecord =
@@ -99,10 +114,7 @@ impl Chain {
         let (round, _) = self.tip.at.ok_or("a block of height 0")?;
         let recent = self.load_recent(tip, Round(round.0.saturating_sub(1)), db)?;
         self.load_state(round, db)?;
-        let lowest = recent.last().map_or(tip.height, |(point, _)| point.height);
-        self.load_tree(lowest, db);
-        self.trim();
-        Ok(recent.into_iter().rev().map(|(_, body)| body).collect())
+        Ok(recent)
     }
 
     /// Reads the states of adopted seals. The last one is that of the newest.
@@ -182,10 +194,7 @@ impl Chain {
 
     /// Reads all stored headers from a height on into memory, those of forks, too. These may be too many: the caller trims.
     pub(super) fn load_tree(&mut self, from: Height, db: &dyn Reader) {
-        for (key, value) in tables::entries(db, Table::Headers, tables::height_key(from)) {
-            let point = tables::parse_point_key(&key);
-            let stored: Option<StoredHeader> = tables::parse(&value);
-            let (Some(point), Some(stored)) = (point, stored) else { continue };
+        for (point, stored) in stored_headers(db, from) {
             if self.tree.get(&point.hash).is_some() {
                 continue;
             }
@@ -217,4 +226,14 @@ impl Chain {
         }
         self.tree.get(&parent.hash).is_some_and(|entry| entry.full)
     }
+}
+
+/// The stored headers from a height on, lowest first. Those that cannot be read are left out.
+pub(super) fn stored_headers(
+    db: &dyn Reader,
+    from: Height,
+) -> impl Iterator<Item = (Point, StoredHeader)> {
+    let entries = tables::entries(db, Table::Headers, tables::height_key(from));
+    entries
+        .filter_map(|(key, value)| Some((tables::parse_point_key(&key)?, tables::parse(&value)?)))
 }
