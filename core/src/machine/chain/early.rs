@@ -9,14 +9,13 @@
 //! can seal that block hours later, when its slot has begun, and then nobody else may have it. That is also when the blocks
 //! come back into the tree, like any other fork.
 
-use super::Chain;
 use super::load::stored_headers;
+use super::{Chain, ChainTip};
 use crate::machine::tables::Reader;
 use crate::rules::validity::FUTURE_MS;
 use crate::types::clock::{Height, Round, Slot, Timestamp};
 use crate::types::header::Header;
 use crate::types::network::Network;
-use crate::types::point::Point;
 
 /// Early blocks that are in the database only: the height of the lowest, and the first slot of any.
 #[derive(Debug, Clone, Copy)]
@@ -51,10 +50,10 @@ impl Chain {
             return;
         }
         let Some(parent) = self.last_begun(now, db) else { return };
-        self.finality.roll_back_to(parent);
+        self.finality.roll_back_to(parent.point);
         // The chain to follow instead may have left the memory long ago, while the early one was better. So may the block to which we go
         // back: we must find it again when a better fork turns out to be invalid.
-        self.load_tree(parent.height.max(self.sealed.checkpoint.height.next()), db);
+        self.load_tree(self.lowest_rival(&parent, db), db);
         self.forget_early(now);
         self.trim();
     }
@@ -66,7 +65,7 @@ impl Chain {
         if self.awaits_seal() || self.tip.at.is_some_and(is_early) {
             return;
         }
-        // In memory are only the last rounds of the best chain. An early block may be lower than these.
+        // An early block may be lower than all that are in memory.
         for (point, stored) in stored_headers(db, self.sealed.checkpoint.height.next()) {
             self.remember_early(point.height, &stored.header.header, now);
         }
@@ -100,7 +99,7 @@ impl Chain {
     }
 
     /// The last block of the best chain whose slot has begun. Nothing when the newest sealed block is too early, too.
-    fn last_begun(&self, now: Timestamp, db: &dyn Reader) -> Option<Point> {
+    fn last_begun(&self, now: Timestamp, db: &dyn Reader) -> Option<ChainTip> {
         let mut tip = self.tip;
         while tip.at.is_some_and(|at| !has_begun(&self.network, at, now)) {
             if tip.point == self.sealed.checkpoint.point() {
@@ -108,7 +107,7 @@ impl Chain {
             }
             tip = self.below(&tip, db)?;
         }
-        Some(tip.point)
+        Some(tip)
     }
 }
 
@@ -125,6 +124,7 @@ mod tests {
     use crate::machine::fixture;
     use crate::machine::fixture::single_node::SingleNode;
     use crate::types::block::Block;
+    use crate::types::point::Point;
 
     const EARLY: u64 = 9;
 
@@ -201,17 +201,32 @@ mod tests {
         assert_eq!(node.chain.tip().point, early[1].header.point());
     }
 
+    /// A node that has taken six early blocks back, and the last of these. Its chain has grown far higher since, but is lighter: a
+    /// forger counts once in each round.
+    fn above_a_heavier_early_chain() -> (SingleNode, Point) {
+        let mut node = SingleNode::new(fixture::network(1, &[("slots = 19", "slots = 3")]));
+        (EARLY..EARLY + 6).for_each(|round| drop(node.round(round, &[0], &[1])));
+        let early = node.chain.tip().point;
+        clock_says(&mut node, 2);
+        (2..7).for_each(|round| drop(node.round(round, &[0, 1, 2], &[1])));
+        (node, early)
+    }
+
     #[test]
     fn early_blocks_come_back_when_their_slot_has_begun_while_the_node_was_off() {
-        let mut node = SingleNode::new(fixture::network(1, &[("slots = 19", "slots = 3")]));
-        let rounds = EARLY..EARLY + 6;
-        let early: Vec<Block> = rounds.flat_map(|round| node.round(round, &[0], &[1])).collect();
-        clock_says(&mut node, 2);
-        // This chain is far higher, but lighter: a forger counts once in each round.
-        (2..7).for_each(|round| drop(node.round(round, &[0, 1, 2], &[1])));
+        let (mut node, early) = above_a_heavier_early_chain();
         node.restart();
         clock_says(&mut node, EARLY + 6);
-        assert_eq!(node.chain.tip().point, early[5].header.point());
+        assert_eq!(node.chain.tip().point, early);
+    }
+
+    #[test]
+    fn early_blocks_come_back_when_still_later_ones_have_left_after_a_restart() {
+        let (mut node, early) = above_a_heavier_early_chain();
+        (30..32).for_each(|round| drop(node.round(round, &[0], &[1])));
+        node.restart();
+        clock_says(&mut node, EARLY + 6);
+        assert_eq!(node.chain.tip().point, early);
     }
 
     #[test]

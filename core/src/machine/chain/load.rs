@@ -5,6 +5,9 @@
 //! adopted seal, with all blocks since applied to it. Headers that waited for bodies were in memory only, and sync fetches
 //! them again.
 //!
+//! Into memory come the headers of all forks from the last two rounds of the best chain on, and lower ones if a heavier chain
+//! ends there.
+//!
 //! The blocks of the last two rounds are checked against their hashes, because a power cut may have damaged what was written
 //! last. An error here means that the database cannot be used.
 
@@ -74,21 +77,24 @@ impl Chain {
     fn load(&mut self, db: &dyn Reader) -> Result<Vec<BlockBody>, &'static str> {
         self.load_seals(db)?;
         let recent = self.load_best_chain(db)?;
-        let lowest_recent = recent.last().map(|(point, _)| point.height);
-        if let Some(from) = lowest_recent.into_iter().chain(self.lowest_heavier(db)).min() {
-            self.load_tree(from, db);
-            self.trim();
-        }
+        let lowest_recent = recent.last().map_or(Height(1), |(point, _)| point.height);
+        self.load_tree(lowest_recent.min(self.lowest_rival(&self.tip, db)), db);
+        self.trim();
         self.load_finality(db)?;
         self.orphan_bodies = self.find_orphan_bodies(db);
         Ok(recent.into_iter().rev().map(|(_, body)| body).collect())
     }
 
-    /// The height of the lowest stored block whose chain is heavier than the one that we followed. It may be far below the last
-    /// two rounds: blocks whose slots have not begun are taken back and kept (`early.rs`), and the chain grows on without them.
-    fn lowest_heavier(&self, db: &dyn Reader) -> Option<Height> {
-        let mut unsealed = stored_headers(db, self.sealed.checkpoint.height.next());
-        unsealed.find(|(_, stored)| stored.weight > self.tip.weight).map(|(point, _)| point.height)
+    /// The lowest height at which a stored chain may end that is better than the one up to `tip` (§9). One of the same weight must be
+    /// at least as high. A heavier one may be far lower: blocks whose slots have not begun are taken back and kept (`early.rs`),
+    /// and the chain grows on without them.
+    pub(super) fn lowest_rival(&self, tip: &ChainTip, db: &dyn Reader) -> Height {
+        let unsealed = self.sealed.checkpoint.height.next();
+        let height = tip.point.height.max(unsealed);
+        let mut lower = stored_headers(db, unsealed).take_while(|(point, _)| point.height < height);
+        lower
+            .find(|(_, stored)| stored.weight > tip.weight)
+            .map_or(height, |(point, _)| point.height)
     }
 
     /// Bodies without a header in the database. They came before the bodies below them, so their headers were in memory
