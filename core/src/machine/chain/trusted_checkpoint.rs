@@ -64,10 +64,12 @@ impl Chain {
         self.trusted_checkpoint().is_none_or(|trusted| self.finality.shown.index >= trusted.index)
     }
 
-    /// Whether a block may be on our chain: below the trusted checkpoint only those that its block proves.
+    /// Whether a block may be on our chain: below the trusted checkpoint only those that its block proves. A higher one must wait
+    /// until that block is here. It may be from before the checkpoint was listed, and only then are those dropped that conflict.
     pub(super) fn is_on_trusted_path(&self, entry: &Entry) -> bool {
-        self.trusted_checkpoint()
-            .is_none_or(|trusted| entry.proven || entry.point.height > trusted.height)
+        self.trusted_checkpoint().is_none_or(|trusted| {
+            entry.proven || self.is_trusted_path_known() && entry.point.height > trusted.height
+        })
     }
 
     /// Whether the certificate of a seal is unconfirmed: the seal is below the trusted checkpoint, not adopted, and not listed

@@ -302,6 +302,22 @@ fn certificate_held_before_counts_if_confirmed_and_is_dropped_on_conflict() {
 }
 
 #[test]
+fn stored_chain_that_is_higher_than_the_listed_block_is_not_followed_past_it() {
+    let past = Past::new();
+    let mut before = SingleNode::new(network());
+    (1..=9).for_each(|round| drop(before.round(round, &[0, 2], &[1])));
+    assert!(before.chain.tip().point.height > past.checkpoint(5).height);
+    let mut new = SingleNode::on(past.listing(), before.disk).expect("whole");
+    new.event(100, |_, _| {});
+    assert_eq!(new.chain.tip().point.height, Height(0), "nobody knows yet");
+    new.restart();
+    new.event(100, |_, _| {});
+    assert_eq!(new.chain.tip().point.height, Height(0), "nor after a restart");
+    new.prove(past.path());
+    past.arrives(&mut new);
+}
+
+#[test]
 fn catching_up_to_a_listed_checkpoint_continues_after_a_restart() {
     let past = Past::new();
     for bodies in 0..=3 * LISTED {
