@@ -17,7 +17,7 @@ use gather::{BLOCK_ROWS_MAX, Gather, Raw};
 use hypernode_core::machine::ledger::PowBlockRef;
 use hypernode_core::machine::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::types::hash::hash;
-use hypernode_core::types::pow::PowBlock;
+use hypernode_core::types::pow::{DATA_MAX, PowBlock};
 
 mod cell;
 mod dummy;
@@ -34,8 +34,11 @@ const SLICE_ROWS: usize = 2_048;
 const UNINDEXED_ROWS: i64 = 200_000;
 /// Rows without a height that may stand one after another: they are passed over, and each look would do so again.
 const STRAY_ROWS_MAX: usize = 10_000;
-/// Bytes of a row; the companion's have 3,000.
-const ROW_BYTES: i32 = 16 * 1024 * 1024;
+/// Bytes of an operation or of its data that are still read. Whoever sends a transaction chooses these texts, so a longer one is
+/// no damage. It is too long for any order, and to read many such would hold up the node for seconds.
+const FREE_TEXT_BYTES: usize = 2 * DATA_MAX;
+/// Bytes that SQLite reads of a row: its two free texts, and the other cells, which have some hundred.
+const ROW_BYTES: i32 = 96 * 1024;
 /// What a first read of a million rows may take, with the summary at its end (`docs/benchmarks.md`: 29.5 MiB).
 pub const MEMORY_BYTES: u64 = 32 * 1024 * 1024;
 /// Heights looked at together when they are out of order, at first and at most; and how long one look should take.
@@ -43,8 +46,9 @@ const WIDTH: u64 = 64;
 const WIDTH_MAX: u64 = 4_096;
 const LOOK: Duration = Duration::from_millis(4);
 
-const COLUMNS: &str = "rowid, block_height, timestamp, address, recipient, amount, fee, reward, \
-                       operation, openfield, block_hash";
+/// The columns that are read, but for the two free texts: `operation` and `openfield`.
+const COLUMNS: &str =
+    "rowid, block_height, timestamp, address, recipient, amount, fee, reward, block_hash";
 
 /// The file of a ledger.
 pub struct LedgerFile {
@@ -172,7 +176,13 @@ fn fault(error: &rusqlite::Error) -> LedgerFault {
 }
 
 fn prepare<'a>(connection: &'a Connection, rest: &str) -> Result<Statement<'a>, LedgerFault> {
-    let sql = format!("SELECT {COLUMNS} FROM transactions {rest}");
+    // `octet_length` does not read the text. Question marks stand in for data that is too long.
+    let sql = format!(
+        "SELECT {COLUMNS}, \
+         iif(octet_length(operation) > {FREE_TEXT_BYTES}, NULL, operation), \
+         iif(octet_length(openfield) > {FREE_TEXT_BYTES}, printf('%.{FREE_TEXT_BYTES}c', '?'), openfield) \
+         FROM transactions {rest}"
+    );
     connection.prepare(&sql).map_err(|error| fault(&error))
 }
 

@@ -57,18 +57,18 @@ impl Raw {
         let amount = units(5, "amount")?;
         let fee = units(6, "fee")?;
         let reward = units(7, "reward")?;
-        let kind = OrderKind::parse(text(row.get_ref(8)?).unwrap_or_default());
+        let kind = OrderKind::parse(text(row.get_ref(9)?).unwrap_or_default());
         let order = match kind {
             Some(kind) => Some(Box::new(Order {
                 height,
                 sender: lossy(row.get_ref(3)?),
                 kind,
-                data: lossy(row.get_ref(9)?),
+                data: lossy(row.get_ref(10)?),
             })),
             None => None,
         };
         let mined = match reward > 0 && height > 0 {
-            true => Some(Mined { at: cell::time(row.get_ref(2)?), hash: lossy(row.get_ref(10)?) }),
+            true => Some(Mined { at: cell::time(row.get_ref(2)?), hash: lossy(row.get_ref(8)?) }),
             false => None,
         };
         let address = |column| -> rusqlite::Result<Option<PowAddress>> {

@@ -27,7 +27,7 @@ pub fn refuse_views(connection: &Connection) -> Result<(), LedgerFault> {
 /// Checks that all columns that we read are stored data. It also fails if the table or a column is missing, so that another file
 /// is not taken for an empty ledger. The schema can change at any time, so call this in the transaction that reads the rows.
 pub fn check_table(connection: &Connection) -> Result<(), LedgerFault> {
-    let steps = format!("EXPLAIN SELECT {COLUMNS} FROM transactions");
+    let steps = format!("EXPLAIN SELECT {COLUMNS}, operation, openfield FROM transactions");
     let mut statement = connection.prepare(&steps).map_err(|error| fault(&error))?;
     let mut rows = statement.query([]).map_err(|error| fault(&error))?;
     while let Some(row) = rows.next().map_err(|error| fault(&error))? {

@@ -153,6 +153,23 @@ fn long_or_strange_field_is_refused_as_bad_data() {
     assert_eq!(rows as usize, count + 3);
 }
 
+/// To read many such cells would hold the node up for seconds.
+#[test]
+fn huge_data_is_bad_without_being_read_and_another_huge_cell_is_damage() {
+    let ledger = Ledger::new();
+    ledger.pay(800_000, "x", OWNER, 10_000);
+    // SQLite would refuse to read this.
+    ledger.register(800_001, OWNER, "x".repeat(17 * 1024 * 1024));
+    let sql = "INSERT INTO transactions (block_height, amount, fee, reward, operation) VALUES (800001, 0, 0, 0, ?1)";
+    ledger.connection.execute(sql, ["x".repeat(100 * 1024)]).expect("a row");
+    assert_eq!(ledger.explain(&[])["rows"][0]["code"], "bad_data");
+    ledger.pay(5, "x", "y", 1);
+    assert_eq!(ledger.explain(&[])["rows"][0]["code"], "bad_data", "read by height");
+    ledger.pay(800_002, "x", &"y".repeat(100 * 1024), 1);
+    let (exit, out) = explain(&ledger.path(), &[]);
+    assert_eq!((exit, &out["error"]["code"]), (65, &json!("damaged")), "{out}");
+}
+
 #[test]
 fn rows_without_a_height_belong_to_no_block() {
     let ledger = Ledger::new();
