@@ -8,7 +8,7 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::machine::health::advice;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
-use hypernode_core::types::sign::{self, ProtectionState, SignRecord, UnprovenReason};
+use hypernode_core::types::sign::{self, ProtectionState, SignRecord, UnprovenReason, VoteRecord};
 
 use super::config::{Config, Layers};
 use super::exit::Exit;
@@ -16,6 +16,7 @@ use super::failure::{Failure, Outcome};
 use super::file;
 use super::output::{Output, note};
 use super::secret;
+use crate::shell::clock::SystemClock;
 use crate::shell::driver::RunError;
 use crate::shell::sign_state_file::{Look, SignStateError, SignStateFile};
 use document::Document;
@@ -172,6 +173,7 @@ fn import(out: &mut Output, json: bool, config: Option<&Path>, file: Option<&Pat
             Failure::new(Exit::Damaged, "bad_export", format!("this is not to be imported: {why}"))
                 .action("nothing was changed; export again where this key was used last")
         })?;
+    refuse_impossible_vote(&brought, &config.network)?;
     let mut guard =
         SignStateFile::open(&config.sign_dir, config.network.id(), key).map_err(refused)?;
     let merged = guard.state().try_merged(&brought).map_err(|error| {
@@ -181,6 +183,22 @@ fn import(out: &mut Output, json: bool, config: Option<&Path>, file: Option<&Pat
     })?;
     record(&mut guard, sign::SignState { protection: ProtectionState::Proven, ..merged })?;
     finish(out, json, &guard, &config, key)
+}
+
+/// A key never votes on a seal before the one on which it voted last. So a made-up vote far ahead would take its vote for good.
+fn refuse_impossible_vote(state: &sign::SignState, network: &Network) -> Result<(), Failure> {
+    let now = network.clock.at(SystemClock::start().now().wall);
+    let rounds = now.map_or(0, |(round, _)| round.0 + 1);
+    // Each round has one seal at most. One more is allowed, because clocks differ.
+    let Some(VoteRecord { index, .. }) = state.vote.filter(|vote| vote.index > rounds + 1) else {
+        return Ok(());
+    };
+    let message = format!(
+        "this is not to be imported: it has a vote on seal {index}, and by this machine's clock the network has had only {rounds} rounds"
+    );
+    Err(Failure::new(Exit::Damaged, "bad_export", message).action(
+        "nothing was changed; if the clock is behind, set it; otherwise export again, or use `hypernode sign-state wait`",
+    ))
 }
 
 fn wait(out: &mut Output, json: bool, config: Option<&Path>) -> Outcome {

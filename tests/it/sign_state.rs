@@ -238,6 +238,8 @@ fn import_of_foreign_or_malformed_sign_state_is_refused() {
         with("/vote/step", json!("abstain")),
         with("/vote/view", json!(1.5)),
         with("/vote/value", json!(zeros)),
+        // The key could never vote again.
+        with("/vote/index", json!(1_u64 << 63)),
         // Signed elsewhere for the same position.
         with("/block/hash", json!("02".repeat(32))),
         with("/vote/value", Value::Null),
