@@ -272,8 +272,7 @@ fn judge(world: &mut World, healed: u64, rounds: u64, waits_for_ahead: bool) {
     world.run_until(world.start_of(rounds));
     // Voters that have given up their faults and cannot sign yet may be the first proposers: each takes a view, and views
     // become long.
-    let lost_ms = world.lost_to_proposers_ms(|host| !world.hosts[host].honest);
-    let allowed = (LAST_SEAL_SLOTS * clock.slot_ms).max(lost_ms);
+    let allowed = (LAST_SEAL_SLOTS * clock.slot_ms).max(world.lost_to_proposers_ms());
     let extra = if waits_for_ahead { clock.round_ms() } else { 0 };
     // A clock that was ahead twice can make the silence longer than a round.
     let mut free = world.now;

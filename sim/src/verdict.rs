@@ -285,9 +285,9 @@ impl World {
         adopted.all(|adopted| adopted.is_some_and(|checkpoint| checkpoint.round >= round))
     }
 
-    /// How long the open instance may take to come to a view whose proposer is not one of the silent hosts. The views before
+    /// How long the open instance may take to come to a view whose proposer is honest: those before need not propose, and
     /// time out before the prepares and after the commits.
-    pub fn lost_to_proposers_ms(&self, is_silent: impl Fn(usize) -> bool) -> u64 {
+    pub fn lost_to_proposers_ms(&self) -> u64 {
         let honest = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
         let adopted = honest.filter_map(|index| self.checks.seals.adopted(index));
         let newest = adopted.max_by_key(|checkpoint| checkpoint.index);
@@ -295,13 +295,13 @@ impl World {
         let Some(sealed) = sealed else { return 0 };
         let (network, state) = (&self.participants.network, &sealed.state);
         let (electorate, index) = (Electorate::new(&state.voters), sealed.checkpoint.index + 1);
-        let is_lost = |view: u32| {
+        let is_honest = |view: u32| {
             let proposer = electorate.proposer(network, &state.beacon, index, view);
             let key = proposer.and_then(|at| electorate.voter(at)).map(|voter| voter.public_key);
             let host = key.and_then(|key| self.participants.host_of(&key));
-            host.is_some_and(&is_silent)
+            host.is_none_or(|host| self.hosts[host].honest)
         };
-        let lost = (0..LOST_VIEWS_MAX).take_while(|view| is_lost(*view));
+        let lost = (0..LOST_VIEWS_MAX).take_while(|view| !is_honest(*view));
         lost.map(|view| 2 * timeout_ms(network.clock.slot_ms, view)).sum()
     }
 

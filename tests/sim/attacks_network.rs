@@ -251,7 +251,7 @@ fn every_round_is_sealed_while_three_of_four_members_run() {
     let it = away("1", rounds, if rounds < 100 { 8 } else { 20 });
     println!("{it:?}");
     assert_eq!(it.violations, []);
-    assert_eq!(it.sealed + it.late, it.rounds);
+    assert_eq!(it.sealed, it.rounds);
 }
 
 #[test]

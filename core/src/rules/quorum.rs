@@ -75,16 +75,22 @@ impl Electorate {
         3 * weight > self.total
     }
 
-    /// The position of the voter that may propose in a view: the one with the lowest H("proposer", beacon ‖ index ‖ view ‖
-    /// address). `beacon` is that of the seal before. None when there are no voters.
+    /// The position of the voter that may propose in a view. `beacon` is that of the seal before. None when there are no voters.
+    ///
+    /// Voters take turns, so that one who is away costs one view before everybody else has tried. When all had their turn, the
+    /// next *cycle* begins. In each cycle they come in the order of H("proposer", beacon ‖ index ‖ cycle ‖ address), lowest first
+    /// (`docs/adr/0028-proposers-take-turns.md`).
     pub fn proposer(&self, network: &Network, beacon: &Hash, index: u64, view: u32) -> Option<u16> {
+        let (view, count) = (view as usize, self.voters.len());
+        let cycle = (view.checked_div(count)? as u64).to_be_bytes();
         let score = |voter: &Voter| {
             let address = network.address_of(&voter.public_key);
-            let view = u64::from(view).to_be_bytes();
-            let parts: [&[u8]; 4] = [&beacon.0, &index.to_be_bytes(), &view, &address.0];
+            let parts: [&[u8]; 4] = [&beacon.0, &index.to_be_bytes(), &cycle, &address.0];
             (hash("proposer", &parts), address)
         };
-        (0..).zip(&self.voters).min_by_key(|(_, voter)| score(voter)).map(|(at, _)| at)
+        let mut scores: Vec<_> = self.voters.iter().map(score).zip(0..).collect();
+        let (_, (_, position), _) = scores.select_nth_unstable(view % count);
+        Some(*position)
     }
 
     /// Whether a quorum is valid for these voters and this step. The cheap checks come first, then each signature.
@@ -166,3 +172,42 @@ impl fmt::Display for QuorumError {
 }
 
 impl std::error::Error for QuorumError {}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeSet;
+
+    use super::*;
+    use crate::machine::fixture;
+
+    /// The proposers of these views, among so many voters.
+    fn proposers(count: u8, views: impl Iterator<Item = u32>) -> Vec<Option<u16>> {
+        let voter = |number| Voter { public_key: fixture::key(number).public(), weight: 1 };
+        let electorate = Electorate::new(&(1..=count).map(voter).collect::<Vec<_>>());
+        let (network, beacon) = (fixture::network(1, &[]), hash("beacon", &[]));
+        views.map(|view| electorate.proposer(&network, &beacon, 1, view)).collect()
+    }
+
+    #[test]
+    fn each_voter_proposes_once_in_a_cycle() {
+        for count in [1, 2, 4, 25] {
+            for cycle in proposers(count, 0..20 * u32::from(count)).chunks_mut(count.into()) {
+                cycle.sort_unstable();
+                assert_eq!(cycle, (0..count.into()).map(Some).collect::<Vec<_>>());
+            }
+        }
+    }
+
+    /// Only a proposer of an odd view offers a checkpoint that voters with a late ledger can accept (§5).
+    #[test]
+    fn each_voter_comes_to_propose_in_an_odd_view() {
+        let odd: BTreeSet<_> = proposers(4, (1..80).step_by(2)).into_iter().collect();
+        assert_eq!(odd, (0..4).map(Some).collect());
+    }
+
+    #[test]
+    fn any_view_has_a_proposer_unless_there_are_no_voters() {
+        assert_eq!(proposers(1, [0, u32::MAX].into_iter()), [Some(0), Some(0)]);
+        assert_eq!(proposers(0, [0, u32::MAX].into_iter()), [None, None]);
+    }
+}

@@ -219,13 +219,14 @@ fn proposer_of_a_later_view_is_computed_only_after_the_signature_is_verified() {
 #[test]
 fn proposal_whose_quorum_was_removed_does_not_replace_the_whole_one() {
     let mut test = Fixture::new();
-    test.move_to(1);
+    let view = 2;
+    test.move_to(view);
     let electorate = test.certificates.electorate().clone();
     let beacon = test.chain.sealed().state.beacon;
-    let proposer = electorate.proposer(&test.network, &beacon, 1, 1);
+    let proposer = electorate.proposer(&test.network, &beacon, 1, view);
     let by = |founder: &u8| proposer == electorate.position(&fixture::key(*founder).public());
     let Some(founder) = (2..=4).find(by) else { panic!("the view is ours: take another") };
-    let robbed = test.proposal(founder, 1, 1);
+    let robbed = test.proposal(founder, view, 1);
     let value = Some(robbed.checkpoint.id());
     let prepare = |founder: u8| {
         let key = fixture::key(founder);
