@@ -310,6 +310,12 @@ pub fn header(db: &dyn Reader, point: &Point) -> Option<StoredHeader> {
     parse(&db.get(Table::Headers, &point_key(point))?)
 }
 
+/// The headers of all forks from a height on, lowest first. Those that cannot be read are left out.
+pub fn headers(db: &dyn Reader, from: Height) -> impl Iterator<Item = (Point, StoredHeader)> {
+    let entries = entries(db, Table::Headers, height_key(from));
+    entries.filter_map(|(key, value)| Some((parse_point_key(&key)?, parse(&value)?)))
+}
+
 /// The messages of a block of any fork.
 pub fn body(db: &dyn Reader, point: &Point) -> Option<Vec<Tx>> {
     parse(&db.get(Table::Bodies, &point_key(point))?)

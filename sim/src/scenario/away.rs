@@ -47,7 +47,8 @@ pub fn away(seed: &str, rounds: u64, absence: u64) -> Away {
             continue;
         }
         all += 1;
-        let has_sealed = |host| world.checks.seals.adopted(host).is_some_and(|it| it.round.0 >= round);
+        let has_sealed =
+            |host| world.checks.seals.adopted(host).is_some_and(|it| it.round.0 >= round);
         sealed += u64::from((0..NODES).filter(|host| !before.contains(host)).all(has_sealed));
     }
     Away { rounds: all, sealed, stalled, violations: world.checks.violations }

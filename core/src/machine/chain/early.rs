@@ -9,9 +9,8 @@
 //! can seal that block hours later, when its slot has begun, and then nobody else may have it. That is also when the blocks
 //! come back into the tree, like any other fork.
 
-use super::load::stored_headers;
 use super::{Chain, ChainTip};
-use crate::machine::tables::Reader;
+use crate::machine::tables::{self, Reader};
 use crate::rules::validity::FUTURE_MS;
 use crate::types::clock::{Height, Round, Slot, Timestamp};
 use crate::types::header::Header;
@@ -66,7 +65,7 @@ impl Chain {
             return;
         }
         // An early block may be lower than all that are in memory.
-        for (point, stored) in stored_headers(db, self.sealed.checkpoint.height.next()) {
+        for (point, stored) in tables::headers(db, self.sealed.checkpoint.height.next()) {
             self.remember_early(point.height, &stored.header.header, now);
         }
         if self.early.is_some() {

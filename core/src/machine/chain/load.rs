@@ -21,7 +21,7 @@ use super::sealed::CachedBuilder;
 use super::tree::Tree;
 use super::trusted_checkpoint::UnconfirmedCertificates;
 use super::{Chain, ChainTip, Entry};
-use crate::machine::tables::{self, Reader, StoredHeader, StoredSeal, Table};
+use crate::machine::tables::{self, Reader, StoredSeal, Table};
 use crate::rules::plan::Plans;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::rules::state::ChainState;
@@ -91,7 +91,8 @@ impl Chain {
     pub(super) fn lowest_rival(&self, tip: &ChainTip, db: &dyn Reader) -> Height {
         let unsealed = self.sealed.checkpoint.height.next();
         let height = tip.point.height.max(unsealed);
-        let mut lower = stored_headers(db, unsealed).take_while(|(point, _)| point.height < height);
+        let mut lower =
+            tables::headers(db, unsealed).take_while(|(point, _)| point.height < height);
         lower
             .find(|(_, stored)| stored.weight > tip.weight)
             .map_or(height, |(point, _)| point.height)
@@ -200,7 +201,7 @@ impl Chain {
 
     /// Reads all stored headers from a height on into memory, those of forks, too. These may be too many: the caller trims.
     pub(super) fn load_tree(&mut self, from: Height, db: &dyn Reader) {
-        for (point, stored) in stored_headers(db, from) {
+        for (point, stored) in tables::headers(db, from) {
             if self.tree.get(&point.hash).is_some() {
                 continue;
             }
@@ -232,14 +233,4 @@ impl Chain {
         }
         self.tree.get(&parent.hash).is_some_and(|entry| entry.full)
     }
-}
-
-/// The stored headers from a height on, lowest first. Those that cannot be read are left out.
-pub(super) fn stored_headers(
-    db: &dyn Reader,
-    from: Height,
-) -> impl Iterator<Item = (Point, StoredHeader)> {
-    let entries = tables::entries(db, Table::Headers, tables::height_key(from));
-    entries
-        .filter_map(|(key, value)| Some((tables::parse_point_key(&key)?, tables::parse(&value)?)))
 }

@@ -1,6 +1,6 @@
 //! Finds our own newest blocks in the database, to compare the sign state with them at the start.
 
-use crate::machine::tables::{self, DutyRecord, Reader, StoredHeader, Table};
+use crate::machine::tables::{self, DutyRecord, Reader, Table};
 use crate::types::clock::{Height, Round, Slot};
 use crate::types::key::PublicKey;
 use crate::types::point::Point;
@@ -13,11 +13,10 @@ pub fn newest_block(
     tip: &Point,
     db: &dyn Reader,
 ) -> Option<BlockRecord> {
-    let from = tables::height_key(Height(tip.height.0.saturating_sub(heights)));
+    let from = Height(tip.height.0.saturating_sub(heights));
     let mut newest: Option<BlockRecord> = None;
-    for (_, value) in tables::entries(db, Table::Headers, from) {
-        let stored = tables::parse::<StoredHeader>(&value);
-        if let Some(stored) = stored.filter(|stored| stored.header.header.forger == own) {
+    for (_, stored) in tables::headers(db, from) {
+        if stored.header.header.forger == own {
             let (round, slot) = (stored.header.header.round, stored.header.header.slot);
             if newest.is_none_or(|newest| (newest.round, newest.slot) < (round, slot)) {
                 newest = Some(BlockRecord { round, slot, hash: stored.header.hash() });
