@@ -20,6 +20,7 @@ use hypernode_core::types::tx::{Statement, Subject, TxKey};
 use super::checks::said_by;
 use super::host::Host;
 use super::oracle::Judged;
+use super::scenario::honest_network::end_of_forging;
 use super::world::World;
 
 /// Views looked at for an honest proposer: where only villains vote there is none.
@@ -40,11 +41,17 @@ impl World {
         }
     }
 
-    /// As `check_seals`, unless a round that is still to come is prepared. Then the hosts that know of it must say so.
+    /// As `check_seals`, unless a round that is not over is prepared. Then the hosts that know of it must say so.
     pub fn check_seals_or_reason(&mut self, round: Round) {
         let honest = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
         let prepared = |index: usize| self.checks.prepared_round(index, &self.hosts[index]);
-        let waiting: Vec<usize> = honest.filter(|index| prepared(*index) > self.round()).collect();
+        let is_awaited = |prepared: Round| {
+            let is_to_come = Some(prepared) > self.round();
+            is_to_come
+                || (self.now < end_of_forging(self, prepared.0) && !self.all_have_sealed(round))
+        };
+        let waiting: Vec<usize> =
+            honest.filter(|it| prepared(*it).is_some_and(is_awaited)).collect();
         match waiting.is_empty() {
             true => self.check_seals(round),
             false => self.check_reason(waiting, "prepared_ahead"),

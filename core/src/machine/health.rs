@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use super::discovery::Mapping;
 use super::note::ClockDistrust;
 use super::status::{OpenSeal, PortStatus, Status, WrongName};
-use crate::types::clock::{Round, words};
+use crate::types::clock::words;
 use crate::types::endpoint::is_public;
 use crate::types::name::title;
 use crate::types::peer_record::PortState;
@@ -342,7 +342,8 @@ fn tip(status: &Status) -> Option<Reason> {
 /// until then. The seal looks young, and so nothing else would tell.
 fn sealed_ahead(status: &Status) -> Option<Reason> {
     let (now, sealed) = (status.round?, status.seal.round);
-    let wait = time_until(status, sealed)?;
+    let rounds = sealed.0.checked_sub(now.0).filter(|rounds| *rounds > 0)?;
+    let wait = words(rounds.saturating_mul(status.round_ms));
     let text = format!(
         "round {sealed} is sealed, and the clock shows round {now}: no block can come for about {wait}; if the clock is behind, \
          set it; if it is right, clocks were ahead when that round was sealed: wait, or see \"after a clock that was ahead\" in \
@@ -351,23 +352,23 @@ fn sealed_ahead(status: &Status) -> Option<Reason> {
     Some(Reason::new("sealed_ahead", Health::Degraded, text))
 }
 
-/// Whether the voters have prepared a round that is still to come by the clock, and were interrupted before they sealed it. They
+/// Whether the voters have prepared a round that is not over by the clock, and were interrupted before they sealed it. They
 /// must propose its checkpoint again and again, and cannot accept that checkpoint before the round is over (§3).
 fn prepared_ahead(status: &Status) -> Option<Reason> {
     let (now, prepared) = (status.round?, status.seal.open.as_ref()?.prepared_round?);
-    let wait = time_until(status, prepared)?;
+    let rounds = prepared.0.checked_sub(now.0)?;
+    // The present round is prepared in its seal slot as a matter of course, and a moment before that if our clock is a little
+    // behind. In that case the round before it is sealed, and nothing waits.
+    if rounds == 0 && (status.seal_slot || status.seal.age_rounds? <= 1) {
+        return None;
+    }
+    let wait = words(rounds.saturating_add(1).saturating_mul(status.round_ms));
     let text = format!(
-        "the voters have begun to seal round {prepared}, and the clock shows round {now}: no round can be sealed for about \
+        "the voters have begun to seal round {prepared}, and the clock shows round {now}: no round can be sealed for up to \
          {wait}, and then the blocks forged meanwhile are taken back; if the clock is behind, set it; if it is right, \"after a \
          clock that was ahead\" in the manual says how to keep these blocks"
     );
     Some(Reason::new("prepared_ahead", Health::Degraded, text))
-}
-
-/// About how long it is until a round, in words; nothing if it has begun.
-fn time_until(status: &Status, round: Round) -> Option<String> {
-    let rounds = round.0.checked_sub(status.round?.0).filter(|rounds| *rounds > 0)?;
-    Some(words(rounds.saturating_mul(status.round_ms)))
 }
 
 /// Whether rounds are sealed. A node whose network stands still is degraded even if it does everything right itself.

@@ -82,6 +82,7 @@ mod tests {
 
     use super::*;
     use crate::host::{Crash, Moment};
+    use crate::scenario::honest_network::end_of_forging;
 
     /// The codes of what is not well, and the health.
     fn health(world: &World) -> (Health, Vec<String>) {
@@ -144,6 +145,11 @@ mod tests {
         assert_eq!(health(&world), (Health::Degraded, vec!["prepared_ahead".to_owned()]));
         world.check_progress(Round(BEGINS + 4));
         let meanwhile = world.checks.tips[HOST];
+
+        // The wait lasts until the prepared round is over, not until it begins.
+        world.run_until(end_of_forging(&world, PREPARED.0) - 1_000);
+        assert_eq!(health(&world), (Health::Degraded, vec!["prepared_ahead".to_owned()]));
+        world.check_seals_or_reason(PREPARED.previous());
 
         world.run_until(world.start_of(PREPARED.0 + 3));
         world.check_seals(Round(PREPARED.0 + 2));
