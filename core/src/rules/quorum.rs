@@ -75,10 +75,11 @@ impl Electorate {
         3 * weight > self.total
     }
 
-    /// The position of the voter that may propose in a view. `beacon` is that of the seal before. None when there are no voters.
+    /// The voter that may propose in a view of the seal `index`, by its position in `voters()`. `beacon` is that of the seal
+    /// before. None when there are no voters.
     ///
-    /// Voters take turns, so that one who is away costs one view before everybody else has tried. When all had their turn, the
-    /// next *cycle* begins. In each cycle they come in the order of H("proposer", beacon ‖ index ‖ cycle ‖ address), lowest first
+    /// Voters take turns, so that one who is away cannot hold up view after view. When all had their turn, the next *cycle*
+    /// begins. In each cycle they come in the order of H("proposer", beacon ‖ index ‖ cycle ‖ address), lowest first
     /// (`docs/adr/0028-proposers-take-turns.md`).
     pub fn proposer(&self, network: &Network, beacon: &Hash, index: u64, view: u32) -> Option<u16> {
         let (view, count) = (view as usize, self.voters.len());
