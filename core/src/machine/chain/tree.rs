@@ -58,6 +58,8 @@ pub struct Tree {
     incomplete: BTreeSet<BlockHash>,
     /// Blocks without children.
     tips: BTreeSet<BlockHash>,
+    /// Whether `trim` has dropped a full block since `take_trimmed` was last called.
+    has_trimmed: bool,
 }
 
 impl Entry {
@@ -88,6 +90,7 @@ impl Tree {
             slots: BTreeMap::new(),
             incomplete: BTreeSet::new(),
             tips: BTreeSet::new(),
+            has_trimmed: false,
         }
     }
 
@@ -226,7 +229,13 @@ impl Tree {
                 None => break,
             }
         }
+        self.has_trimmed |= gone.iter().any(|entry| entry.full);
         gone
+    }
+
+    /// Whether `trim` has dropped a full block since the last call. Such a block is still in the database.
+    pub fn take_trimmed(&mut self) -> bool {
+        std::mem::take(&mut self.has_trimmed)
     }
 
     /// Forgets blocks older than the last two rounds that can be read back from the database. Tips stay, and so do blocks

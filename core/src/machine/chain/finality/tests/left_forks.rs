@@ -77,3 +77,47 @@ fn node_goes_to_a_sealed_block_that_memory_had_dropped_as_the_lightest_tip() {
     assert_eq!(one.chain.tip().point, agreed);
     assert_eq!(one.chain.sealed().checkpoint, seal.certificate.checkpoint);
 }
+
+/// A node whose best chain ends in more forks than memory holds. Also returns a seal that conflicts with all these forks,
+/// because they go on from the sealed block in its own round; and a good block that may follow the seal.
+fn with_many_forks(is_good_block_stored: bool) -> (SingleNode, Seal, Block) {
+    let (mut one, mut other) = two();
+    for block in one.round(4, &[0, 1], &[]) {
+        assert_eq!(other.take(&block), HeaderVerdict::Added);
+    }
+    let seal = one.seal_of(&one.chain.tip().point);
+    let good = one.round(5, &[0], &[]).remove(0);
+    other.round(4, &[2], &[]);
+    other.round(5, &[0, 1], &[]);
+    if is_good_block_stored {
+        assert_eq!(other.take(&good), HeaderVerdict::Added);
+    }
+    let fork = |after_ms| other.forge((Round(5), Slot(2)), Vec::new(), after_ms);
+    for block in (1..=70).map(fork).collect::<Vec<_>>() {
+        assert_eq!(other.take(&block), HeaderVerdict::Added);
+    }
+    (other, seal, good)
+}
+
+#[test]
+fn trimmed_block_is_followed_when_a_seal_removes_the_heavier_forks() {
+    let (mut node, seal, good) = with_many_forks(true);
+    assert!(node.chain.entry(&good.header.hash()).is_none(), "it is the lightest tip");
+    assert_eq!(node.certify(&seal), SealVerdict::Added);
+    assert_eq!(node.chain.tip().point, good.header.point());
+}
+
+#[test]
+fn block_above_a_certified_seal_is_followed_after_a_restart_with_many_heavier_forks() {
+    let (mut node, seal, good) = with_many_forks(false);
+    assert_eq!(node.certify_within(0, &seal), SealVerdict::Added);
+    node.event(0, |it, db| {
+        let verdict = it.chain.add_header(it.now, Rc::new(good.header.clone()), false, db);
+        assert_eq!(verdict, HeaderVerdict::Added);
+        it.chain.add_body(&good.header.hash(), &good.messages, db).expect("they belong together");
+    });
+    node.restart();
+    node.event(1_000, |_, _| {});
+    assert_eq!(node.chain.sealed().checkpoint, seal.certificate.checkpoint);
+    assert_eq!(node.chain.tip().point, good.header.point());
+}
