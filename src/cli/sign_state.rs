@@ -25,6 +25,9 @@ pub mod document;
 
 /// Bytes of an export, many times over.
 const DOCUMENT_MAX: u64 = 64 * 1024;
+/// The latest view of an imported vote. No seal comes near it, and it leaves the voters as many views again to go on.
+const VIEW_MAX: u32 = u32::MAX / 2;
+const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// Show, move or repair the sign state: what keeps this key from signing twice.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -170,10 +173,10 @@ fn import(out: &mut Output, json: bool, config: Option<&Path>, file: Option<&Pat
     let brought = Document::parse(&text)
         .and_then(|document| document.state(&config.network, key))
         .map_err(|why| {
-            Failure::new(Exit::Damaged, "bad_export", format!("this is not to be imported: {why}"))
+            bad_export(&why)
                 .action("nothing was changed; export again where this key was used last")
         })?;
-    refuse_impossible_vote(&brought, &config.network)?;
+    refuse_far_signatures(&brought, &config.network)?;
     let mut guard =
         SignStateFile::open(&config.sign_dir, config.network.id(), key).map_err(refused)?;
     let merged = guard.state().try_merged(&brought).map_err(|error| {
@@ -185,20 +188,33 @@ fn import(out: &mut Output, json: bool, config: Option<&Path>, file: Option<&Pat
     finish(out, json, &guard, &config, key)
 }
 
-/// A key never votes on a seal before the one on which it voted last. So a made-up vote far ahead would take its vote for good.
-fn refuse_impossible_vote(state: &sign::SignState, network: &Network) -> Result<(), Failure> {
-    let now = network.clock.at(SystemClock::start().now().wall);
-    let rounds = now.map_or(0, |(round, _)| round.0 + 1);
-    // Each round has one seal at most. One more is allowed, because clocks differ.
-    let Some(VoteRecord { index, .. }) = state.vote.filter(|vote| vote.index > rounds + 1) else {
-        return Ok(());
+/// An import never takes anything back, and a key never signs before its last signature. So a made-up signature far ahead would
+/// silence the key for good.
+fn refuse_far_signatures(state: &sign::SignState, network: &Network) -> Result<(), Failure> {
+    let now = SystemClock::start().now().wall;
+    let rounds = network.clock.at(now).map_or(0, |(round, _)| round.0 + 1);
+    // A key whose clock was ahead has signed far slots, too. But its sign state knows that the slots before them are free.
+    let is_taken = |ms| network.clock.at(now.plus(ms)).is_some_and(|at| !state.is_free(at.0, at.1));
+    let why = match state.vote {
+        // Each round has one seal at most. One more is allowed, because clocks differ.
+        Some(VoteRecord { index, .. }) if index > rounds + 1 => format!(
+            "it has a vote on seal {index}, and by this machine's clock the network has had only {rounds} rounds"
+        ),
+        Some(VoteRecord { view, .. }) if view > VIEW_MAX => {
+            format!("it has a vote in view {view}, and no seal takes so many views")
+        }
+        _ if is_taken(network.clock.round_ms()) && is_taken(DAY_MS) => {
+            "by this machine's clock the key could sign no block for more than a day".to_owned()
+        }
+        _ => return Ok(()),
     };
-    let message = format!(
-        "this is not to be imported: it has a vote on seal {index}, and by this machine's clock the network has had only {rounds} rounds"
-    );
-    Err(Failure::new(Exit::Damaged, "bad_export", message).action(
+    Err(bad_export(&why).action(
         "nothing was changed; if the clock is behind, set it; otherwise export again, or use `hypernode sign-state wait`",
     ))
+}
+
+fn bad_export(why: &str) -> Failure {
+    Failure::new(Exit::Damaged, "bad_export", format!("this is not to be imported: {why}"))
 }
 
 fn wait(out: &mut Output, json: bool, config: Option<&Path>) -> Outcome {

@@ -216,6 +216,9 @@ fn import_of_foreign_or_malformed_sign_state_is_refused() {
     let zeros = "00".repeat(32);
     let mut more = good.clone();
     more["lock"] = json!(1);
+    let mut locked_ahead = good.clone();
+    locked_ahead["vote"]["index"] = json!(301);
+    locked_ahead["vote"]["lock"] = json!({"view": u32::MAX, "value": "02".repeat(32)});
     let bad = [
         String::new(),
         "[]".to_owned(),
@@ -238,8 +241,12 @@ fn import_of_foreign_or_malformed_sign_state_is_refused() {
         with("/vote/step", json!("abstain")),
         with("/vote/view", json!(1.5)),
         with("/vote/value", json!(zeros)),
-        // The key could never vote again.
+        // The key could never sign again.
         with("/vote/index", json!(1_u64 << 63)),
+        with("/vote/view", json!(u32::MAX)),
+        with("/block/round", json!(1_000_000_000)),
+        with("/unknown_until", json!([u64::MAX, 0])),
+        locked_ahead.to_string(),
         // Signed elsewhere for the same position.
         with("/block/hash", json!("02".repeat(32))),
         with("/vote/value", Value::Null),
@@ -253,6 +260,21 @@ fn import_of_foreign_or_malformed_sign_state_is_refused() {
     assert!(said.contains("signed twice"), "{said}");
     node.bad(66, &["import", "nowhere.json"]);
     assert_eq!(node.import(&" ".repeat(70_000)), Some(78));
+}
+
+#[test]
+fn sign_state_of_a_key_whose_clock_was_years_ahead_is_imported() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = Node::new(&folder.path().join("one"));
+    node.guard().record(block(3, 1)).unwrap();
+    let far = |byte| {
+        let hash = BlockHash(Hash([byte; 32]));
+        SignRecord::Block(BlockRecord { round: Round(1_000_000_000), slot: Slot(0), hash })
+    };
+    node.guard().record(far(1)).unwrap();
+    let second = node.second(&folder.path().join("two"));
+    assert_eq!(second.import(&node.good(&["export"])), Some(0));
+    assert!(second.guard().record(far(2)).is_err(), "that slot stays taken");
 }
 
 #[test]

@@ -98,6 +98,9 @@ impl Document {
         if self.vote.is_some_and(|vote| vote.value == Some(Hash::default())) {
             return Err("no checkpoint is named by zeros".to_owned());
         }
+        if self.vote.is_some_and(|vote| vote.lock.is_some_and(|lock| lock.view > vote.view)) {
+            return Err("its lock is of a later view than its vote".to_owned());
+        }
         let newest = self.block.map(|block| (block.round, block.slot));
         let gaps = Gaps::read(self.unknown_until, &self.gaps, newest)
             .ok_or("its gaps are not between the slots that it has signed")?;
