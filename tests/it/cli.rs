@@ -439,6 +439,6 @@ fn simulation_reports_seals_in_json() {
     };
     assert_eq!(fields("1", 3, "none"), [3, 3, 0], "each round in its first view");
     // Half of the voters lie. A change of the rules may ask for another seed with which it comes to that.
-    let [seals, views, halted] = fields("20", 4, "byzantine=2");
+    let [seals, views, halted] = fields("42", 4, "byzantine=2");
     assert!(views > seals && halted > 0, "{seals} seals, {views} views, {halted} halted");
 }

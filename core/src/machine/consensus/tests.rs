@@ -5,6 +5,7 @@
 //! capital letters and `nil`. We are voter 0; voter `VIEW mod 4` proposes. Four voters of weight 1 if nothing else is said.
 
 mod flood;
+mod proposers;
 mod restart;
 mod retention;
 
