@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use hypernode_core::types::rng::Rng;
 
-use super::honest_network::{honest_network, round_ms, small};
+use super::honest_network::{all_sealed_round, honest_network, round_ms, small};
 use crate::checks::Violation;
 
 const NODES: usize = 4;
@@ -34,7 +34,7 @@ pub fn away(seed: &str, rounds: u64, absence: u64) -> Away {
     let mut before: BTreeSet<usize> = BTreeSet::new();
     for round in 1..=rounds {
         // Whoever goes or comes does so in the middle of a round, when the one before is sealed.
-        world.run_until(world.now.max(world.start_of(round) + round_ms(&world) / 2));
+        world.run_until(world.start_of(round) + round_ms(&world) / 2);
         let gone = |host: &usize| (starts[*host]..starts[*host] + absence).contains(&round);
         let now: BTreeSet<usize> = (0..NODES).filter(gone).collect();
         now.difference(&before).for_each(|host| world.switch_off(*host));
@@ -47,9 +47,8 @@ pub fn away(seed: &str, rounds: u64, absence: u64) -> Away {
             continue;
         }
         all += 1;
-        let has_sealed =
-            |host| world.checks.seals.adopted(host).is_some_and(|it| it.round.0 >= round);
-        sealed += u64::from((0..NODES).filter(|host| !before.contains(host)).all(has_sealed));
+        let running = (0..NODES).filter(|host| !before.contains(host));
+        sealed += u64::from(all_sealed_round(&world, running, round));
     }
     Away { rounds: all, sealed, stalled, violations: world.checks.violations }
 }

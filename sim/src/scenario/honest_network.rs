@@ -1,6 +1,5 @@
 //! A network of honest nodes, for scenarios about seals: starts it, tells its times, and reads what its hosts have sealed.
 
-use std::ops::Range;
 use std::rc::Rc;
 
 use hypernode_core::machine::tables::{self, Table};
@@ -76,7 +75,7 @@ pub fn all_sealed(world: &World, hosts: impl IntoIterator<Item = usize>, index: 
 }
 
 /// Whether all of these have adopted a seal of this round, or of a later one.
-pub fn all_sealed_round(world: &World, hosts: Range<usize>, round: u64) -> bool {
+pub fn all_sealed_round(world: &World, hosts: impl IntoIterator<Item = usize>, round: u64) -> bool {
     hosts.into_iter().all(|host| {
         let newest = world.checks.seals.adopted(host);
         newest.is_some_and(|seal| seal.index > 0 && seal.round.0 >= round)
