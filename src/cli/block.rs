@@ -131,6 +131,9 @@ impl Blocks {
             ]);
         }
         out.line(table.text())?;
+        if let Some(next) = answer.next {
+            out.line(format!("These blocks are large. For the rest: hypernode blocks {next}"))?;
+        }
         Ok(Exit::Done)
     }
 }

@@ -109,7 +109,7 @@ impl Printed {
             out.json("block", &block)?;
         }
         out.flush()?;
-        Ok(count == BLOCKS)
+        Ok(count == BLOCKS || answer.next.is_some())
     }
 
     /// Forgets what does not count any more, and says so.

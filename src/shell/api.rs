@@ -1,9 +1,9 @@
 //! The API: HTTP/1.1 on a Unix socket, for commands, scripts and pages.
 //!
 //! Reads go straight to the core's values and the database; what changes something is an event for the driver. One
-//! request for each connection. Connections, header and body bytes, and time are bounded.
+//! request for each connection. Connections, the bytes of requests and of unread answers, and time are bounded.
 
-use std::cell::RefCell;
+use std::cell::{Cell, RefCell};
 use std::convert::Infallible;
 use std::fmt;
 use std::fs::Permissions;
@@ -49,9 +49,11 @@ const CONNECTIONS_MAX: usize = 32;
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// Bytes of a body: a message has at most 4,096, twice that in hex.
 const BODY_BYTES_MAX: usize = 16 * 1024;
-/// What clients may make us hold: their requests, and one answer at a time of the size that our own client takes.
+/// Bytes of all answers that clients have not read yet: as much as our own client takes in one.
+const UNREAD_BYTES_MAX: usize = super::client::ANSWER_BYTES_MAX;
+/// What clients may make us hold: their requests, and the answers.
 pub const MEMORY_BYTES: usize =
-    CONNECTIONS_MAX * (HEAD_BYTES_MAX + BODY_BYTES_MAX) + super::client::ANSWER_BYTES_MAX;
+    CONNECTIONS_MAX * (HEAD_BYTES_MAX + BODY_BYTES_MAX) + UNREAD_BYTES_MAX;
 /// From accepting a connection to closing it.
 const CONNECTION_TIME: Duration = Duration::from_secs(10);
 /// Longest path of a Unix socket, in bytes: the kernel has 108, one of them a zero.
@@ -95,6 +97,8 @@ type Connections = Rc<RefCell<Vec<Connection>>>;
 struct Connection {
     /// The user whose program has connected, as the kernel says.
     user: u32,
+    /// The length of its answer, once there is one. We hold it until the client has read it all.
+    answer_bytes: Rc<Cell<usize>>,
     serving: Task<()>,
 }
 
@@ -236,14 +240,17 @@ async fn accept(
                 let Some(executor) = executor.upgrade() else { return };
                 let context = Rc::clone(&context);
                 let user = net::sockopt::socket_peercred(&stream).map_or(0, |it| it.uid.as_raw());
-                let serving = executor.spawn(async move { serve(stream, &context).await });
+                let answer_bytes = Rc::new(Cell::new(0));
+                let (own, all) = (Rc::clone(&answer_bytes), Rc::downgrade(&connections));
+                let answered = move |bytes| {
+                    own.set(bytes);
+                    all.upgrade().inspect(|all| make_room(&mut all.borrow_mut()));
+                };
+                let serving =
+                    executor.spawn(async move { serve(stream, &context, answered).await });
                 let mut connections = connections.borrow_mut();
-                connections.retain(|connection| !connection.serving.is_finished());
-                if connections.len() >= CONNECTIONS_MAX {
-                    let users: Vec<u32> = connections.iter().map(|it| it.user).collect();
-                    connections.remove(gives_way(&users));
-                }
-                connections.push(Connection { user, serving });
+                connections.push(Connection { user, answer_bytes, serving });
+                make_room(&mut connections);
             }
             Err(error) => {
                 log::warn!("the API accepts no connection: {error}");
@@ -253,20 +260,35 @@ async fn accept(
     }
 }
 
-/// The place of the connection that is closed when there are too many, whose users these are: the oldest of the user who has most.
-fn gives_way(users: &[u32]) -> usize {
-    let count = |of: usize| users.iter().filter(|user| **user == users[of]).count();
-    (0..users.len()).rev().max_by_key(|at| count(*at)).unwrap_or_default()
+/// Closes connections until there are not too many, and their answers are not too long together.
+fn make_room(connections: &mut Vec<Connection>) {
+    connections.retain(|connection| !connection.serving.is_finished());
+    let mut limit = |most: usize, amount: fn(&Connection) -> usize| {
+        while connections.iter().map(amount).sum::<usize>() > most {
+            let held: Vec<_> = connections.iter().map(|it| (it.user, amount(it))).collect();
+            connections.remove(gives_way(&held));
+        }
+    };
+    limit(CONNECTIONS_MAX, |_| 1);
+    limit(UNREAD_BYTES_MAX, |connection| connection.answer_bytes.get());
 }
 
-/// Answers the one request of a client, and ends its stream.
-pub async fn serve<S>(stream: S, context: &Rc<ApiContext>)
+/// The place of the connection that is closed, given the user of each and how much it holds: the oldest of the user who holds most.
+fn gives_way(held: &[(u32, usize)]) -> usize {
+    let of = |user: u32| held.iter().filter(|it| it.0 == user).map(|it| it.1).sum::<usize>();
+    let holders = held.iter().enumerate().filter(|(_, (_, amount))| *amount > 0);
+    holders.rev().max_by_key(|(_, (user, _))| of(*user)).map_or(0, |(at, _)| at)
+}
+
+/// Answers the one request of a client, and ends its stream. Tells `answered` the length of the answer before it is sent.
+async fn serve<S>(stream: S, context: &ApiContext, answered: impl Fn(usize))
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let service = service_fn(|request| {
-        let context = Rc::clone(context);
-        async move { Ok::<_, Infallible>(answer(&context, request).await) }
+    let service = service_fn(|request| async {
+        let response = answer(context, request).await;
+        answered(usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX));
+        Ok::<_, Infallible>(response)
     });
     let connection = http1::Builder::new()
         .timer(SmolTimer::new())

@@ -120,6 +120,8 @@ pub struct RecentDocument {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct BlocksDocument {
     pub blocks: Vec<BlockDocument>,
+    /// Where to go on if the answer was cut short because the blocks are large; null otherwise.
+    pub next: Option<Height>,
 }
 
 /// `hypernode.block/1`.
@@ -237,6 +239,24 @@ impl HeaderDocument {
     }
 }
 
+impl BlocksDocument {
+    /// Bytes of JSON after which an answer takes no further block.
+    const BYTES_MAX: usize = 1024 * 1024;
+
+    /// As many of these blocks as one answer holds, and at least one.
+    pub fn of(all: impl Iterator<Item = BlockDocument>) -> BlocksDocument {
+        let (mut blocks, mut bytes) = (Vec::new(), 0);
+        for block in all {
+            if bytes >= Self::BYTES_MAX {
+                return BlocksDocument { blocks, next: Some(block.header.height) };
+            }
+            bytes += serde_json::to_vec(&block).map_or(0, |json| json.len());
+            blocks.push(block);
+        }
+        BlocksDocument { blocks, next: None }
+    }
+}
+
 impl BlockDocument {
     /// The same with its messages.
     pub fn at(db: &dyn Reader, names: Names<'_>, height: Height) -> Option<BlockDocument> {
@@ -263,5 +283,26 @@ impl TxDocument {
             body: tx.body,
             signature: tx.signature,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn answer_with_large_blocks_ends_early_and_says_where_to_go_on() {
+        let answer = |bytes: usize| {
+            let block = |height| {
+                let (height, forger_address) = (Height(height), Some("x".repeat(bytes)));
+                let header = HeaderDocument { height, forger_address, ..HeaderDocument::default() };
+                BlockDocument { header, messages: Vec::new() }
+            };
+            let answer = BlocksDocument::of((10..74).map(block));
+            (answer.blocks.len(), answer.next)
+        };
+        assert_eq!(answer(100), (64, None));
+        assert_eq!(answer(BlocksDocument::BYTES_MAX / 2), (2, Some(Height(12))));
+        assert_eq!(answer(BlocksDocument::BYTES_MAX * 2), (1, Some(Height(11))));
     }
 }

@@ -298,9 +298,9 @@ fn blocks(context: &ApiContext, query: &str) -> Answered {
     let engine = context.engine.borrow();
     let read = engine.read(|db| {
         let block = |height| BlockDocument::at(db, engine.names(), Height(height));
-        heights.map_while(block).collect()
+        BlocksDocument::of(heights.map_while(block))
     });
-    ok("hypernode.blocks/1", BlocksDocument { blocks: read.map_err(unreadable)? })
+    ok("hypernode.blocks/1", read.map_err(unreadable)?)
 }
 
 /// A round, the present one by default.

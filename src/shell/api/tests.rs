@@ -340,6 +340,22 @@ fn socket_in_use_or_other_file_is_not_replaced() {
 #[test]
 fn user_with_most_connections_loses_the_oldest_of_his() {
     for (users, place) in [(&[7, 0, 5, 5, 5, 7][..], 2), (&[0, 5], 0), (&[5, 0, 5], 0)] {
-        assert_eq!(gives_way(users), place, "{users:?}");
+        let held: Vec<_> = users.iter().map(|user| (*user, 1)).collect();
+        assert_eq!(gives_way(&held), place, "{users:?}");
     }
+}
+
+#[test]
+fn unread_answers_are_bounded_and_those_of_the_user_who_has_most_are_dropped() {
+    let executor = LocalExecutor::new();
+    let quarter = UNREAD_BYTES_MAX / 4;
+    let held = [(5, quarter + 1), (7, 0), (7, quarter + 2), (7, quarter + 3), (7, quarter + 4)];
+    let connect = |(user, bytes)| {
+        let serving = executor.spawn(std::future::pending());
+        Connection { user, answer_bytes: Rc::new(Cell::new(bytes)), serving }
+    };
+    let mut connections = Vec::from(held.map(connect));
+    make_room(&mut connections);
+    let left: Vec<_> = connections.iter().map(|it| (it.user, it.answer_bytes.get())).collect();
+    assert_eq!(left, [held[0], held[1], held[3], held[4]]);
 }
