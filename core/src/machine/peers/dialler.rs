@@ -393,7 +393,7 @@ impl Dialler {
         }
         let attempt = self.attempts.get(&endpoint);
         let mut due =
-            attempt.map_or(Monotonic(0), |attempt| attempt.due(pace, present.is_unwanted));
+            attempt.map_or(Monotonic(0), |it| it.due(pace, owner.is_some(), present.is_unwanted));
         if pace == Pace::Rationed {
             due =
                 due.max(self.rations.available_at(&owner, attempt.is_none_or(|it| it.dials == 0)));

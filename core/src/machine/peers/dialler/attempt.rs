@@ -15,6 +15,9 @@ const STOOD_MS: u64 = 60_000;
 const DIAL_MS: u64 = 60_000;
 /// The wait for an endpoint that has led to a node with which we are connected otherwise. Each dial may replace that connection.
 const OCCUPIED_MS: u64 = 6 * 3_600_000;
+/// Where a missing member should be, that wait begins with this and doubles with each such answer. One dial that has gone astray
+/// must not keep two members apart for hours.
+const OCCUPIED_FIRST_MS: u64 = 60_000;
 
 /// How often an endpoint is tried. `dialler.rs` says which pace is for what.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -42,6 +45,8 @@ pub struct Attempt {
     pub dialled_at: Option<Monotonic>,
     /// The key that has answered here last.
     pub answered: Option<PublicKey>,
+    /// How often in a row that key had answered before.
+    repeats: u32,
     /// How often we have dialled since the endpoint was last announced to us.
     pub dials: u32,
     pub ending: Option<Ending>,
@@ -102,18 +107,27 @@ impl Attempt {
 
     /// The node here has proven this key.
     pub fn answer(&mut self, key: PublicKey) {
+        self.repeats = if self.answered == Some(key) { self.repeats.saturating_add(1) } else { 0 };
         (self.dialled_at, self.answered, self.ending) = (None, Some(key), None);
     }
 
-    /// The earliest time of the next dial. `is_unwanted` says with whom we want no new connection.
-    pub fn due(&self, pace: Pace, is_unwanted: &dyn Fn(&PublicKey) -> bool) -> Monotonic {
+    /// The earliest time of the next dial. `is_for_member` is false at an entry point. `is_unwanted` says with whom we want no
+    /// new connection.
+    pub fn due(
+        &self,
+        pace: Pace,
+        is_for_member: bool,
+        is_unwanted: &dyn Fn(&PublicKey) -> bool,
+    ) -> Monotonic {
         // After a broken connection, the node that has answered here may have moved, and another one may have its address.
         let has_failed = matches!(
             self.ending,
             Some(Ending::Failed(_) | Ending::Closed(None | Some(ByeReason::Timeout)))
         );
         if !has_failed && self.answered.as_ref().is_some_and(is_unwanted) {
-            return self.ended_at.plus(OCCUPIED_MS);
+            let first_ms = if is_for_member { OCCUPIED_FIRST_MS } else { OCCUPIED_MS };
+            let doubled_ms = first_ms.saturating_mul(2_u64.saturating_pow(self.repeats));
+            return self.ended_at.plus(doubled_ms.min(OCCUPIED_MS));
         }
         let faded_ms =
             self.failing_since.map_or(0, |since| faded_wait_ms(self.ended_at.since(since)));

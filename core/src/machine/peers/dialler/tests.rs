@@ -140,6 +140,23 @@ fn second_way_to_a_connected_member_is_not_dialled_again_and_again() {
     assert!(test.pass(1).contains(&endpoint(8)));
 }
 
+/// Somebody on the way, or a confused router, leads our dials to member 2 to member 3, with which we are connected.
+#[test]
+fn endpoint_of_a_missing_member_is_tried_again_after_another_node_has_answered_there() {
+    let mut test = Fixture::new(&[3, 4, 5]);
+    let mut waits = Vec::new();
+    for _ in 0..12 {
+        test.dialler.answered(endpoint(2), key(3).public());
+        let (duplicate, since) = (Ending::Closed(Some(ByeReason::Duplicate)), test.now);
+        test.dialler.ended(endpoint(2), duplicate, since, None, &mut test.rng);
+        // Member 2 itself may be behind this. To connect and hang up must not shorten the wait.
+        test.dialler.lost(&key(2).public(), since);
+        let minutes = (1..=360).find(|_| test.pass(MINUTE + 1).contains(&endpoint(2)));
+        waits.push(minutes.expect("within six hours"));
+    }
+    assert_eq!(waits, [1, 2, 4, 8, 16, 32, 64, 128, 256, 360, 360, 360]);
+}
+
 #[test]
 fn test_partner_cannot_have_us_connect_to_another_member() {
     let mut dialler = Dialler::default();
