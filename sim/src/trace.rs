@@ -42,6 +42,7 @@ impl Trace {
                     Fault::None => 0,
                     Fault::Malformed => 1,
                     Fault::Stuck => 2,
+                    Fault::Damaged => 3,
                 };
                 (4, peer.0 << 2 | fault)
             }

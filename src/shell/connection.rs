@@ -193,7 +193,7 @@ async fn read(
         // Nothing the first time: records may have come with the end of the handshake.
         if let Err(error) = opener.open(&bytes[..length], &mut plain) {
             log::debug!("connection {}: {error}", peer.0);
-            return Fault::Malformed;
+            return Fault::Damaged;
         }
         decoder.push(&plain);
         plain.clear();

@@ -63,6 +63,8 @@ pub enum Fault {
     None,
     /// The peer sent what no node of this protocol sends.
     Malformed,
+    /// What arrived fails authentication. Anybody on the way can have changed it, so it proves nothing about the peer.
+    Damaged,
     /// The peer does not read what we send.
     Stuck,
 }

@@ -261,13 +261,14 @@ impl Peers {
                 None => (false, "gone", "it went away".to_owned()),
             },
             Fault::Stuck => (true, "stuck", "does not read what it is sent".to_owned()),
+            Fault::Damaged => (true, "damaged", "what it sent was damaged on the way".to_owned()),
             Fault::Malformed => (true, "malformed", "sent what no node sends".to_owned()),
         };
         let (endpoint, dialled, key, at) = (peer.endpoint, peer.dialled, peer.key, ctx.now.mono);
         let end = Disconnect { endpoint, dialled, key, by_us, code, message, at, count: 1 };
         self.disconnects.add(end);
         match fault {
-            Fault::None | Fault::Stuck => {}
+            Fault::None | Fault::Stuck | Fault::Damaged => {}
             Fault::Malformed => self.add_ban(ctx, &peer, ByeReason::Invalid),
         }
     }

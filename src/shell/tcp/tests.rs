@@ -140,7 +140,8 @@ fn malformed_frame_ends_the_connection() {
                 channel.sealer.seal(&frame, &mut bytes).expect("it is short");
             }
             stream.write_all(&bytes).await.expect("they read");
-            assert_eq!(ended(&node.tcp.next().await), Some(Fault::Malformed), "{frame:?}");
+            let fault = if seal { Fault::Malformed } else { Fault::Damaged };
+            assert_eq!(ended(&node.tcp.next().await), Some(fault), "{frame:?}");
         });
     }
 }

@@ -63,7 +63,11 @@ fn strangers_that_send_malformed_frames_are_dropped_and_listed() {
             stranger.send_bytes(&[0x5a; 32_768]);
             stranger.wait_for_end();
         }
-        attack.wait_for_ends("malformed", TIMES);
+        attack.wait_for_ends("damaged", TIMES);
+        // It may have come from somebody on the way, who wants the owner of the key banned.
+        let PeersDocument { banned, .. } = attack.target.node().peers();
+        let last = stranger_key(2, TIMES - 1).public();
+        assert!(banned.iter().all(|it| it.public_key != last));
     });
     target.attack("truncated frames", |attack| {
         for number in 0..TIMES {
