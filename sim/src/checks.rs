@@ -62,6 +62,8 @@ pub struct Violation {
 pub struct Seen {
     pub time: u64,
     pub round: Round,
+    /// The first round in which a block may hold it.
+    pub first_round: Round,
     pub sender: PublicKey,
     pub key: TxKey,
 }
@@ -184,7 +186,8 @@ impl Checks {
     }
 
     fn message_sent(&mut self, time: u64, tx: &Tx) {
-        let seen = Seen { time, round: tx.round, sender: tx.sender, key: tx.key() };
+        let (round, first_round) = (tx.round, tx.first_round());
+        let seen = Seen { time, round, first_round, sender: tx.sender, key: tx.key() };
         self.messages.entry(tx.id()).or_insert_with(|| {
             if matches!(tx.body, Body::TestReports(_)) {
                 self.reports.push(tx.clone());

@@ -20,7 +20,6 @@ use hypernode_core::types::tx::{Statement, Subject, TxKey};
 use super::checks::said_by;
 use super::host::Host;
 use super::oracle::Judged;
-use super::scenario::honest_network::end_of_forging;
 use super::world::World;
 
 /// Views looked at for an honest proposer: where only villains vote there is none.
@@ -48,7 +47,7 @@ impl World {
         let is_awaited = |prepared: Round| {
             let is_to_come = Some(prepared) > self.round();
             is_to_come
-                || (self.now < end_of_forging(self, prepared.0) && !self.all_have_sealed(round))
+                || (self.now < self.end_of_forging(prepared.0) && !self.all_have_sealed(round))
         };
         let waiting: Vec<usize> =
             honest.filter(|it| prepared(*it).is_some_and(is_awaited)).collect();
@@ -127,6 +126,9 @@ impl World {
             self.hosts.iter().filter(|host| host.honest).map(Host::public).collect();
         // A message of the last round may still be on its way.
         let later = self.checks.messages.values().filter(|seen| seen.time >= heal);
+        // What was signed with a clock that was ahead may be sent only now. It is still too early, and the others refuse it.
+        let slot_ms = self.participants.network.clock.slot_ms;
+        let later = later.filter(|seen| seen.time + slot_ms >= self.start_of(seen.first_round.0));
         let later = later.map(|seen| seen.key);
         // What one host holds alone may have come too early for all others, from a clock that was ahead.
         let shared = self.checks.due.iter().filter(|(_, holders)| **holders > 1);

@@ -259,6 +259,12 @@ impl World {
         self.participants.network.clock.start_of(Round(round), Slot(0)).since(self.start)
     }
 
+    /// Virtual time at which the last forging slot of a round is over.
+    pub fn end_of_forging(&self, round: u64) -> u64 {
+        let clock = self.participants.network.clock;
+        self.start_of(round) + clock.slot_ms * u64::from(clock.slots)
+    }
+
     /// What a host's node says of itself, when it runs.
     pub fn status(&self, host: usize) -> Option<Status> {
         let host = &self.hosts[host];

@@ -158,7 +158,7 @@ impl Answer {
             address: network.address_of(&hello.key).to_string(),
             public_key: hello.key,
             height: said.tip.map(|tip| tip.point.height.0),
-            seal: said.tip.map(|tip| tip.seal),
+            seal: said.tip.map(|tip| tip.seal.index),
             round_trip_us: said.pongs.iter().map(|(elapsed, _)| us(elapsed)).collect(),
             clock_offset_ms: fastest.map(|(_, offset)| *offset),
         }

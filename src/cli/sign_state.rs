@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::machine::health::advice;
+use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::{self, ProtectionState, SignRecord, UnprovenReason, VoteRecord};
@@ -27,7 +28,6 @@ pub mod document;
 const DOCUMENT_MAX: u64 = 64 * 1024;
 /// The latest view of an imported vote. No seal comes near it, and it leaves the voters as many views again to go on.
 const VIEW_MAX: u32 = u32::MAX / 2;
-const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// Show, move or repair the sign state: what keeps this key from signing twice.
 #[derive(FromArgs, ArgsInfo, Debug)]

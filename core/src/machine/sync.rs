@@ -212,7 +212,7 @@ impl Sync {
         inputs: &SyncInputs,
     ) -> bool {
         // The peer has a newer seal than we. Its certificate comes first, and may change which chain is the best.
-        if tip.seal > inputs.chain.certified_index() {
+        if tip.seal.index > inputs.chain.certified_index() {
             return false;
         }
         let mut best = inputs.chain.tip().chain_weight();

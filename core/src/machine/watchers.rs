@@ -23,7 +23,7 @@ use super::peers::Peers;
 use super::presence::{AHEAD_MS, Identity, Presence, send_to_all};
 use super::tables::{self, Reader, Table};
 use crate::rules::sealed::SealedState;
-use crate::types::clock::{Monotonic, Timestamp};
+use crate::types::clock::{DAY_MS, Monotonic, Timestamp};
 use crate::types::contact::Contact;
 use crate::types::hash::hash;
 use crate::types::key::PublicKey;
@@ -43,7 +43,6 @@ const REVIEW_MS: u64 = 30_000;
 const TEST_MS: u64 = 10 * 60_000;
 /// The most messages that this node sends about one member in a day.
 const DAILY_MAX: u32 = 20;
-const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 /// How many statements of one member we take in within ten minutes. An honest watcher needs far fewer.
 const STATEMENTS_MAX: usize = 32;
 const STATEMENTS_MS: u64 = 10 * 60_000;

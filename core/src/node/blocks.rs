@@ -63,7 +63,6 @@ impl Node {
         }
         let point = header.point();
         peer.holds_block(point.hash);
-        self.certificates.named(from, &header.header.seal, &ctx.db);
         // Blocks are announced when they are new. An older one may be a tip, for sync to look at; checking it here would
         // let a peer have us draw the jurors of any round.
         let is_old = self.round.is_some_and(|now| header.header.round.next() < now);
@@ -251,8 +250,8 @@ impl Node {
         // A tip promises that the chain goes through the seal that it shows. During a rollback ours may not: then we show
         // the last seal that is on it for sure.
         let seal = match self.chain.is_rolling_back() {
-            true => self.chain.sealed().checkpoint.index,
-            false => self.chain.certified_index(),
+            true => self.chain.sealed().seal,
+            false => self.chain.certified_seal(),
         };
         let (point, weight) = (best.point, best.weight);
         Tip { point, round, slot, weight, seal, forger }
@@ -372,12 +371,13 @@ impl Node {
         let Some(peer) = self.peers.peer_mut(from) else { return };
         // We cannot weigh a chain that we do not know. But the peer prefers it to the one that it showed before.
         let claimed = peer.tip.map_or(0, |tip| tip.weight).max(better);
+        let shown = peer.tip.map(|tip| tip.seal).filter(|seal| seal.index >= fields.seal.index);
         peer.tip = Some(Tip {
             point,
             round: fields.round,
             slot: fields.slot,
             weight: known.unwrap_or(claimed),
-            seal: peer.tip.map_or(0, |tip| tip.seal).max(fields.seal.index),
+            seal: shown.unwrap_or(fields.seal),
             forger: peer.tip.and_then(|tip| tip.forger),
         });
     }

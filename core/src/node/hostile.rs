@@ -16,7 +16,7 @@ use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::hash::{BlockHash, Hash, TxId};
 use crate::types::key::{Signature, Verifier};
 use crate::types::message::{ByeReason, Message, Tip};
-use crate::types::point::Point;
+use crate::types::point::{Point, SealRef};
 use crate::types::rng::Rng;
 use crate::types::seal::{Quorum, Seal, Step, Vote};
 use crate::types::tx::Tx;
@@ -169,8 +169,8 @@ impl Fixture {
             6 => {
                 if let Some((peer, ..)) = self.pick_peer() {
                     self.peers.retain(|(id, ..)| *id != peer);
-                    let faults = [Fault::None, Fault::Malformed, Fault::Stuck];
-                    let fault = faults[self.rng.index(3)];
+                    let faults = [Fault::None, Fault::Malformed, Fault::Stuck, Fault::Damaged];
+                    let fault = faults[self.rng.index(faults.len())];
                     self.handle(Event::Disconnected { peer, fault });
                 }
             }
@@ -314,7 +314,8 @@ impl Fixture {
         let weight = [0, 5, 40, u64::MAX][self.rng.index(4)];
         let slot = Slot([0, 3, u32::MAX][self.rng.index(3)]);
         let round = Round([0, 8, u64::MAX][self.rng.index(3)]);
-        let seal = [0, 1, 4, u64::MAX][self.rng.index(4)];
+        let index = [0, 1, 4, u64::MAX][self.rng.index(4)];
+        let seal = SealRef { index, checkpoint: Hash([7; 32]) };
         Tip { point: self.point(), round, slot, weight, seal, forger: None }
     }
 

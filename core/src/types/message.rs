@@ -17,7 +17,7 @@ use super::invitation::{JoinRequest, JoinVerdict};
 use super::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
 use super::member_test::TestMessage;
 use super::peer_record::AddressMessage;
-use super::point::Point;
+use super::point::{Point, SealRef};
 use super::seal::{Proposal, Quorum, Seal, Vote};
 use super::tx::Tx;
 use super::version;
@@ -212,9 +212,8 @@ pub struct Tip {
     pub slot: Slot,
     /// Distinct forgers summed over rounds (§9).
     pub weight: u64,
-    /// Index of the newest seal whose certificate the peer has. If its chain is as high as the sealed block, it goes through
-    /// that block.
-    pub seal: u64,
+    /// The newest seal whose certificate the peer has. If its chain is as high as the sealed block, it goes through that block.
+    pub seal: SealRef,
     /// The juror of the present slot according to the sender. If nodes disagree about it, the network is about to split.
     pub forger: Option<PublicKey>,
 }

@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use hypernode_core::machine::event::{Effect, PeerId};
+use hypernode_core::machine::tables::{self, MainRecord, Table};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::SecretKey;
@@ -146,6 +147,9 @@ impl BadVoter {
             if own && proposal.prepared.is_none() && self.ring.plot(proposal, &self.key, view) {
                 return Vec::new();
             }
+            if let Some(fresh) = own.then(|| self.against_locks(proposal, view)).flatten() {
+                return vec![(now, peers, Rc::new(fresh))];
+            }
         }
         let manner = self.manners[self.rng.index(self.manners.len())];
         let own = self.key.public();
@@ -250,9 +254,28 @@ impl BadVoter {
             befores.filter_map(|it| view.oracle.compute(&below, &it.checkpoint.id()));
         let wrong = Checkpoint { state: Hash([9; 32]), ..checkpoint };
         let other = of_below.next().filter(|_| !self.rng.one_in(3)).unwrap_or(wrong);
+        Some(self.instead(proposal, other, view))
+    }
+
+    /// If its node repeats a prepared checkpoint although a later round is finished by now: a proposal of that round. Nothing is
+    /// wrong with it, except for voters who are locked on the old one.
+    fn against_locks(&self, proposal: &Proposal, view: &HostView) -> Option<Message> {
+        let old = proposal.prepared.as_ref()?.checkpoint;
+        let tip: MainRecord = tables::parse(view.disk.rows(Table::Main).last()?.1)?;
+        let clock = view.participants.network.clock;
+        let newest =
+            view.oracle.down(&tip.hash).find(|it| clock.is_finished(it.round, view.now.wall));
+        let block = newest.filter(|block| block.round > old.round)?.point.hash;
+        let mut befores = view.oracle.seals_at(old.index.checked_sub(1)?);
+        let fresh = befores.find_map(|it| view.oracle.compute(&block, &it.checkpoint.id()))?;
+        Some(self.instead(proposal, fresh, view))
+    }
+
+    /// A first proposal of this checkpoint, for the view of another one.
+    fn instead(&self, proposal: &Proposal, checkpoint: Checkpoint, view: &HostView) -> Message {
         let step = (proposal.vote.index, proposal.vote.view, Step::Propose);
-        let vote = self.sign(step, Some(other.id()), view);
-        Some(Message::Proposal(Box::new(Proposal { vote, checkpoint: other, prepared: None })))
+        let vote = self.sign(step, Some(checkpoint.id()), view);
+        Message::Proposal(Box::new(Proposal { vote, checkpoint, prepared: None }))
     }
 }
 

@@ -207,12 +207,12 @@ mod tests {
     use hypernode_core::types::hash::hash;
 
     use super::*;
-    use crate::scenario::honest_network::{end_of_forging, honest_network, small};
+    use crate::scenario::honest_network::{honest_network, small};
 
     #[test]
     fn tip_below_the_seal_conflicts_unless_the_sealed_block_stands_on_it() {
         let mut world = honest_network("below", &small(4));
-        world.run_until(end_of_forging(&world, 1) + 30_000);
+        world.run_until(world.end_of_forging(1) + 30_000);
         let checks = &world.checks;
         let sealed = checks.seals.adopted(0).expect("two rounds are sealed").point();
         let below = checks.oracle.down(&sealed.hash).nth(3).expect("it is not the first").point;

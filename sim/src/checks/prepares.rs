@@ -97,7 +97,7 @@ mod tests {
     use hypernode_core::types::sign::VoteRecord;
 
     use super::*;
-    use crate::scenario::honest_network::{end_of_forging, honest_network, round_ms, small};
+    use crate::scenario::honest_network::{honest_network, round_ms, small};
     use crate::world::World;
 
     /// A prepare in a view that no instance here comes to, for a block as its host would seal it.
@@ -122,7 +122,7 @@ mod tests {
     #[test]
     fn prepare_is_checked_against_chain_after_its_event() {
         let mut world = honest_network("judged", &small(4));
-        let end = end_of_forging(&world, 0);
+        let end = world.end_of_forging(0);
         // Clocks are some milliseconds apart.
         world.run_until(end - 1_000);
         let tip = world.checks.tips[0];
@@ -157,7 +157,7 @@ mod tests {
     #[test]
     fn vote_signed_without_peers_may_be_sent_a_round_later() {
         let mut world = honest_network("unheard", &small(4));
-        let before = end_of_forging(&world, 0) - 1;
+        let before = world.end_of_forging(0) - 1;
         world.run_until(before);
         // Each alone: whoever proposes first signs, and nobody hears it before their chains have gone on.
         let sides = vec![0, 1, 2, 3];

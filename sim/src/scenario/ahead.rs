@@ -82,7 +82,6 @@ mod tests {
 
     use super::*;
     use crate::host::{Crash, Moment};
-    use crate::scenario::honest_network::end_of_forging;
 
     /// The codes of what is not well, and the health.
     fn health(world: &World) -> (Health, Vec<String>) {
@@ -147,7 +146,7 @@ mod tests {
         let meanwhile = world.checks.tips[HOST];
 
         // The wait lasts until the prepared round is over, not until it begins.
-        world.run_until(end_of_forging(&world, PREPARED.0) - 1_000);
+        world.run_until(world.end_of_forging(PREPARED.0) - 1_000);
         assert_eq!(health(&world), (Health::Degraded, vec!["prepared_ahead".to_owned()]));
         world.check_seals_or_reason(PREPARED.previous());
 

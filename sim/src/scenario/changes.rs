@@ -16,7 +16,7 @@ use hypernode_core::types::hash::hash;
 use hypernode_core::types::pow::{COIN, Order, OrderKind, PowAddress, PowBlock, PowRow};
 use hypernode_core::types::rng::Rng;
 
-use super::honest_network::{end_of_forging, small, state_of};
+use super::honest_network::{small, state_of};
 use crate::checks::Violation;
 use crate::participants::{Participants, endpoint};
 use crate::world::{Task, World};
@@ -192,7 +192,7 @@ pub fn changes(seed: &str, rounds: u64, absences: Absences) -> Changes {
     let mut before = participants.anchor.state.clone();
     let mut away: Option<(usize, u64)> = None;
     for round in 0..rounds {
-        let until = end_of_forging(&world, round) + participants.network.clock.round_ms() / 2;
+        let until = world.end_of_forging(round) + participants.network.clock.round_ms() / 2;
         while (ledger.blocks.len() as u64 + 1) * BLOCK_MS <= until {
             ledger.mine();
             world.run_until((ledger.blocks.len() as u64 * BLOCK_MS).max(LEAD_MS / 2));

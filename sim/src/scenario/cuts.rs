@@ -3,9 +3,7 @@
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::Step;
 
-use super::honest_network::{
-    all_sealed, end_of_forging, honest_network, run_while, seal_of, small,
-};
+use super::honest_network::{all_sealed, honest_network, run_while, seal_of, small};
 use crate::checks::Violation;
 use crate::world::{Loss, Sides};
 
@@ -48,7 +46,7 @@ pub struct Cut {
 /// The votes of a step are lost when so many voters have sent theirs.
 pub fn cut(seed: &str, how: How, step: Step, voted: usize) -> Cut {
     let mut world = honest_network(seed, &small(NODES));
-    let end = end_of_forging(&world, ROUND);
+    let end = world.end_of_forging(ROUND);
     world.run_until(end - 1_000);
     let base_ms = world.participants.network.clock.slot_ms / 12;
     let (sides, lasts_ms): (Sides, u64) = match how {

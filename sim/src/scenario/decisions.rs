@@ -12,7 +12,7 @@ use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Parameter, Setting};
 use hypernode_core::types::rng::Rng;
 
-use super::honest_network::{end_of_forging, small, state_of};
+use super::honest_network::{small, state_of};
 use crate::checks::Violation;
 use crate::participants::Participants;
 use crate::world::{Task, World};
@@ -63,7 +63,7 @@ pub fn decisions(seed: &str, rounds: u64) -> Decisions {
             let is_for = rng.below(10) > 0;
             world.vote(host, Round(round), own, is_for);
         }
-        world.run_until(end_of_forging(&world, round) + participants.network.clock.round_ms() / 2);
+        world.run_until(world.end_of_forging(round) + participants.network.clock.round_ms() / 2);
         let is_sealed = |host| {
             let newest = world.checks.seals.adopted(host);
             newest.is_some_and(|seal| seal.index > 0 && seal.round >= Round(round))

@@ -7,7 +7,7 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::seal::Step;
 
 use super::honest_network::{
-    adopted, all_sealed, end_of_forging, honest_network, round_ms, run_while, seal_of, small,
+    adopted, all_sealed, honest_network, round_ms, run_while, seal_of, small,
 };
 use crate::checks::Violation;
 use crate::world::{Loss, World};
@@ -47,7 +47,7 @@ pub struct Halves {
 pub fn halves(seed: &str, slots: u64) -> Halves {
     let mut world = honest_network(seed, &small(NODES));
     let slot_ms = world.participants.network.clock.slot_ms;
-    let end = end_of_forging(&world, ROUND);
+    let end = world.end_of_forging(ROUND);
     world.run_until(end - 1_000);
     let is_second = |host: usize| host >= NODES / 2;
     let (to, for_ms) = ((0..NODES).map(is_second).collect(), slot_ms / 2);
@@ -75,7 +75,7 @@ pub fn halves(seed: &str, slots: u64) -> Halves {
     let agreed_ms = agreed.then_some(world.now - mended);
     let last_round = mended / round_ms(&world) + 2;
     // The end of a seal slot, two rounds later.
-    world.run_until(end_of_forging(&world, last_round) + slot_ms * 9 / 10);
+    world.run_until(world.end_of_forging(last_round) + slot_ms * 9 / 10);
     world.check_agreement(Round(last_round));
     world.check_seals(Round(last_round));
     world.check_disks();

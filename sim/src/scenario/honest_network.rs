@@ -37,12 +37,6 @@ pub fn small(nodes: usize) -> Shape {
     shape
 }
 
-/// When the last forging slot of a round is over.
-pub fn end_of_forging(world: &World, round: u64) -> u64 {
-    let clock = world.participants.network.clock;
-    world.start_of(round) + clock.slot_ms * u64::from(clock.slots)
-}
-
 /// Length of a round.
 pub fn round_ms(world: &World) -> u64 {
     world.start_of(1) - world.start_of(0)

@@ -8,7 +8,7 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Listed;
 use hypernode_core::types::rng::Rng;
 
-use super::honest_network::{end_of_forging, honest_network, round_ms, small};
+use super::honest_network::{honest_network, round_ms, small};
 use crate::checks::Violation;
 use crate::host::{Crash, Moment};
 use crate::world::World;
@@ -40,7 +40,7 @@ pub fn after_mishaps(seed: &str) -> Vec<Violation> {
         restart(&mut world, host, &listed, &mut rng);
     }
     let last = present(&world) + RECOVERY_ROUNDS;
-    world.run_until(end_of_forging(&world, last) + round_ms(&world) / 16);
+    world.run_until(world.end_of_forging(last) + round_ms(&world) / 16);
     // The checks ask nothing of hosts that are not honest.
     (stay..2 * stay).for_each(|host| world.hosts[host].honest = false);
     world.check_agreement(Round(last));

@@ -8,7 +8,7 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::network::{Network, Parameter, Setting};
 
-use super::honest_network::{all_sealed_round, end_of_forging, honest_network, round_ms, small};
+use super::honest_network::{all_sealed_round, honest_network, round_ms, small};
 use crate::checks::Violation;
 use crate::world::World;
 
@@ -70,7 +70,7 @@ pub fn outdated(seed: &str) -> Outdated {
 
     world.hosts[OLD].network = Some(newer);
     world.restart(OLD, 3_000);
-    let until = end_of_forging(&world, LAST) + round_ms(&world) / 2;
+    let until = world.end_of_forging(LAST) + round_ms(&world) / 2;
     world.run_until(until);
     let went_on = all_sealed_round(&world, 0..HOSTS, LAST) && messages_since(&world, LAST) > 0;
     world.check_disks();

@@ -10,7 +10,7 @@ use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::{Height, Round};
 use hypernode_core::types::hash::{BlockHash, hash};
-use hypernode_core::types::message::{Message, Tip};
+use hypernode_core::types::message::Message;
 use hypernode_core::types::network::Listed;
 use hypernode_core::types::seal::{Quorum, Seal, Step, Vote};
 
@@ -91,7 +91,9 @@ impl Script for Forger {
         for effect in bent.iter_mut().filter(|_| scene.view.time >= self.from) {
             let Effect::Send { message, .. } = effect else { continue };
             if let Message::Tip(tip) = &**message {
-                *message = Rc::new(Message::Tip(Tip { seal: CLAIMED, ..*tip }));
+                let mut tip = *tip;
+                tip.seal.index = CLAIMED;
+                *message = Rc::new(Message::Tip(tip));
             }
         }
         if let Some((peer, request, after)) = self.asked(event, scene) {

@@ -4,9 +4,7 @@
 use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::Lock;
 
-use super::honest_network::{
-    all_sealed, end_of_forging, honest_network, round_ms, run_while, seal_of, small,
-};
+use super::honest_network::{all_sealed, honest_network, round_ms, run_while, seal_of, small};
 use crate::checks::Violation;
 use crate::host::{Crash, Moment};
 use crate::world::{Loss, World};
@@ -52,7 +50,7 @@ pub struct Power {
 pub fn power(seed: &str, cut: Cut, effects_left: u64) -> Power {
     let mut world = honest_network(seed, &small(NODES));
     let slot_ms = world.participants.network.clock.slot_ms;
-    let (end, round_ms) = (end_of_forging(&world, ROUND), round_ms(&world));
+    let (end, round_ms) = (world.end_of_forging(ROUND), round_ms(&world));
     world.run_until(end - 1_000);
     let (struck, down_ms) = match cut {
         Cut::All => (0..NODES, slot_ms / 2),
@@ -101,7 +99,7 @@ pub fn power(seed: &str, cut: Cut, effects_left: u64) -> Power {
 /// The last round with a block on a host's chain whose forging slots are over.
 fn finished_round(world: &World, host: usize) -> u64 {
     let mut chain = world.checks.oracle.down(&world.checks.tips[host].hash);
-    let finished = chain.find(|block| end_of_forging(world, block.round.0) < world.now);
+    let finished = chain.find(|block| world.end_of_forging(block.round.0) < world.now);
     finished.map_or(0, |block| block.round.0)
 }
 

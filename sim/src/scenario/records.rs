@@ -10,7 +10,7 @@ use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::message::Message;
 use hypernode_core::types::tx::{Statement, TxKey};
 
-use super::honest_network::{all_sealed_round, end_of_forging, honest_network, small};
+use super::honest_network::{all_sealed_round, honest_network, small};
 use crate::checks::Violation;
 use crate::script::{Scene, Script};
 
@@ -41,7 +41,7 @@ pub fn crowded(seed: &str, orders: usize) -> Crowded {
         world.write_texts(0, Round(round - 1), orders);
         world.run_until(world.start_of(round) + 30_000);
         world.vote_on_a_name(1, Round(round), 2);
-        world.run_until(end_of_forging(&world, round) + 2_000);
+        world.run_until(world.end_of_forging(round) + 2_000);
         are_seals_prompt &= all_sealed_round(&world, 0..NODES, round);
     }
     let chain = world.checks.oracle.chain(&world.checks.tips[1].hash);
@@ -81,7 +81,7 @@ impl Script for Censor {
         }
         if let Message::Tip(tip) = &**message {
             let (network, disk) = (&scene.view.participants.network, scene.view.disk);
-            let is_known = tip.seal == 0 || tables::seal(disk, tip.seal).is_some();
+            let is_known = tip.seal.index == 0 || tables::seal(disk, tip.seal.index).is_some();
             return is_known && !network.clock.is_finished(tip.round, scene.view.now.wall);
         }
         matches!(**message, Message::Have(_) | Message::NewBlock { .. })
@@ -100,7 +100,7 @@ pub fn censored(seed: &str, nodes: usize, slots: u32, rounds: u64) -> Censored {
     let mut world = honest_network(seed, &shape);
     (0..attackers).for_each(|host| world.corrupt(host, Box::new(Censor { attackers })));
     for round in 1..rounds {
-        world.run_until((world.start_of(round) + end_of_forging(&world, round)) / 2);
+        world.run_until((world.start_of(round) + world.end_of_forging(round)) / 2);
         world.write_texts(victim, Round(round), 1);
     }
     world.run_until(world.start_of(rounds + 1));

@@ -7,8 +7,7 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Listed;
 
 use super::honest_network::{
-    adopted, all_sealed, end_of_forging, honest_network, round_ms, run_while, seal_of, small,
-    state_of,
+    adopted, all_sealed, honest_network, round_ms, run_while, seal_of, small, state_of,
 };
 use crate::checks::Violation;
 use crate::world::World;
@@ -144,7 +143,7 @@ fn until_agreed(seed: &str) -> (World, Listed, Recovery) {
     let before = adopted(&world, 0);
     (STAY..NODES).for_each(|host| world.switch_off(host));
     // In the middle of the round after the one whose last block is listed.
-    world.run_until(end_of_forging(&world, LISTED) + round_ms(&world) / 2);
+    world.run_until(world.end_of_forging(LISTED) + round_ms(&world) / 2);
     let stalled = [before, adopted(&world, 0)];
     let host = &world.hosts[0];
     let node = host.node().expect("who stays runs");
@@ -187,7 +186,7 @@ fn restart(world: &mut World, listed: &Listed, hosts: usize, recovery: &mut Reco
 fn finish(world: &mut World, hosts: usize, recovery: Recovery) -> Recovery {
     let last_round = world.now / round_ms(world) + 2;
     let slot_ms = world.participants.network.clock.slot_ms;
-    world.run_until(end_of_forging(world, last_round) + slot_ms * 9 / 10);
+    world.run_until(world.end_of_forging(last_round) + slot_ms * 9 / 10);
     world.check_disks();
     let tip = world.checks.tips[0];
     let chain = world.checks.oracle.down(&tip.hash);

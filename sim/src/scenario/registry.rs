@@ -12,7 +12,7 @@ use hypernode_core::types::hash::hash;
 use hypernode_core::types::pow::{COIN, Order, OrderKind, PowAddress, PowBlock, PowRow};
 use hypernode_core::types::rng::Rng;
 
-use super::honest_network::{adopted, end_of_forging, small, state_of};
+use super::honest_network::{adopted, small, state_of};
 use crate::checks::Violation;
 use crate::participants::{Participants, endpoint, ip};
 use crate::world::{Task, World};
@@ -81,7 +81,7 @@ pub fn late_registry(seed: &str, unknowing_percent: usize, dropped: usize) -> La
     };
     let (mut sealed, running) = (0, SILENT..NODES);
     for round in 0..ROUNDS {
-        let late = end_of_forging(&world, round) + participants.network.clock.round_ms() / 2;
+        let late = world.end_of_forging(round) + participants.network.clock.round_ms() / 2;
         tell(&mut world, late);
         let is_sealed = |host| {
             let newest = world.checks.seals.adopted(host);

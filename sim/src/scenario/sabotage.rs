@@ -5,7 +5,7 @@ use hypernode_core::machine::event::{Effect, Event};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::Message;
 
-use super::honest_network::{all_sealed_round, end_of_forging, honest_network, run_while, small};
+use super::honest_network::{all_sealed_round, honest_network, run_while, small};
 use crate::checks::Violation;
 use crate::script::{Scene, Script};
 
@@ -63,7 +63,7 @@ pub fn sabotage(seed: &str, trick: Trick, (nodes, ring): (usize, usize), rounds:
     let slot_ms = world.participants.network.clock.slot_ms;
     let (mut sealed, mut slowest_ms) = (0, 0);
     for round in 0..rounds {
-        let end = end_of_forging(&world, round);
+        let end = world.end_of_forging(round);
         world.run_until(end);
         let late = world.start_of(round + 1) + (end - world.start_of(round)) / 2;
         let goes_on = |world: &_| !all_sealed_round(world, ring..nodes, round);

@@ -143,7 +143,7 @@ impl Script for Shower {
             let (point, round, slot) = (last.point(), fields.round, fields.slot);
             // More than its real weight: otherwise nobody would ask for it.
             let weight = u64::from(u32::MAX);
-            let tip = Tip { point, round, slot, weight, seal: fields.seal.index, forger: None };
+            let tip = Tip { point, round, slot, weight, seal: fields.seal, forger: None };
             bent.push(Effect::Send { peers, message: Rc::new(Message::Tip(tip)) });
         }
         bent

@@ -103,7 +103,7 @@ impl Staller {
     fn instead(&mut self, message: &Rc<Message>, peer: PeerId, now: u64) -> Option<Rc<Message>> {
         if let Message::Tip(tip) = &**message {
             let mut tip = *tip;
-            (tip.seal, tip.weight) = (tip.seal + 1_000, tip.weight + 100_000);
+            (tip.seal.index, tip.weight) = (tip.seal.index + 1_000, tip.weight + 100_000);
             tip.point.height = Height(tip.point.height.0 + 100_000);
             return Some(Rc::new(Message::Tip(tip)));
         }

@@ -139,24 +139,22 @@ mod tests {
     use hypernode_core::types::seal::Step;
 
     use super::*;
-    use crate::scenario::honest_network::{
-        adopted, end_of_forging, honest_network, round_ms, small,
-    };
+    use crate::scenario::honest_network::{adopted, honest_network, round_ms, small};
     use crate::world::Loss;
 
     /// A network of one member, in round 5, whose database has lost so many seals after the second one.
     fn lone_founder_that_lost(seals: u64) -> World {
         let mut world = honest_network("alone", &small(1));
         // A copy without the last block of round 2, put back when that block is sealed.
-        world.run_until(end_of_forging(&world, 2) - 70_000);
+        world.run_until(world.end_of_forging(2) - 70_000);
         world.hosts[0].disk.back_up();
-        world.run_until(end_of_forging(&world, 1 + seals) + 30_000);
+        world.run_until(world.end_of_forging(1 + seals) + 30_000);
         assert_eq!(adopted(&world, 0), 2 + seals);
         world.switch_off(0);
         world.hosts[0].disk.restore();
         world.start_at(0, world.now);
         // Its vote is for a block that nobody has: it forges, and seals nothing.
-        world.run_until(end_of_forging(&world, 5));
+        world.run_until(world.end_of_forging(5));
         assert_eq!(adopted(&world, 0), 2);
         world
     }
@@ -187,12 +185,12 @@ mod tests {
     #[test]
     fn two_members_seal_again_after_the_only_prepare_quorum_was_lost() {
         let mut world = honest_network("two", &small(2));
-        world.run_until(end_of_forging(&world, 2) - 5_000);
+        world.run_until(world.end_of_forging(2) - 5_000);
         world.hosts[0].disk.back_up();
         // Only host 0 sees both prepares, and locks the checkpoint.
         let to = vec![false, true];
         world.losses.push(Loss { index: 3, step: Step::Prepare, to, for_ms: 10_000, since: None });
-        world.run_until(end_of_forging(&world, 2) + 3_000);
+        world.run_until(world.end_of_forging(2) + 3_000);
         world.switch_off(0);
         world.hosts[0].disk.restore();
         // When it is back, another round is over, and both would seal a later block.

@@ -2,6 +2,7 @@
 
 use hypernode_core::machine::status::Status;
 use hypernode_core::rules::figures::LATENCY_BOUNDS_MS;
+use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::name::title;
 use serde::Serialize;
 
@@ -12,7 +13,6 @@ use crate::cli::output::Output;
 use crate::shell::document::{FigureDocument, FiguresDocument};
 
 const DAYS: u64 = 30;
-const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 /// A member that was there in so many percent of the rounds of a day was there all day: a restart costs a round.
 const ALL_DAY: u64 = 90;
 

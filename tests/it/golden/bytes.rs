@@ -65,7 +65,7 @@ fn messages(sample: &Sample) -> Vec<(&'static str, Message)> {
         round: Round(3),
         slot: Slot(2),
         weight: 2,
-        seal: 0,
+        seal: second.header.header.seal,
         forger: Some(sample.juror(3, 3).public()),
     };
     let headers = vec![first.header.clone(), second.header.clone()];

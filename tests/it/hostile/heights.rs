@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::machine::sync::WINDOW_MAX;
+use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::types::block::{genesis, messages_root};
 use hypernode_core::types::clock::{Height, Round, Slot};
 use hypernode_core::types::hash::BlockHash;
@@ -83,7 +84,8 @@ fn promise(attack: &Attack<'_>, key: &SecretKey) -> (Stranger, u32, Point) {
     let hash = BlockHash(any_hash("far"));
     let point = Point { height: Height(MILLION), hash };
     let (round, slot) = (Round(ROUNDS), Slot(0));
-    let tip = Tip { point, round, slot, weight: MILLION, seal: 0, forger: None };
+    let seal = Anchor::genesis(attack.network()).seal;
+    let tip = Tip { point, round, slot, weight: MILLION, seal, forger: None };
     stranger.send(&Message::Tip(tip));
     let find = stranger.hear(|message| matches!(message, Message::Find { .. })).unwrap();
     let Message::Find { request, .. } = find else { unreachable!("it is one") };

@@ -292,7 +292,8 @@ pub fn seal() -> impl Strategy<Value = Seal> {
 }
 
 fn tip() -> impl Strategy<Value = Tip> {
-    (point(), number(), slot(), number(), number(), option::of(key())).prop_map(
+    let seal = (number(), hash()).prop_map(|(index, checkpoint)| SealRef { index, checkpoint });
+    (point(), number(), slot(), number(), seal, option::of(key())).prop_map(
         |(point, round, slot, weight, seal, forger)| {
             let round = Round(round);
             Tip { point, round, slot, weight, seal, forger }

@@ -6,7 +6,8 @@
 //!
 //! A network can split into two halves that seal different blocks. Nobody would notice if each only asked the other for
 //! newer seals. So each question begins with our own newest seal, and a peer that has another one for this index shows the
-//! conflict.
+//! conflict. Perhaps neither half can seal or forge anything more. So a peer is also asked when its tip shows another seal
+//! for the index of ours.
 //!
 //! The halves can also end up with different voters. Then we cannot verify the peer's newest certificates, because we do not
 //! know who its voters are. So we ask again, each time going back twice as far, until we reach the last seal that both
@@ -19,11 +20,10 @@ use super::{Certificates, Conflict, SealClass, SealVerdict};
 use crate::machine::event::PeerId;
 use crate::machine::event_context::{Consumer, EventContext};
 use crate::machine::peers::{Peers, answer_ms};
-use crate::machine::tables::{self, Reader, Table};
+use crate::machine::tables::{self, Table};
 use crate::types::clock::Monotonic;
 use crate::types::codec;
 use crate::types::message::{ByeReason, Message, SEALS_BYTES_MAX, SEALS_MAX};
-use crate::types::point::SealRef;
 use crate::types::seal::{Seal, Step};
 
 /// Seals checked in one event, however few signatures they have: each costs a hash over the registry and voters it brings.
@@ -41,9 +41,6 @@ pub struct Fetch {
     page: Option<Page>,
     /// Peers that are not asked until then.
     passed_over: BTreeMap<PeerId, Monotonic>,
-    /// Peers that have shown a block which names another seal than ours for its index: to be asked, although they show no
-    /// newer seal.
-    disagreeing: BTreeSet<PeerId>,
     /// Members whom we need not ask for the certificate of a listed checkpoint: we have asked them, or lacked none when they came.
     asked_for_listed: BTreeSet<PeerId>,
     /// How many of our own seals a question to this peer asks for again; 1 for all others.
@@ -99,7 +96,6 @@ impl Fetch {
             request: None,
             page: None,
             passed_over: BTreeMap::new(),
-            disagreeing: BTreeSet::new(),
             asked_for_listed: BTreeSet::new(),
             overlaps: BTreeMap::new(),
             sources: BTreeMap::new(),
@@ -149,24 +145,9 @@ impl Certificates {
         self.fetch.wake();
     }
 
-    /// A peer shows a block that names this seal. If it is another one than ours, the network may have split. Perhaps
-    /// neither half can seal anything more; then they never show each other a newer seal, and we would never ask. So this
-    /// peer is asked all the same.
-    pub fn named(&mut self, from: PeerId, seal: &SealRef, db: &dyn Reader) {
-        let held = self.held(seal.index, db).filter(|_| seal.index > 0);
-        let other = held.is_some_and(|held| held.seal() != *seal);
-        if other
-            && !self.fetch.passed_over.contains_key(&from)
-            && self.fetch.disagreeing.insert(from)
-        {
-            self.fetch.wake();
-        }
-    }
-
     /// A peer is gone. Returns whether it owed an answer.
     pub fn disconnected(&mut self, peer: PeerId) -> bool {
         self.fetch.passed_over.remove(&peer);
-        self.fetch.disagreeing.remove(&peer);
         self.fetch.asked_for_listed.remove(&peer);
         self.fetch.overlaps.remove(&peer);
         self.fetch.wake();
@@ -211,19 +192,19 @@ impl Certificates {
         }
     }
 
-    /// Asks a peer that shows a newer seal, or another one for an index of ours. False when there is no such peer.
+    /// Asks a peer that shows a newer seal, or another one for the index of ours. False when there is no such peer.
     fn ask(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> bool {
-        let fetch = &mut self.fetch;
-        let newer = peers.ready().filter_map(|peer| {
+        let (fetch, ours) = (&mut self.fetch, self.certified.seal());
+        let useful = peers.ready().filter_map(|peer| {
             let seal = peer.tip?.seal;
-            let of_use = seal > self.certified.index || fetch.disagreeing.contains(&peer.id);
+            let differs = seal.index == ours.index && seal.index > 0 && seal != ours;
+            let of_use = seal.index > ours.index || differs;
             let willing = of_use && !fetch.passed_over.contains_key(&peer.id);
             willing.then_some(peer.id)
         });
-        let newer: Vec<PeerId> = newer.collect();
-        let Some(peer) = peers.draw(&newer) else { return false };
-        let promised = peers.get(peer).and_then(|peer| peer.tip).map_or(0, |tip| tip.seal);
-        fetch.disagreeing.remove(&peer);
+        let useful: Vec<PeerId> = useful.collect();
+        let Some(peer) = peers.draw(&useful) else { return false };
+        let promised = peers.get(peer).and_then(|peer| peer.tip).map_or(0, |tip| tip.seal.index);
         let overlap = fetch.overlaps.get(&peer).copied().unwrap_or(1);
         // If our newest seal is a listed one without a certificate, peers do not have one either, and cannot send it again.
         let overlap = if self.is_certified { overlap } else { 0 };
@@ -235,7 +216,7 @@ impl Certificates {
     /// Asks each member once for the certificate of a listed checkpoint that we have taken without one.
     fn ask_for_listed(&mut self, ctx: &mut EventContext, peers: &Peers) {
         for peer in peers.ready().filter(|peer| peer.masternode) {
-            let is_up_to_date = peer.tip.is_some_and(|tip| tip.seal >= self.certified.index);
+            let is_up_to_date = peer.tip.is_some_and(|tip| tip.seal.index >= self.certified.index);
             if is_up_to_date && self.fetch.asked_for_listed.insert(peer.id) {
                 if let Some(index) = self.lacking_certificate(&ctx.db) {
                     return self.fetch.send(ctx, peer.id, index - 1, None);

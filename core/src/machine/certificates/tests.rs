@@ -19,7 +19,7 @@ use crate::types::clock::{Height, Round, Slot};
 use crate::types::hash::{BlockHash, Hash, hash};
 use crate::types::message::{ByeReason, Message, STATE_PART_BYTES, Tip};
 use crate::types::network::Network;
-use crate::types::point::Point;
+use crate::types::point::{Point, SealRef};
 use crate::types::seal::Seal;
 
 const FOUNDERS: u8 = 7;
@@ -139,8 +139,13 @@ impl Fixture {
         self.event(|test, ctx| test.certificates.add(ctx, seal.clone())).0
     }
 
+    /// A peer connects and shows a seal of this index that we do not know. Returns what we ask because of it.
+    fn join(&mut self, number: u8, index: u64) -> Option<(PeerId, u32, u64)> {
+        self.join_with(number, SealRef { index, checkpoint: Hash([0; 32]) })
+    }
+
     /// A peer connects and shows this seal. Returns what we ask because of it.
-    fn join(&mut self, number: u8, seal: u64) -> Option<(PeerId, u32, u64)> {
+    fn join_with(&mut self, number: u8, seal: SealRef) -> Option<(PeerId, u32, u64)> {
         let id = u64::from(number);
         let (_, sent) = self.event(|test, ctx| {
             assert!(test.builder.connect(&mut test.peers, ctx, id, number, true));
@@ -272,7 +277,7 @@ fn newcomer_fetches_all_seals_page_by_page() {
         assert_eq!(server.add(seal), SealVerdict::Added);
     }
     let mut test = Fixture::new(network());
-    test.join(2, 200);
+    test.join_with(2, line.last.seal());
     let mut pages = 0;
     while let Some((peer, number, after)) = test.question.take() {
         let (_, sent) = server.event(|_, ctx| serve::seals(ctx, peer, number, after));
@@ -382,6 +387,20 @@ fn halves_with_different_voters_find_their_last_common_seal() {
     let conflict = found.expect("both are well certified");
     assert_eq!((conflict.ruling, &conflict.other), (Ruling::Older, &other.seals[1]));
     assert_eq!(test.certificates.certified(), &line.last);
+}
+
+#[test]
+fn peer_is_asked_when_its_tip_shows_another_seal_for_the_index_of_ours() {
+    let mut test = Fixture::new(network());
+    let (mut line, mut other) = (Line::new(&test.builder), Line::new(&test.builder));
+    line.grow(&test.builder, 1, "a");
+    other.grow(&test.builder, 1, "b");
+    assert_eq!(test.add(&line.seals[0]), SealVerdict::Added);
+    assert_eq!(test.join_with(2, line.last.seal()), None, "it has the same");
+    let (peer, number, _) = test.join_with(3, other.last.seal()).expect("it has another one");
+    let (_, checked) = test.answer(peer, number, &other.seals);
+    assert_eq!(checked.conflict.map(|conflict| conflict.ruling), Some(Ruling::Halts));
+    assert_eq!(test.later(1), None, "it is not asked again at once");
 }
 
 #[test]

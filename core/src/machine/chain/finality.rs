@@ -35,7 +35,7 @@ use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic};
 use crate::types::hash::Hash;
 use crate::types::header::{Header, SignedHeader};
-use crate::types::point::Point;
+use crate::types::point::{Point, SealRef};
 
 /// Why this node must stop: two thirds of the voters have signed what its own rules contradict (§10).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -115,6 +115,11 @@ impl Chain {
     /// Index of the newest certified seal that this chain has been told of.
     pub fn certified_index(&self) -> u64 {
         self.finality.certified.index
+    }
+
+    /// The seal of that index.
+    pub fn certified_seal(&self) -> SealRef {
+        self.finality.certified.seal()
     }
 
     /// The newest seal that the best chain has to go through: certified, or listed in the network file.

@@ -126,7 +126,8 @@ impl Fixture {
         assert!(self.builder.connect(&mut self.peers, &mut ctx, id, number, true));
         let other = Point { height: Height(1), hash: BlockHash(Hash([1; 32])) };
         let point = if shares { self.chain.tip().point } else { other };
-        let tip = Tip { point, round: Round(0), slot: Slot(0), weight: 0, seal: 0, forger: None };
+        let seal = self.chain.certified_seal();
+        let tip = Tip { point, round: Round(0), slot: Slot(0), weight: 0, seal, forger: None };
         self.peers.peer_mut(PeerId(id)).expect("connected").tip = Some(tip);
     }
 }

@@ -4,11 +4,10 @@ use super::*;
 use crate::machine::event::PeerId;
 use crate::machine::fixture::{self, ChainBuilder, Disk, key};
 use crate::types::checkpoint::Registered;
+use crate::types::clock::DAY_MS;
 use crate::types::invitation::Voucher;
 use crate::types::key::SecretKey;
 use crate::types::name::Name;
-
-const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 
 /// The verdict on a request of dora.
 fn stands() -> JoinVerdict {

@@ -114,7 +114,7 @@ impl Sync {
                 let stands =
                     latest.is_some_and(|it| (it.point, it.seal) == (promised.point, promised.seal));
                 let next = chain.unproven(&ctx.db).map(|(_, next)| next.index);
-                let said = next.is_some_and(|index| promised.seal >= index);
+                let said = next.is_some_and(|index| promised.seal.index >= index);
                 return (stands && said).then_some((from, ByeReason::Promise));
             }
         }
@@ -150,7 +150,8 @@ impl Sync {
 /// Whether a peer with this tip may have the headers up to a certified or listed block. For a listed one the peer need not
 /// show the seal, because perhaps nobody has a certificate for it.
 fn leads_to(tip: &Tip, next: &Checkpoint, chain: &Chain) -> bool {
-    tip.point.height >= next.height && (tip.seal >= next.index || !chain.is_trusted_path_known())
+    tip.point.height >= next.height
+        && (tip.seal.index >= next.index || !chain.is_trusted_path_known())
 }
 
 /// The points of these headers, if each is the parent of the next and the first is a child of `above`. Otherwise nothing.

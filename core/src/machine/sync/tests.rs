@@ -18,7 +18,7 @@ use crate::types::block::{Block, genesis};
 use crate::types::clock::{Height, Monotonic, Round, Slot};
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::message::{ByeReason, HEADERS_MAX, Message, Tip};
-use crate::types::point::Point;
+use crate::types::point::{Point, SealRef};
 
 const SLOT_MS: u64 = 2_000;
 const ANSWER_MS: u64 = 4_000;
@@ -59,7 +59,8 @@ struct Fixture {
 }
 
 fn tip_at(point: Point, weight: u64) -> Tip {
-    Tip { point, round: Round(0), slot: Slot(0), weight, seal: 0, forger: None }
+    let seal = SealRef { index: 0, checkpoint: Hash([0; 32]) };
+    Tip { point, round: Round(0), slot: Slot(0), weight, seal, forger: None }
 }
 
 fn tip_of(blocks: &[Block]) -> Tip {

@@ -69,7 +69,7 @@ impl Server {
         let best = self.single_node.chain.tip();
         let (round, slot) = best.at.unwrap_or_default();
         let (point, weight) = (best.point, best.weight);
-        let seal = self.single_node.certificates.certified().index;
+        let seal = self.single_node.certificates.certified().seal();
         self.tip.unwrap_or(Tip { point, round, slot, weight, seal, forger: None })
     }
 
@@ -285,7 +285,7 @@ impl World {
 
     fn is_at(&self, tip: &Tip) -> bool {
         let chain = &self.node.chain;
-        chain.tip().point == tip.point && chain.sealed().seal.index == tip.seal
+        chain.tip().point == tip.point && chain.sealed().seal == tip.seal
     }
 
     /// Why peers were closed, but for being late with a ping.
@@ -485,13 +485,14 @@ fn peer_that_shows_seals_and_blocks_that_it_lacks_does_not_stop_sync() {
     let mut world = World::new(Disk::default());
     let liar = Server::honest(single_node(3, 0));
     let nowhere = Point { height: Height(900), hash: BlockHash(Hash([9; 32])) };
-    let tip = Tip { seal: 900, point: nowhere, weight: 9_000, ..liar.tip() };
-    let honest = single_node(4, 0);
-    let goal = Server::honest(single_node(4, 0)).tip();
+    let mut tip = Tip { point: nowhere, weight: 9_000, ..liar.tip() };
+    tip.seal.index = 900;
+    let honest = Server::honest(single_node(4, 0));
+    let goal = honest.tip();
     world.join(1, Server { tip: Some(tip), ..liar });
     world.run(1_000, |_| false);
     assert_eq!(world.blamed(), [], "perhaps its newest seals are listed ones");
-    world.join(2, Server::honest(honest));
+    world.join(2, honest);
     assert!(world.run(60_000, |world| world.is_at(&goal)));
     assert_eq!(world.node.certificates.certified().index, 4);
     // Whether it is asked for the blocks of the fourth is a matter of lot.

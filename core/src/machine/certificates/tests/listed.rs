@@ -69,14 +69,15 @@ fn certificate_of_a_listed_checkpoint_is_fetched_afterwards_and_served_to_newcom
     let mut forged = line.seals.clone();
     forged[0].certificate.view += 1;
     for (member, answer, served) in [(2, &[][..], 0), (3, &forged, 0), (4, &line.seals, 1)] {
-        let (peer, number, after) = test.join(member, 1).expect("each member is asked");
+        let (peer, number, after) =
+            test.join_with(member, line.last.seal()).expect("each member is asked");
         assert_eq!((peer, after), (PeerId(member.into()), 0));
         test.answer(peer, number, answer);
         assert_eq!(test.later(60_000), None, "but only once");
         let (_, sent) = test.event(|_, ctx| serve::seals(ctx, PeerId(9), 1, 0));
         assert!(matches!(&sent[0].1, Message::Seals { seals, .. } if seals.len() == served));
     }
-    assert_eq!(test.join(5, 1), None);
+    assert_eq!(test.join_with(5, line.last.seal()), None);
 }
 
 #[test]

@@ -96,7 +96,7 @@ fn second_certificate_for_the_newest_seal_halts_the_node() {
     let (mut one, mut other, blocks) = parted();
     let theirs = *one.certificates.certified();
     let ours = other.seal();
-    // Who shows no newer seal is not asked for any.
+    // The other half has gone on.
     one.round(100_000, &[0], &ALL);
     one.seal();
     let mut world = World::new(other.disk);
@@ -121,23 +121,11 @@ fn second_certificate_for_the_newest_seal_halts_the_node() {
 fn halves_with_different_newest_seals_both_halt_although_neither_can_seal() {
     let (one, mut other, _) = parted();
     other.seal();
-    let now = at(&network(), 0);
-    let (round, _) = network().clock.at(now.wall).expect("after the origin");
-    let theirs = one.forge((round, Slot(0)), Vec::new(), 1);
-    let common = single_node(5, 0).forge((round, Slot(0)), Vec::new(), 1);
     let mut world = World::new(other.disk);
-    let peer = world.join(1, Server::honest(one));
+    world.join(1, Server::honest(one));
     world.run(5_000, |_| false);
-    // A seal that we have says nothing.
-    world.receive(peer, Message::NewBlock { header: common.header, ids: Vec::new() });
-    world.run(5_000, |_| false);
-    assert!(world.node.status(now).halt.is_none(), "nobody has shown a newer seal");
-    world.receive(peer, Message::NewBlock { header: theirs.header, ids: Vec::new() });
-    world.run(5_000, |_| false);
-    assert!(
-        world.node.status(now).halt.is_some(),
-        "it has asked for the seal that the block names"
-    );
+    let status = world.node.status(at(&network(), world.ms));
+    assert!(status.halt.is_some(), "it has asked for the seal that the tip shows");
     assert!(world.disk.entries.keys().any(|(table, _)| *table == Table::Halt));
     assert_eq!(world.blamed(), []);
 }
