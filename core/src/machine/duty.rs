@@ -50,9 +50,8 @@ use expected::Expected;
 /// We try to forge from the first of these parts of our slot until the second, in percent (§8).
 const FROM_PERCENT: u64 = 10;
 const UNTIL_PERCENT: u64 = 80;
-/// When we know headers of a better chain, we wait for their bodies up to this part of our slot, and no longer. A header
-/// costs its juror nothing: a third of the jurors could show headers without bodies at every slot, and keep all others from
-/// forging (`docs/adr/0011-patience-of-a-juror.md`).
+/// Up to this part of our slot, and no longer, we wait for the bodies of a better chain, and for peers to share our tip. A hostile
+/// juror can see to it that neither ever happens (`docs/adr/0011-patience-of-a-juror.md`, `0029-forging-although-tips-differ.md`).
 const PATIENCE_PERCENT: u64 = 50;
 /// A try that failed is repeated after this part of the slot.
 const RETRY_PERCENT: u64 = 5;
@@ -399,9 +398,9 @@ fn may_forge(now: Now, inputs: &ForgeInputs, at: (Round, Slot)) -> Result<(), Mi
     if connected < least {
         return Err(MissReason::Peers);
     }
-    // With half of the others on our tip we are a majority, since we are on it, too. If we asked for more, one member of three could stop
-    // the other two by showing another tip.
-    if sharing < least || sharing * 2 < connected {
+    // With half of the others on our tip we are a majority, since we are on it, too. In the second half of the slot we forge
+    // all the same: tips can differ for good, and then only a new block brings the nodes together.
+    if patient && (sharing < least || sharing * 2 < connected) {
         return Err(MissReason::TipsDiffer);
     }
     Ok(())

@@ -145,7 +145,8 @@ pub enum MissReason {
     Behind,
     /// Too few HNs connected.
     Peers,
-    /// More than half of the connected members were on another tip.
+    /// Most connected members were on another tip. That holds us up in the first half of the slot only, so the node did not get to
+    /// run in the second.
     TipsDiffer,
     /// Too few messages, or from too few senders.
     Messages,

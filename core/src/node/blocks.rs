@@ -101,7 +101,10 @@ impl Node {
             }
             HeaderVerdict::Known => {
                 let lacks = self.chain.entry(&point.hash).is_some_and(|entry| !entry.stored);
-                if lacks && !self.relay.is_pending(&point.hash) {
+                // Sync takes any number of headers for a slot if a peer says that its chain goes on above them. Their bodies
+                // would fill our disk, so sync alone fetches them, and only for a better chain.
+                let is_surplus = !is_wanted && self.chain.blocks_of_slot(header) > 2;
+                if lacks && !is_surplus && !self.relay.is_pending(&point.hash) {
                     self.complete(ctx, block);
                 }
             }

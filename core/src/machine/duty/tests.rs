@@ -171,7 +171,7 @@ fn dial(test: &mut Fixture) {
 }
 
 #[test]
-fn one_member_of_three_cannot_stop_the_others_by_showing_another_tip() {
+fn one_member_of_three_cannot_delay_the_others_by_showing_another_tip() {
     // Five founders, so that this one cannot seal alone. Two of the others are on its dial list.
     let mut test = Fixture::among(5, &[]);
     let list = [2, 3].map(|it| Target::at(fixture::key(it).public(), None));
@@ -232,7 +232,7 @@ type Case =
 
 #[test]
 fn each_reason_keeps_the_node_from_forging() {
-    let cases: [Case; 9] = [
+    let cases: [Case; 7] = [
         ("peers", &[("forge_peers_min = 0", "forge_peers_min = 1")], 5, dial, MissReason::Peers),
         ("messages", &[("messages_min = 0", "messages_min = 1")], 1, |_| {}, MissReason::Messages),
         ("senders", &[("senders_min = 0", "senders_min = 1")], 1, |_| {}, MissReason::Messages),
@@ -250,14 +250,6 @@ fn each_reason_keeps_the_node_from_forging() {
             |test| test.distrust = Some(ClockDistrust::Stepped),
             MissReason::Clock(ClockDistrust::Stepped),
         ),
-        ("most on another tip", &[], 5, |test| share_tip(test, 1), MissReason::TipsDiffer),
-        (
-            "fewer share the tip than must",
-            &[("forge_peers_min = 0", "forge_peers_min = 4")],
-            5,
-            |test| share_tip(test, 3),
-            MissReason::TipsDiffer,
-        ),
         ("a seal without its block", &[], 1, behind, MissReason::Behind),
         ("a block of a later slot", &[], 1, taken, MissReason::SlotTaken),
     ];
@@ -273,6 +265,18 @@ fn each_reason_keeps_the_node_from_forging() {
             assert_eq!(test.why(), Some(expected), "{name}");
         }
         assert_eq!(test.duty.status(Timestamp(0), &test.builder.network, &test.chain).missed, 1);
+    }
+}
+
+#[test]
+fn other_tips_hold_a_juror_up_in_the_first_half_of_its_slot_only() {
+    let all_must_share = [("forge_peers_min = 0", "forge_peers_min = 4")];
+    for (edits, sharing) in [(&[][..], 1), (&all_must_share, 3)] {
+        let mut test = Fixture::among(5, edits);
+        share_tip(&mut test, sharing);
+        let start = u64::from(own_slot(&test).0) * SLOT_MS;
+        assert!(test.tick(start + 4_999).0.is_none(), "{sharing}");
+        assert!(test.tick(start + 5_000).0.is_some(), "{sharing}");
     }
 }
 

@@ -5,9 +5,12 @@ use super::*;
 use crate::machine::discovery::DialFailure;
 use crate::machine::fixture::ChainBuilder;
 use crate::machine::limits::Limits;
-use crate::machine::note::MissReason;
 use crate::machine::status::Status;
+use crate::machine::tables::Overlay;
+use crate::types::block::messages_root;
 use crate::types::evidence::OffenceKind;
+use crate::types::hash::TxId;
+use crate::types::header::{Header, SignedHeader};
 use crate::types::message::Message;
 use crate::types::seal::Vote;
 
@@ -53,13 +56,34 @@ impl Line {
             line.nodes.push(Node::open(setup, line.now(), disk).expect("the disk is empty"));
         }
         line.run(500);
+        line.connect_offender(MIDDLE);
+        line
+    }
+
+    fn connect_offender(&mut self, index: usize) {
         let (endpoint, channel) = (fixture::endpoint(OFFENDER), Hash([9; 32]));
         let connected = Event::Connected { peer: STRANGER, endpoint, dialled: false, channel };
-        line.deliver(MIDDLE, connected);
+        self.deliver(index, connected);
         let hello =
-            ChainBuilder::new(line.network.clone()).hello(&fixture::key(OFFENDER), channel, false);
-        line.say(Message::Hello(hello));
-        line
+            ChainBuilder::new(self.network.clone()).hello(&fixture::key(OFFENDER), channel, false);
+        self.say_to(index, Message::Hello(hello));
+    }
+
+    /// Runs into the offender's first slot. Returns so many blocks for it, the best first.
+    fn blocks_of_offender(&mut self, count: u64) -> Vec<SignedHeader> {
+        let offender = self.network.address_of(&fixture::key(OFFENDER).public());
+        let slots = (0..3).flat_map(|round| (1..5).map(move |slot| (Round(round), Slot(slot))));
+        let plan = |round| self.nodes[MIDDLE].chain.plan(round);
+        let mut its = slots.filter(|(round, slot)| plan(*round).juror(*slot) == Some(&offender));
+        let (round, slot) = its.next().expect("a fourth of the tickets are its");
+        let start = self.network.clock.start_of(round, slot).0;
+        self.run(start + 100 - self.now_ms);
+        let builder = ChainBuilder::new(self.network.clone());
+        let chain = &self.nodes[MIDDLE].chain;
+        let block = |ms| builder.block(chain.tip(), chain.state(), (round, slot), Vec::new(), ms);
+        let mut headers: Vec<SignedHeader> = (1..=count).map(|ms| block(ms).header).collect();
+        headers.sort_by_key(SignedHeader::hash);
+        headers
     }
 
     fn now(&self) -> Now {
@@ -69,9 +93,13 @@ impl Line {
 
     /// The offender says something to the middle.
     fn say(&mut self, message: Message) {
+        self.say_to(MIDDLE, message);
+    }
+
+    fn say_to(&mut self, index: usize, message: Message) {
         let bytes = u32::try_from(message.to_frame().len()).expect("short");
         let message = Rc::new(message);
-        self.deliver(MIDDLE, Event::Received { peer: STRANGER, message, bytes });
+        self.deliver(index, Event::Received { peer: STRANGER, message, bytes });
     }
 
     fn deliver(&mut self, index: usize, event: Event) {
@@ -165,10 +193,14 @@ impl Line {
             assert!(sealed.seal.index > 0, "three of four are enough");
             assert!(sealed.state.penalties.iter().any(|it| it.address == address));
             assert_eq!(self.status(index).tip, self.status(0).tip);
-            let recent = self.status(index).duties.recent;
-            assert!(recent.iter().all(|it| it.missed != Some(MissReason::TipsDiffer)));
+            assert_eq!(self.status(index).duties.missed, 0, "node {index}");
         }
     }
+}
+
+/// Announces a block without messages.
+fn announcement(header: &SignedHeader) -> Message {
+    Message::NewBlock { header: header.clone(), ids: Vec::new() }
 }
 
 #[test]
@@ -194,21 +226,9 @@ fn both_votes_of_an_equivocation_reach_a_node_that_saw_neither() {
 #[test]
 fn second_block_of_a_slot_reaches_a_node_that_saw_only_the_first() {
     let mut line = Line::new();
-    let offender = line.network.address_of(&fixture::key(OFFENDER).public());
-    let slots = (0..3).flat_map(|round| (1..5).map(move |slot| (Round(round), Slot(slot))));
-    let plan = |round| line.nodes[MIDDLE].chain.plan(round);
-    let mut its = slots.filter(|(round, slot)| plan(*round).juror(*slot) == Some(&offender));
-    let (round, slot) = its.next().expect("a fourth of the tickets are its");
-    let start = line.network.clock.start_of(round, slot).0;
-    line.run(start + 100 - line.now_ms);
-    let builder = ChainBuilder::new(line.network.clone());
-    let chain = &line.nodes[MIDDLE].chain;
-    let block = |ms| builder.block(chain.tip(), chain.state(), (round, slot), Vec::new(), ms);
-    // The lower hash stays the tip.
-    let mut blocks = [block(1), block(2)];
-    blocks.sort_by_key(|block| block.header.hash());
-    let tip = blocks[0].header.point();
-    let shown = blocks.map(|it| Message::NewBlock { header: it.header, ids: Vec::new() });
+    let blocks = line.blocks_of_offender(2);
+    let (tip, round) = (blocks[0].point(), blocks[0].header.round);
+    let shown: Vec<Message> = blocks.iter().map(announcement).collect();
     line.say(shown[0].clone());
     assert!(line.evidence(MIDDLE).is_empty());
     assert_eq!(line.status(END).tip, line.status(MIDDLE).tip);
@@ -220,4 +240,37 @@ fn second_block_of_a_slot_reaches_a_node_that_saw_only_the_first() {
     let seen = line.nodes[END].peers.peer_mut(PeerId(2)).and_then(|peer| peer.tip);
     assert_eq!(seen.map(|seen| seen.point), Some(tip), "the other one is not the middle's tip");
     line.ends_in_a_penalty(OffenceKind::Blocks { round });
+}
+
+/// The ends are given two headers whose messages never come, and so have no room for the real block, which the middle follows.
+#[test]
+fn juror_cannot_stop_the_network_by_giving_nodes_different_blocks_for_its_slot() {
+    let mut line = Line::new();
+    let real = line.blocks_of_offender(1).remove(0);
+    for end in [0, END] {
+        line.connect_offender(end);
+        for byte in [1, 2] {
+            let ids = vec![TxId(Hash([byte; 32]))];
+            let header = Header { messages_root: messages_root(&ids), ..real.header.clone() };
+            let header = header.sign(&fixture::key(OFFENDER), &line.network, &line.verifier);
+            line.say_to(end, Message::NewBlock { header, ids });
+        }
+    }
+    line.say(announcement(&real));
+    let is_followed = |index| line.status(index).tip.point == real.point();
+    assert_eq!([0, MIDDLE, END].map(is_followed), [false, true, false]);
+    line.ends_in_a_penalty(OffenceKind::Blocks { round: real.header.round });
+}
+
+/// Otherwise one slot would be enough to fill a disk.
+#[test]
+fn surplus_block_is_not_stored_just_because_sync_has_taken_its_header() {
+    let mut line = Line::new();
+    let blocks = line.blocks_of_offender(3);
+    blocks[..2].iter().for_each(|header| line.say(announcement(header)));
+    let (now, db) = (line.now(), Overlay::new(&line.disks[MIDDLE]));
+    line.nodes[MIDDLE].chain.add_header(now, Rc::new(blocks[2].clone()), true, &db);
+    line.say(announcement(&blocks[2]));
+    let stored = |it: &SignedHeader| Some(line.nodes[MIDDLE].chain.entry(&it.hash())?.stored);
+    assert_eq!(blocks.iter().map(stored).collect::<Vec<_>>(), [true, true, false].map(Some));
 }
