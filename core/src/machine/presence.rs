@@ -53,6 +53,9 @@ pub const AHEAD_MS: u64 = 60_000;
 /// How many searches we take from one member in a minute, counting those that it passes on. Otherwise a hostile member could keep all
 /// others busy with life signs.
 const SEARCHES_MAX: u32 = 256;
+/// How many life signs of one member we pass on in a minute, apart from answers to searches and those that end an absence. Their dates
+/// are no limit: a member can sign millions for the past.
+const NEWS_MAX: u32 = 12;
 const MINUTE_MS: u64 = 60_000;
 
 /// Our secret key, our network, and the verifier of signatures.
@@ -68,8 +71,8 @@ pub struct Presence {
     signed: Option<LifeSign>,
     /// Whether a client of this node can send messages to owners.
     can_tell: bool,
-    /// For each member, when the present minute of its limit began, and how many searches it has sent since then.
-    searches: BTreeMap<PublicKey, (Monotonic, u32)>,
+    /// The searches that each member has sent lately.
+    searches: BTreeMap<PublicKey, PerMinute>,
     /// When `tick` was last called.
     ticked_at: Monotonic,
     /// `Peers::changes` at the last look, and when to look again in any case.
@@ -86,6 +89,15 @@ struct Member {
     seen_at: Option<Timestamp>,
     /// When we last sent or passed on a search for it. Then we pass its next life sign on.
     passed_on: Option<Monotonic>,
+    /// Its life signs that we have passed on lately.
+    news: PerMinute,
+}
+
+/// Counts how often something happens in a minute, which begins with the first time.
+#[derive(Debug, Default)]
+struct PerMinute {
+    until: Monotonic,
+    count: u32,
 }
 
 /// A member that is missing. It may still turn out to be online.
@@ -356,7 +368,10 @@ impl Presence {
             Some(held) => !says_the_same(held),
             None => sign.is_leaving || sign.can_tell,
         };
-        let is_news = is_sought || member.absence.is_some() || has_changed;
+        let is_back = !sign.is_leaving && member.absence.is_some_and(|it| sign.at >= it.since);
+        let is_news = member.absence.is_some() || has_changed;
+        let passes_on =
+            is_sought || is_back || is_news && member.news.count(ctx.now.mono) <= NEWS_MAX;
         member.sign = Some(*sign);
         if !sign.is_leaving {
             self.found(ctx, &sign.member, sign.at);
@@ -367,7 +382,7 @@ impl Presence {
             member.absence = Some(Absence::after_goodbye(ctx.now));
             self.due = Monotonic(0);
         }
-        if is_news {
+        if passes_on {
             send_to_all(ctx, peers, Some(from), WatchMessage::LifeSign(*sign));
         }
         true
@@ -416,10 +431,19 @@ impl Presence {
     }
 
     fn may_search(&mut self, now: Monotonic, from: PublicKey) -> bool {
-        self.searches.retain(|_, (began, _)| now < began.plus(MINUTE_MS));
-        let (_, count) = self.searches.entry(from).or_insert((now, 0));
-        *count += 1;
-        *count <= SEARCHES_MAX
+        self.searches.retain(|_, searches| now < searches.until);
+        self.searches.entry(from).or_default().count(now) <= SEARCHES_MAX
+    }
+}
+
+impl PerMinute {
+    /// Counts one more, and returns how many there are in this minute.
+    fn count(&mut self, now: Monotonic) -> u32 {
+        if now >= self.until {
+            *self = PerMinute { until: now.plus(MINUTE_MS), count: 0 };
+        }
+        self.count = self.count.saturating_add(1);
+        self.count
     }
 }
 

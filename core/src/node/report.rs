@@ -19,7 +19,6 @@ use crate::rules::proof::Proof;
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot};
-use crate::types::decision::Decision;
 use crate::types::hash::TxId;
 use crate::types::key::PublicKey;
 use crate::types::network::{Listed, Parameter};
@@ -223,15 +222,7 @@ impl Node {
             let since = Some(self.network.clock.start_of(first, Slot(0)));
             return Some(UpdateStatus { parameter, since });
         }
-        let wanted = state.ballots.iter().flat_map(|ballot| &ballot.choices);
-        let unknown = wanted.filter_map(|choice| match choice.decision {
-            Decision::Set(setting) => Some(setting.parameter),
-            Decision::Admit { .. }
-            | Decision::Drop { .. }
-            | Decision::Void { .. }
-            | Decision::Unvoid { .. } => None,
-        });
-        let parameter = unknown.max().filter(|number| *number >= self.network.parameters_known)?;
+        let parameter = state.unknown_parameter_wanted(&self.network)?;
         Some(UpdateStatus { parameter, since: None })
     }
 

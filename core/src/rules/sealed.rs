@@ -19,6 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::rules::beacon;
 use crate::rules::decisions::{Ballot, Decided};
 use crate::rules::figures::Figures;
+use crate::rules::quorum::Electorate;
 use crate::types::address::Address;
 use crate::types::block::genesis;
 use crate::types::checkpoint::{
@@ -219,6 +220,24 @@ impl SealedState {
     pub fn unknown_parameter(&self, network: &Network) -> Option<u16> {
         let mut numbers = self.later_parameters.iter().map(|setting| setting.parameter);
         numbers.find(|number| *number >= network.parameters_known)
+    }
+
+    /// The number of a parameter that this version does not know, if more than a third of the voters' weight votes for such ones. Fewer
+    /// may all be hostile, and must not be able to tell every owner to update.
+    pub fn unknown_parameter_wanted(&self, network: &Network) -> Option<u16> {
+        let unknown = |ballot: &Ballot| {
+            let numbers = ballot.choices.iter().filter_map(|choice| {
+                let Decision::Set(setting) = choice.decision else { return None };
+                Some(setting.parameter).filter(|number| *number >= network.parameters_known)
+            });
+            numbers.max()
+        };
+        let wanted = || self.ballots.iter().filter_map(|it| Some((it.member, unknown(it)?)));
+        let parameter = wanted().map(|(_, number)| number).max()?;
+        let voters = Electorate::new(&self.voters);
+        let weights =
+            wanted().filter_map(|(member, _)| Some(voters.weight(voters.position(&member)?)));
+        voters.is_third(weights.sum()).then_some(parameter)
     }
 
     /// Whether a masternode may have messages in blocks. All members may, but for those whom the other members have dropped or voided and

@@ -1,6 +1,7 @@
 //! Members decide who belongs to their network, and its parameters (`docs/protocol.md` §5).
 
-use hypernode_core::rules::decisions::{Ballots, Decided, cast, decide};
+use hypernode_core::rules::decisions::{Ballot, Ballots, Choice, Decided, cast, decide};
+use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::{Registered, Voter};
 use hypernode_core::types::clock::Round;
@@ -288,4 +289,21 @@ fn parameter_of_a_later_version_is_taken_in_as_it_is() {
     assert_eq!(village.decided.later_parameters, sorted);
     let more = [Setting { parameter: 999, value: 1 }, Setting { parameter: first, value: 1 }];
     assert_eq!(village.set(&more), [false, true], "there is no room for another one");
+}
+
+#[test]
+fn owners_are_told_to_update_only_when_more_than_a_third_wants_an_unknown_parameter() {
+    let Village { network, voters, .. } = Village::new(6);
+    let mut state = Anchor::genesis(&network).state;
+    state.voters = voters;
+    let mut vote = |member: u8, parameter: u16| {
+        let decision = Decision::Set(Setting { parameter, value: 1 });
+        let choices = vec![Choice { decision, since: Round(1) }];
+        state.ballots.push(Ballot { member: key(member).public(), choices });
+        state.unknown_parameter_wanted(&network)
+    };
+    assert_eq!([vote(1, 99), vote(2, 99)], [None, None]);
+    assert_eq!(vote(3, 0), None, "this one is known");
+    assert_eq!(vote(7, 99), None, "no voter");
+    assert_eq!(vote(4, 99), Some(99));
 }

@@ -1,5 +1,5 @@
-//! What somebody signed twice becomes known to those who have seen only one of the two: three nodes in a line, and a
-//! fourth founder, who talks to the one in the middle.
+//! A member that contradicts itself: three nodes in a line, and a fourth founder, who talks to the one in the middle. What it has
+//! signed twice must become known to all, and must not hold anybody up.
 
 use super::*;
 use crate::machine::discovery::DialFailure;
@@ -13,6 +13,7 @@ use crate::types::hash::TxId;
 use crate::types::header::{Header, SignedHeader};
 use crate::types::message::Message;
 use crate::types::seal::Vote;
+use crate::types::watch::{LifeSign, WatchMessage};
 
 const OFFENDER: u8 = 4;
 const MIDDLE: usize = 1;
@@ -273,4 +274,18 @@ fn surplus_block_is_not_stored_just_because_sync_has_taken_its_header() {
     line.say(announcement(&blocks[2]));
     let stored = |it: &SignedHeader| Some(line.nodes[MIDDLE].chain.entry(&it.hash())?.stored);
     assert_eq!(blocks.iter().map(stored).collect::<Vec<_>>(), [true, true, false].map(Some));
+}
+
+/// A member that says ever new things of itself must not make honest nodes close each other for flooding.
+#[test]
+fn few_of_many_backdated_life_signs_are_passed_on() {
+    let mut line = Line::new();
+    let before = line.sent.len();
+    for second in 1..=100 {
+        let identity = (&fixture::key(OFFENDER), &*line.network, &line.verifier);
+        let sign = LifeSign::sign(identity, Timestamp(second * 1_000), false, second % 2 == 1);
+        line.say(Message::Watch(Box::new(WatchMessage::LifeSign(sign))));
+    }
+    let passed_on = line.sent[before..].iter().filter(|it| matches!(it, Message::Watch(_)));
+    assert_eq!(passed_on.count(), 1 + 12, "the first one answers the search for it");
 }
