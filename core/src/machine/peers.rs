@@ -169,7 +169,8 @@ impl Peers {
         self.changes
     }
 
-    /// A connection stands: greets. When too many have not said yet who they are, one of them gives way.
+    /// A connection stands. The side that has accepted it greets first. When too many have not said yet who they are, one of them
+    /// gives way.
     pub fn connected(
         &mut self,
         ctx: &mut EventContext,
@@ -186,10 +187,15 @@ impl Peers {
         if !dialled {
             self.accepted_at.insert(endpoint.family(), ctx.now.mono);
         }
-        if is_probe || !self.make_room(ctx, id) {
-            return;
+        if !is_probe && self.make_room(ctx, id) && !dialled {
+            self.send_hello(ctx, id);
         }
-        let hello = Hello::sign(&self.key, &self.network.id(), (&channel, dialled), &self.verifier);
+    }
+
+    fn send_hello(&self, ctx: &mut EventContext, id: PeerId) {
+        let Some(peer) = self.peers.get(&id) else { return };
+        let connection = (&peer.channel, peer.dialled);
+        let hello = Hello::sign(&self.key, &self.network.id(), connection, &self.verifier);
         ctx.out.send(id, Message::Hello(hello));
     }
 
@@ -212,9 +218,13 @@ impl Peers {
             self.probe_greeted(ctx, id, hello);
             return false;
         }
+        let dialled = peer.dialled;
         if let Err(reason) = self.check_hello(id, hello) {
             self.close(ctx, id, reason);
             return false;
+        }
+        if dialled {
+            self.send_hello(ctx, id);
         }
         let address = self.network.address_of(&hello.key);
         let masternode = self.is_member(&address, state);
@@ -418,20 +428,21 @@ impl Peers {
         if self.bans.contains(&hello.key) {
             return Err(ByeReason::Banned);
         }
+        // Whoever holds an address that we dial can pass our bytes on to any node. If that node got our hello, it would replace our
+        // direct connection by one that the holder can delay or cut.
+        if peer.dialled && self.keys.contains_key(&hello.key) {
+            return Err(ByeReason::Duplicate);
+        }
         Ok(())
     }
 
-    /// Which of two connections to one key is closed. Two nodes may dial each other at the same moment, and see the two hellos in
-    /// different order. If each kept the first, both connections could be closed. So both keep the one dialled by the node with
-    /// the lower key. If one node has dialled both, the older one is closed: it may be left over from before a restart.
+    /// Which of two connections to one key is closed, of which the peer has dialled the new one. Two nodes may dial each other at
+    /// the same moment, and see the two hellos in different order. If each kept the first, both connections could be closed. So both
+    /// keep the one dialled by the node with the lower key. If the peer has dialled both, the older one is closed: it may be left
+    /// over from before a restart.
     fn surplus(&self, new: PeerId, old: PeerId, key: &PublicKey) -> PeerId {
-        let dialled = |id: &PeerId| self.peers.get(id).is_some_and(|peer| peer.dialled);
-        if dialled(&new) == dialled(&old) {
-            return old;
-        }
-        // We have dialled one, the peer the other. The new one stays if the node with the lower key has dialled it.
-        let ours_stays = self.own < *key;
-        if dialled(&new) == ours_stays { old } else { new }
+        let is_ours = self.peers.get(&old).is_some_and(|peer| peer.dialled);
+        if is_ours && self.own < *key { new } else { old }
     }
 
     fn add_ban(&mut self, ctx: &mut EventContext, peer: &Peer, reason: ByeReason) {

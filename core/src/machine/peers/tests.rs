@@ -166,13 +166,13 @@ fn connection_dialled_by_the_lower_key_stays_when_there_are_two() {
     let own = fixture::key(1).public();
     for number in 2..=9 {
         let ours_stays = own < fixture::key(number).public();
-        for (first, second) in [(true, false), (false, true), (true, true), (false, false)] {
+        for we_dialled_first in [true, false] {
             let mut test = Fixture::new(&[]);
-            assert_eq!(test.connect(0, 1, number, first), []);
-            let closed = test.connect(1, 2, number, second);
-            // Of two dialled by one side the older goes: it may be what is left of a node that restarted.
-            let goes = if first == second || second == ours_stays { 1 } else { 2 };
-            assert_eq!(closed, [(goes, ByeReason::Duplicate)], "{number}: {first}, {second}");
+            assert_eq!(test.connect(0, 1, number, we_dialled_first), []);
+            let closed = test.connect(1, 2, number, false);
+            // Of two that the peer has dialled the older goes: it may be what is left of a node that restarted.
+            let goes = if we_dialled_first && ours_stays { 2 } else { 1 };
+            assert_eq!(closed, [(goes, ByeReason::Duplicate)], "{number}: {we_dialled_first}");
             let ready: Vec<u64> = test.peers.ready().map(|peer| peer.id.0).collect();
             assert_eq!(ready, [3 - goes]);
             assert_eq!(test.peers.keys.len(), 1);
@@ -360,6 +360,21 @@ fn banned_peer_is_refused_until_its_ban_is_over() {
     test.connect(500_000, 3, 3, false);
     test.at(500_001, |_, peers, ctx| peers.disconnected(ctx, PeerId(3), Fault::Malformed));
     assert_eq!(test.connect(500_002, 4, 3, false), [(4, ByeReason::Banned)]);
+}
+
+#[test]
+fn dial_that_leads_to_a_connected_member_ends_before_that_member_learns_who_we_are() {
+    for we_dialled_first in [false, true] {
+        let mut test = Fixture::new(&[]);
+        test.connect(0, 1, 2, we_dialled_first);
+        let (_, effects) =
+            test.at(1, |builder, peers, ctx| builder.connect(peers, ctx, 2, 2, true));
+        let bye = Message::Bye(ByeReason::Duplicate);
+        let says_more =
+            |it: &Effect| matches!(it, Effect::Send { message, .. } if **message != bye);
+        assert!(!effects.iter().any(says_more), "{effects:?}");
+        assert_eq!(test.peers.member(&fixture::key(2).public()), Some(PeerId(1)));
+    }
 }
 
 #[test]

@@ -13,7 +13,7 @@ pub const WAIT_MAX_MS: u64 = 30_000;
 const STOOD_MS: u64 = 60_000;
 /// If the driver has not said after this time what became of a dial, it is over.
 const DIAL_MS: u64 = 60_000;
-/// The wait for an endpoint that has led to a node with which we are connected otherwise. Each dial may replace that connection.
+/// The wait for an endpoint that has led to a node with which we are connected otherwise.
 const OCCUPIED_MS: u64 = 6 * 3_600_000;
 /// Where a missing member should be, that wait begins with this and doubles with each such answer. One dial that has gone astray
 /// must not keep two members apart for hours.
