@@ -21,6 +21,8 @@ use std::rc::Rc;
 use std::time::{Duration, Instant};
 
 use smol::Timer;
+use smol::channel::{Receiver, Sender};
+use smol::future::FutureExt;
 
 use super::token_bucket::{Rate, TokenBucket, now};
 
@@ -61,6 +63,8 @@ pub struct ReadRateLimit {
     strangers: Rc<Strangers>,
     class: Cell<PeerClass>,
     bucket: Cell<TokenBucket>,
+    /// Ends the wait in `pay` when the peer has turned out to be a masternode.
+    recognised: (Sender<()>, Receiver<()>),
 }
 
 impl Default for Strangers {
@@ -95,6 +99,7 @@ impl ReadRateLimit {
             strangers: Rc::clone(strangers),
             class: Cell::new(class),
             bucket: Cell::new(TokenBucket::new(now(), start)),
+            recognised: smol::channel::bounded(1),
         }
     }
 
@@ -110,13 +115,17 @@ impl ReadRateLimit {
             self.bucket.set(TokenBucket::new(now(), STRANGER_START));
         } else if before == PeerClass::Stranger {
             self.strangers.count.set(count - 1);
+        } else if class == PeerClass::Masternode {
+            // Its first messages come together with its hello, and may have been charged at the rate for unknown peers.
+            let _ = self.recognised.0.try_send(());
         }
     }
 
     /// Pays for a read, with the records and messages in it, and waits until it is earned.
     pub async fn pay(&self, records: u64, messages: u32) {
         if let Some(until) = self.charge(now(), records, messages) {
-            Timer::at(until).await;
+            let earned = async { _ = Timer::at(until).await };
+            earned.or(async { _ = self.recognised.1.recv().await }).await;
         }
     }
 
@@ -202,6 +211,15 @@ mod tests {
         assert_eq!(all.count.get(), 0);
         drop(one);
         assert_eq!(all.count.get(), 0);
+    }
+
+    #[test]
+    fn masternode_does_not_wait_for_what_it_has_sent_with_its_hello() {
+        let rate_limit = ReadRateLimit::new(&Rc::default(), false);
+        let mut paying = std::pin::pin!(rate_limit.pay(1, 1_000));
+        assert_eq!(smol::block_on(smol::future::poll_once(&mut paying)), None);
+        rate_limit.set_class(PeerClass::Masternode);
+        assert_eq!(smol::block_on(smol::future::poll_once(&mut paying)), Some(()));
     }
 
     #[test]
