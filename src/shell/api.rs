@@ -41,6 +41,7 @@ mod route;
 mod watch;
 
 pub use error::ApiError;
+use route::Answered;
 
 /// Connections served at once. When there are more, the oldest of the user who has most is closed. An answer takes milliseconds, so it
 /// is one whose client sends nothing or does not read, and no other user's program must keep the owner from asking how the node is.
@@ -242,15 +243,22 @@ async fn accept(
                 let user = net::sockopt::socket_peercred(&stream).map_or(0, |it| it.uid.as_raw());
                 let answer_bytes = Rc::new(Cell::new(0));
                 let (own, all) = (Rc::clone(&answer_bytes), Rc::downgrade(&connections));
-                let answered = move |bytes| {
-                    own.set(bytes);
-                    all.upgrade().inspect(|all| make_room(&mut all.borrow_mut()));
+                let may_send = move |bytes| {
+                    let is_room = all
+                        .upgrade()
+                        .is_some_and(|all| make_room(&mut all.borrow_mut(), user, bytes));
+                    own.set(if is_room { bytes } else { 0 });
+                    is_room
                 };
                 let serving =
-                    executor.spawn(async move { serve(stream, &context, answered).await });
+                    executor.spawn(async move { serve(stream, &context, may_send).await });
                 let mut connections = connections.borrow_mut();
+                connections.retain(|connection| !connection.serving.is_finished());
+                if connections.len() >= CONNECTIONS_MAX {
+                    let held: Vec<_> = connections.iter().map(|it| (it.user, 1)).collect();
+                    connections.remove(gives_way(&held));
+                }
                 connections.push(Connection { user, answer_bytes, serving });
-                make_room(&mut connections);
             }
             Err(error) => {
                 log::warn!("the API accepts no connection: {error}");
@@ -260,17 +268,23 @@ async fn accept(
     }
 }
 
-/// Closes connections until there are not too many, and their answers are not too long together.
-fn make_room(connections: &mut Vec<Connection>) {
+/// Makes room for an answer to this user, by closing connections of users who have more unread than he. Returns false if it is he who
+/// has most: a clear refusal is better than cutting off an answer that he may be reading. A short answer always has room.
+fn make_room(connections: &mut Vec<Connection>, user: u32, bytes: usize) -> bool {
     connections.retain(|connection| !connection.serving.is_finished());
-    let mut limit = |most: usize, amount: fn(&Connection) -> usize| {
-        while connections.iter().map(amount).sum::<usize>() > most {
-            let held: Vec<_> = connections.iter().map(|it| (it.user, amount(it))).collect();
-            connections.remove(gives_way(&held));
+    loop {
+        let unread = connections.iter().map(|it| (it.user, it.answer_bytes.get()));
+        let held: Vec<_> = unread.chain([(user, bytes)]).collect();
+        if bytes <= BODY_BYTES_MAX || held.iter().map(|it| it.1).sum::<usize>() <= UNREAD_BYTES_MAX
+        {
+            return true;
         }
-    };
-    limit(CONNECTIONS_MAX, |_| 1);
-    limit(UNREAD_BYTES_MAX, |connection| connection.answer_bytes.get());
+        let at = gives_way(&held);
+        if held[at].0 == user {
+            return false;
+        }
+        connections.remove(at);
+    }
 }
 
 /// The place of the connection that is closed, given the user of each and how much it holds: the oldest of the user who holds most.
@@ -280,15 +294,17 @@ fn gives_way(held: &[(u32, usize)]) -> usize {
     holders.rev().max_by_key(|(_, (user, _))| of(*user)).map_or(0, |(at, _)| at)
 }
 
-/// Answers the one request of a client, and ends its stream. Tells `answered` the length of the answer before it is sent.
-async fn serve<S>(stream: S, context: &ApiContext, answered: impl Fn(usize))
+/// Answers the one request of a client, and ends its stream. `may_send` is asked whether there is room for an answer of so many bytes.
+async fn serve<S>(stream: S, context: &ApiContext, may_send: impl Fn(usize) -> bool)
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let service = service_fn(|request| async {
-        let response = answer(context, request).await;
-        answered(usize::try_from(response.body().size_hint().lower()).unwrap_or(usize::MAX));
-        Ok::<_, Infallible>(response)
+        let result = answer(context, request).await;
+        let result = result.and_then(|(status, json)| {
+            may_send(json.len()).then_some((status, json)).ok_or_else(busy)
+        });
+        Ok::<_, Infallible>(response(result))
     });
     let connection = http1::Builder::new()
         .timer(SmolTimer::new())
@@ -305,13 +321,13 @@ where
     }
 }
 
-async fn answer<B>(context: &ApiContext, request: Request<B>) -> Response<Full<Bytes>>
+async fn answer<B>(context: &ApiContext, request: Request<B>) -> Answered
 where
     B: Body,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
     let path = request.uri().path();
-    let result = match (request.method(), path) {
+    match (request.method(), path) {
         (&Method::POST, path @ ("/v1/txs" | "/v1/votes" | "/v1/records" | "/v1/watch")) => {
             let path = path.to_owned();
             let key = request.headers().get("idempotency-key").cloned();
@@ -333,7 +349,18 @@ where
             Some(allowed) => ApiError::method(allowed),
             None => ApiError::not_found("there is nothing of this name"),
         }),
-    };
+    }
+}
+
+fn busy() -> ApiError {
+    let (status, message) = (
+        StatusCode::SERVICE_UNAVAILABLE,
+        "your programs have too many answers that they have not read yet",
+    );
+    ApiError::new(status, "busy", message, "ask again in a moment, with fewer requests at once")
+}
+
+fn response(result: Answered) -> Response<Full<Bytes>> {
     let allowed = result.as_ref().err().and_then(|error| error.allowed);
     let (status, json) = result.unwrap_or_else(|error| (error.status, error.to_json()));
     let mut response = Response::new(Full::new(Bytes::from(json)));

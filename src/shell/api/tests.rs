@@ -346,16 +346,19 @@ fn user_with_most_connections_loses_the_oldest_of_his() {
 }
 
 #[test]
-fn unread_answers_are_bounded_and_those_of_the_user_who_has_most_are_dropped() {
+fn unread_answers_are_bounded_at_the_cost_of_the_user_who_has_most() {
     let executor = LocalExecutor::new();
     let quarter = UNREAD_BYTES_MAX / 4;
-    let held = [(5, quarter + 1), (7, 0), (7, quarter + 2), (7, quarter + 3), (7, quarter + 4)];
     let connect = |(user, bytes)| {
         let serving = executor.spawn(std::future::pending());
         Connection { user, answer_bytes: Rc::new(Cell::new(bytes)), serving }
     };
+    let held = [(5, quarter), (7, 0), (7, quarter), (7, quarter), (7, quarter)];
     let mut connections = Vec::from(held.map(connect));
-    make_room(&mut connections);
+    assert!(!make_room(&mut connections, 7, quarter), "he has most");
+    assert!(make_room(&mut connections, 7, 100), "a short answer");
+    assert_eq!(connections.len(), held.len());
+    assert!(make_room(&mut connections, 5, quarter));
     let left: Vec<_> = connections.iter().map(|it| (it.user, it.answer_bytes.get())).collect();
     assert_eq!(left, [held[0], held[1], held[3], held[4]]);
 }

@@ -18,7 +18,7 @@ use super::round::tip;
 
 /// Blocks read for one question, and bytes of messages after which no further block is read. In JSON they can be six times as long.
 const BLOCKS_MAX: u64 = 256;
-const BYTES_MAX: usize = 1024 * 1024;
+const BYTES_MAX: usize = 256 * 1024;
 /// Blocks looked back where no height is given.
 const BLOCKS_BACK: u64 = 1_000;
 
