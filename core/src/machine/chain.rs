@@ -64,6 +64,8 @@ use trusted_checkpoint::UnconfirmedCertificates;
 
 /// Invalid blocks that are remembered, so that the same one is not fetched twice in a round.
 const INVALID_MAX: usize = 1024;
+/// Blocks of one juror for one slot that we take without a special reason. Two prove that it has signed twice.
+pub const EVIDENCE_BLOCKS: usize = 2;
 
 /// The tip of a chain, mostly of the best one: its last block, and what the next block depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -275,11 +277,11 @@ impl Chain {
         if let Err(why) = self.rules().check_header(&header, &parent.as_parent()) {
             return HeaderVerdict::Refused(why);
         }
-        let same_slot: Vec<&Entry> =
-            self.tree.of_slot(&fields.forger, fields.round, fields.slot).collect();
-        if same_slot.len() >= 2 && !is_wanted {
+        if self.blocks_of_slot(&header) >= EVIDENCE_BLOCKS && !is_wanted {
             return HeaderVerdict::Surplus;
         }
+        let same_slot: Vec<&Entry> =
+            self.tree.of_slot(&fields.forger, fields.round, fields.slot).collect();
         if let [first] = same_slot[..] {
             self.equivocations.extend(Evidence::of_blocks(&first.header, &header));
         }
@@ -293,7 +295,7 @@ impl Chain {
     /// How many blocks we hold of the same forger for the same slot as this header. More than one is an equivocation.
     pub fn blocks_of_slot(&self, header: &SignedHeader) -> usize {
         let fields = &header.header;
-        self.tree.of_slot(&fields.forger, fields.round, fields.slot).count()
+        self.tree.count_of_slot(&fields.forger, fields.round, fields.slot)
     }
 
     /// Takes a header into the tree. `proven` says that it is an ancestor of a certified block, or that block itself.

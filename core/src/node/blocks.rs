@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::Node;
-use crate::machine::chain::{Change, HeaderVerdict};
+use crate::machine::chain::{Change, EVIDENCE_BLOCKS, HeaderVerdict};
 use crate::machine::duty::Forged;
 use crate::machine::event::PeerId;
 use crate::machine::event_context::{Consumer, EventContext};
@@ -101,9 +101,9 @@ impl Node {
             }
             HeaderVerdict::Known => {
                 let lacks = self.chain.entry(&point.hash).is_some_and(|entry| !entry.stored);
-                // Sync takes any number of headers for a slot if a peer says that its chain goes on above them. Their bodies
-                // would fill our disk, so sync alone fetches them, and only for a better chain.
-                let is_surplus = !is_wanted && self.chain.blocks_of_slot(header) > 2;
+                // Sync takes any number of headers for a slot if a peer says that its chain goes on above them. If we fetched all
+                // their bodies, these would fill our disk. So we leave the bodies to sync, which fetches only those of a better chain.
+                let is_surplus = !is_wanted && self.chain.blocks_of_slot(header) > EVIDENCE_BLOCKS;
                 if lacks && !is_surplus && !self.relay.is_pending(&point.hash) {
                     self.complete(ctx, block);
                 }
