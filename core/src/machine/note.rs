@@ -145,8 +145,8 @@ pub enum MissReason {
     Behind,
     /// Too few HNs connected.
     Peers,
-    /// Most connected members were on another tip. That holds us up in the first half of the slot only, so the node did not get to
-    /// run in the second.
+    /// Most connected members were on another tip. We forge all the same in the second half of the slot, so this is recorded only
+    /// if the process was frozen then, or the clock jumped.
     TipsDiffer,
     /// Too few messages, or from too few senders.
     Messages,

@@ -229,9 +229,9 @@ impl Peers {
         let address = self.network.address_of(&hello.key);
         let masternode = self.is_member(&address, state);
         if let Some(other) = self.keys.get(&hello.key).copied() {
-            let surplus = self.surplus(id, other, &hello.key);
-            self.close(ctx, surplus, ByeReason::Duplicate);
-            if surplus == id {
+            let duplicate = self.duplicate(id, other, &hello.key);
+            self.close(ctx, duplicate, ByeReason::Duplicate);
+            if duplicate == id {
                 return false;
             }
         }
@@ -244,6 +244,7 @@ impl Peers {
             peer.budget = self.budgets.came(&hello.key, ctx.now.mono);
         }
         peer.dials_us = dials_us;
+        peer.is_detour = dialled && self.dialler.is_detour(&peer.endpoint, &hello.key);
         peer.on_dial_list = self.dialler.has(&hello.key);
         self.changes += 1;
         self.keys.insert(hello.key, id);
@@ -430,19 +431,21 @@ impl Peers {
         }
         // Whoever holds an address that we dial can pass our bytes on to any node. If that node got our hello, it would replace our
         // direct connection by one that the holder can delay or cut.
-        if peer.dialled && self.keys.contains_key(&hello.key) {
+        let old = self.keys.get(&hello.key).and_then(|id| self.peers.get(id));
+        let is_better =
+            |old: &Peer| old.is_detour && !self.dialler.is_detour(&peer.endpoint, &hello.key);
+        if peer.dialled && old.is_some_and(|old| !is_better(old)) {
             return Err(ByeReason::Duplicate);
         }
         Ok(())
     }
 
-    /// Which of two connections to one key is closed, of which the peer has dialled the new one. Two nodes may dial each other at
-    /// the same moment, and see the two hellos in different order. If each kept the first, both connections could be closed. So both
-    /// keep the one dialled by the node with the lower key. If the peer has dialled both, the older one is closed: it may be left
-    /// over from before a restart.
-    fn surplus(&self, new: PeerId, old: PeerId, key: &PublicKey) -> PeerId {
-        let is_ours = self.peers.get(&old).is_some_and(|peer| peer.dialled);
-        if is_ours && self.own < *key { new } else { old }
+    /// Which of two connections to one key is closed. Two nodes may dial each other at the same moment, and see the two hellos in
+    /// different order. If each kept the first, both connections could be closed. So both keep the one dialled by the node with
+    /// the lower key. If one node has dialled both, the older one is closed: it is a detour, or left over from before a restart.
+    fn duplicate(&self, new: PeerId, old: PeerId, key: &PublicKey) -> PeerId {
+        let dialled = |id: &PeerId| self.peers.get(id).is_some_and(|peer| peer.dialled);
+        if dialled(&old) && !dialled(&new) && self.own < *key { new } else { old }
     }
 
     fn add_ban(&mut self, ctx: &mut EventContext, peer: &Peer, reason: ByeReason) {

@@ -6,8 +6,8 @@
 //!
 //! A network can split into two halves that seal different blocks. Nobody would notice if each only asked the other for
 //! newer seals. So each question begins with our own newest seal, and a peer that has another one for this index shows the
-//! conflict. Perhaps neither half can seal or forge anything more. So a peer is also asked when its tip shows another seal
-//! for the index of ours.
+//! conflict. If neither half can seal anything more, no peer ever shows a newer seal. So a peer is also asked when its tip
+//! shows another seal for the index of ours.
 //!
 //! The halves can also end up with different voters. Then we cannot verify the peer's newest certificates, because we do not
 //! know who its voters are. So we ask again, each time going back twice as far, until we reach the last seal that both

@@ -89,7 +89,8 @@ impl Peers {
             members: self.peers.values().filter(|peer| peer.masternode).count(),
             is_split: self.is_split,
             is_unwanted: &|key| {
-                self.keys.contains_key(key) || self.bans.contains(key) || *key == self.own
+                let peer = self.keys.get(key).and_then(|id| self.peers.get(id));
+                peer.is_some_and(|it| !it.is_detour) || self.bans.contains(key) || *key == self.own
             },
             is_in_use: &|endpoint| is_dialled(endpoint) || self.probes.has(endpoint),
         };

@@ -80,7 +80,7 @@ pub struct Connections<'a> {
     pub members: usize,
     /// Whether a third of the members cannot be reached, not even through others.
     pub is_split: bool,
-    /// Whether we want no new connection with a key: it is connected, banned, or our own.
+    /// Whether we want no new connection with a key: it is connected without a detour, banned, or our own.
     pub is_unwanted: &'a dyn Fn(&PublicKey) -> bool,
     /// Whether we have a connection to an endpoint, or a probe.
     pub is_in_use: &'a dyn Fn(&Endpoint) -> bool,
@@ -201,6 +201,13 @@ impl Dialler {
         self.targets().any(|target| target.key == *key)
             || self.entry_points().any(|entry| entry == *endpoint)
             || !self.targets().any(|target| self.endpoints(&target.hosts).any(|it| it == *endpoint))
+    }
+
+    /// Whether this is the endpoint of a target, but not of the one with this key.
+    pub fn is_detour(&self, endpoint: &Endpoint, key: &PublicKey) -> bool {
+        let is_here = |it: &&Target| self.endpoints(&it.hosts).any(|it| it == *endpoint);
+        let owners = || self.targets().filter(is_here);
+        owners().next().is_some() && owners().all(|target| target.key != *key)
     }
 
     /// Whether a dial to this endpoint is under way.

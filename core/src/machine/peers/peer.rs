@@ -28,6 +28,9 @@ pub struct Peer {
     pub dialled: bool,
     /// We have dialled only to try the port (`probes.rs`).
     pub is_probe: bool,
+    /// We have dialled another member, and this one has answered. It may have taken over the address. Or somebody who holds the address
+    /// passes our bytes on, and can delay them. So we go on dialling its own endpoints, and prefer a connection there.
+    pub is_detour: bool,
     pub channel: Hash,
     /// Nothing until it has proven who it is.
     pub key: Option<PublicKey>,
@@ -77,6 +80,7 @@ impl Peer {
             dialled,
             channel,
             is_probe: false,
+            is_detour: false,
             key: None,
             address: None,
             version: None,

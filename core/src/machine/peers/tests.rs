@@ -1,5 +1,7 @@
 //! Who may stay connected, for how long, and whom we dial when.
 
+mod detours;
+
 use super::{BAN_MS, Peers, Target};
 use crate::machine::discovery::DialFailure;
 use crate::machine::event::{Effect, Fault, PeerId};
@@ -360,21 +362,6 @@ fn banned_peer_is_refused_until_its_ban_is_over() {
     test.connect(500_000, 3, 3, false);
     test.at(500_001, |_, peers, ctx| peers.disconnected(ctx, PeerId(3), Fault::Malformed));
     assert_eq!(test.connect(500_002, 4, 3, false), [(4, ByeReason::Banned)]);
-}
-
-#[test]
-fn dial_that_leads_to_a_connected_member_ends_before_that_member_learns_who_we_are() {
-    for we_dialled_first in [false, true] {
-        let mut test = Fixture::new(&[]);
-        test.connect(0, 1, 2, we_dialled_first);
-        let (_, effects) =
-            test.at(1, |builder, peers, ctx| builder.connect(peers, ctx, 2, 2, true));
-        let bye = Message::Bye(ByeReason::Duplicate);
-        let says_more =
-            |it: &Effect| matches!(it, Effect::Send { message, .. } if **message != bye);
-        assert!(!effects.iter().any(says_more), "{effects:?}");
-        assert_eq!(test.peers.member(&fixture::key(2).public()), Some(PeerId(1)));
-    }
 }
 
 #[test]

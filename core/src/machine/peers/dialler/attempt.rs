@@ -45,7 +45,7 @@ pub struct Attempt {
     pub dialled_at: Option<Monotonic>,
     /// The key that has answered here last.
     pub answered: Option<PublicKey>,
-    /// How often in a row that key had answered before.
+    /// How often that key has answered again since its first answer.
     repeats: u32,
     /// How often we have dialled since the endpoint was last announced to us.
     pub dials: u32,
