@@ -143,7 +143,7 @@ impl Bench {
         let (pauses, patience, heard) = (false, PATIENCE, Vec::new());
         let mut client = Client { bytes, piece, is_endless, sent: 0, pauses, patience, heard };
         // Nothing here waits for the system: its events need not be looked at.
-        smol::future::block_on(serve(&mut client, &self.view).or(self.take_all()));
+        smol::future::block_on(serve(&mut client, &self.view, |_| true).or(self.take_all()));
         client
     }
 

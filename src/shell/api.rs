@@ -295,7 +295,7 @@ fn gives_way(held: &[(u32, usize)]) -> usize {
 }
 
 /// Answers the one request of a client, and ends its stream. `may_send` is asked whether there is room for an answer of so many bytes.
-async fn serve<S>(stream: S, context: &ApiContext, may_send: impl Fn(usize) -> bool)
+pub async fn serve<S>(stream: S, context: &ApiContext, may_send: impl Fn(usize) -> bool)
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
