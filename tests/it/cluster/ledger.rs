@@ -11,6 +11,9 @@ use super::*;
 
 /// Blocks of the ledger come this fast; four of them in the shortest slot would do as well.
 const BLOCK: Duration = Duration::from_millis(500);
+/// The late ledger is copied after so many blocks. That has to happen more than once in a round: registry changes need its node, and
+/// with fewer copies it can miss the moment of the seal for many rounds in a row.
+const COPY_EVERY: u32 = 3;
 
 /// Mines on ledgers, until it is dropped.
 struct Miner {
@@ -31,7 +34,7 @@ impl Miner {
                     for ledger in &ledgers {
                         pow(ledger, "mine", &[]);
                     }
-                    if let Some(copy) = copy.as_ref().filter(|_| count % 10 == 0) {
+                    if let Some(copy) = copy.as_ref().filter(|_| count % COPY_EVERY == 0) {
                         copy_ledger(&ledgers[0], copy);
                     }
                     count += 1;
