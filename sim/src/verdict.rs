@@ -126,7 +126,8 @@ impl World {
             self.hosts.iter().filter(|host| host.honest).map(Host::public).collect();
         // A message of the last round may still be on its way.
         let later = self.checks.messages.values().filter(|seen| seen.time >= heal);
-        // What was signed with a clock that was ahead may be sent only now. It is still too early, and the others refuse it.
+        // A host whose clock was ahead may have signed a message for a future round, and send it only after the network has healed.
+        // The others refuse it as too early. So we do not expect a message that was sent more than a slot before its first round.
         let slot_ms = self.participants.network.clock.slot_ms;
         let later = later.filter(|seen| seen.time + slot_ms >= self.start_of(seen.first_round.0));
         let later = later.map(|seen| seen.key);

@@ -52,7 +52,7 @@ const HEAD_BYTES_MAX: usize = 16 * 1024;
 const BODY_BYTES_MAX: usize = 16 * 1024;
 /// Bytes of all answers that clients have not read yet: as much as our own client takes in one.
 const UNREAD_BYTES_MAX: usize = super::client::ANSWER_BYTES_MAX;
-/// What clients may make us hold: their requests, and the answers.
+/// The memory that the API may take, in bytes: a request on each connection, and the answers that clients have not read yet.
 pub const MEMORY_BYTES: usize =
     CONNECTIONS_MAX * (HEAD_BYTES_MAX + BODY_BYTES_MAX) + UNREAD_BYTES_MAX;
 /// From accepting a connection to closing it.

@@ -120,7 +120,8 @@ pub struct RecentDocument {
 #[derive(Debug, Serialize, Deserialize)]
 pub struct BlocksDocument {
     pub blocks: Vec<BlockDocument>,
-    /// Where to go on if the answer was cut short because the blocks are large; null otherwise.
+    /// Null, unless some of the blocks that were asked for did not fit into this answer. Then it is the height of the first of them:
+    /// ask again with that as `start`.
     pub next: Option<Height>,
 }
 

@@ -63,7 +63,8 @@ pub enum Fault {
     None,
     /// The peer sent what no node of this protocol sends.
     Malformed,
-    /// What arrived fails authentication. Anybody on the way can have changed it, so it proves nothing about the peer.
+    /// We received bytes that could not be decrypted. A router or an attacker between us and the peer may have changed them, so we
+    /// close the connection but do not ban the peer.
     Damaged,
     /// The peer does not read what we send.
     Stuck,

@@ -117,7 +117,7 @@ impl Chain {
         self.finality.certified.index
     }
 
-    /// The seal of that index.
+    /// Index and identity of the newest certified seal that this chain has been told of.
     pub fn certified_seal(&self) -> SealRef {
         self.finality.certified.seal()
     }

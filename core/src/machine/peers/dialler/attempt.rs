@@ -13,10 +13,11 @@ pub const WAIT_MAX_MS: u64 = 30_000;
 const STOOD_MS: u64 = 60_000;
 /// If the driver has not said after this time what became of a dial, it is over.
 const DIAL_MS: u64 = 60_000;
-/// The wait for an endpoint that has led to a node with which we are connected otherwise.
+/// How long we wait before we dial an endpoint again if the wrong node has answered there: our own, a banned one, or one with which
+/// we are connected already.
 const OCCUPIED_MS: u64 = 6 * 3_600_000;
-/// Where a missing member should be, that wait begins with this and doubles with each such answer. One dial that has gone astray
-/// must not keep two members apart for hours.
+/// The same if the endpoint belongs to a member that we want to reach. A router may have misdirected a single dial, and that must not
+/// keep us from the member for hours. The wait doubles each time that the same wrong node answers, up to `OCCUPIED_MS`.
 const OCCUPIED_FIRST_MS: u64 = 60_000;
 
 /// How often an endpoint is tried. `dialler.rs` says which pace is for what.
