@@ -16,7 +16,7 @@
 //!
 //! Beside that: `path.rs` compares chains and finds ways between blocks; `sealed.rs` computes the state that a seal of a block
 //! would have; `trusted_checkpoint.rs` catches up to a checkpoint that the network file lists; `early.rs` takes back blocks
-//! from the future; `load.rs` reads all of it at start.
+//! from the future; `surplus.rs` limits the blocks of one slot; `load.rs` reads all of it at start.
 
 mod adopt;
 mod advance;
@@ -26,6 +26,7 @@ mod finality;
 mod load;
 mod path;
 mod sealed;
+mod surplus;
 #[cfg(test)]
 mod tests;
 mod tree;
@@ -57,6 +58,7 @@ use early::Early;
 pub use finality::Breach;
 use finality::Finality;
 use sealed::CachedBuilder;
+pub use surplus::EVIDENCE_BLOCKS;
 use tree::Tree;
 pub use tree::{Entry, INCOMPLETE_BYTES, INCOMPLETE_MAX};
 pub use trusted_checkpoint::Discarded;
@@ -64,8 +66,6 @@ use trusted_checkpoint::UnconfirmedCertificates;
 
 /// Invalid blocks that are remembered, so that the same one is not fetched twice in a round.
 const INVALID_MAX: usize = 1024;
-/// Blocks of one juror for one slot that we take without a special reason. Two prove that it has signed twice.
-pub const EVIDENCE_BLOCKS: usize = 2;
 
 /// The tip of a chain, mostly of the best one: its last block, and what the next block depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -92,7 +92,7 @@ pub enum HeaderVerdict {
     Orphan,
     /// Its slot has not begun by our clock.
     Future,
-    /// We hold two blocks of this forger for this slot already.
+    /// We have taken two blocks of this forger for this slot already.
     Surplus,
     /// We had it before, and its messages were not valid.
     Invalid,
@@ -247,9 +247,8 @@ impl Chain {
         std::mem::take(&mut self.equivocations)
     }
 
-    /// Checks a header and takes it into the tree. A juror could sign any number of blocks for its slot. Two are evidence,
-    /// so we take no more, unless `is_wanted`: when the caller knows that a chain goes on through this one, or that voters
-    /// may be agreeing on it.
+    /// Checks a header and takes it into the tree. A third block of one juror for one slot is taken only if it `is_wanted`: when a
+    /// chain goes on through it (`surplus.rs`), or voters may be agreeing on it.
     pub fn add_header(
         &mut self,
         now: Now,
@@ -290,12 +289,6 @@ impl Chain {
             self.show(&point, db);
         }
         HeaderVerdict::Added
-    }
-
-    /// How many blocks we hold of the same forger for the same slot as this header. More than one is an equivocation.
-    pub fn blocks_of_slot(&self, header: &SignedHeader) -> usize {
-        let fields = &header.header;
-        self.tree.count_of_slot(&fields.forger, fields.round, fields.slot)
     }
 
     /// Takes a header into the tree. `proven` says that it is an ancestor of a certified block, or that block itself.

@@ -101,8 +101,8 @@ impl Node {
             }
             HeaderVerdict::Known => {
                 let lacks = self.chain.entry(&point.hash).is_some_and(|entry| !entry.stored);
-                // Sync takes any number of headers for a slot if a peer says that its chain goes on above them. If we fetched all
-                // their bodies, these would fill our disk. So we leave the bodies to sync, which fetches only those of a better chain.
+                // Sync takes further headers for a slot if a chain goes on above them, however light that chain is. We leave their
+                // bodies to sync, too, which fetches only those of a better chain.
                 let is_surplus = !is_wanted && self.chain.blocks_of_slot(header) > EVIDENCE_BLOCKS;
                 if lacks && !is_surplus && !self.relay.is_pending(&point.hash) {
                     self.complete(ctx, block);

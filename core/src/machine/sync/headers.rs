@@ -197,15 +197,22 @@ impl Sync {
         let from = request.peer;
         let Asked::Checking { above, left, full } = &mut request.asked else { return None };
         let empty = left.is_empty();
-        while ctx.budget.left_for(Consumer::Headers) > 0 {
-            let Some(header) = left.pop_front() else { break };
-            ctx.budget.spend(1);
-            let next = header.point();
-            if next.height != above.height.next() || header.header.previous != above.hash {
-                return Some((from, ByeReason::Invalid));
+        loop {
+            let length = chain.group_length(left.iter(), &ctx.db);
+            if length == 0 || length > ctx.budget.left_for(Consumer::Headers) {
+                break;
             }
-            match chain.add_header(ctx.now, Rc::new(header), !left.is_empty(), &ctx.db) {
-                HeaderVerdict::Added | HeaderVerdict::Known => *above = next,
+            ctx.budget.spend(length);
+            let group: Vec<_> = left.drain(..length).map(Rc::new).collect();
+            for header in &group {
+                let next = header.point();
+                if next.height != above.height.next() || header.header.previous != above.hash {
+                    return Some((from, ByeReason::Invalid));
+                }
+                *above = next;
+            }
+            match chain.add_group(ctx.now, &group, &ctx.db) {
+                HeaderVerdict::Added | HeaderVerdict::Known => {}
                 HeaderVerdict::Refused(why) if why.is_provable() => {
                     return Some((from, ByeReason::Invalid));
                 }

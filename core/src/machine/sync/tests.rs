@@ -1,5 +1,6 @@
 //! Fetching blocks from peers that are honest, lack them, lie, stall, or leave in between.
 
+mod surplus;
 mod without_bodies;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -52,6 +53,8 @@ struct Fixture {
     natures: BTreeMap<PeerId, Nature>,
     ms: u64,
     blamed: Vec<(u64, ByeReason)>,
+    /// How many blocks were refused for their messages.
+    refused: usize,
     /// How often each body was asked for, and which peers were asked for any.
     asked: BTreeMap<Point, u32>,
     asked_of: BTreeSet<PeerId>,
@@ -81,6 +84,7 @@ impl Fixture {
             natures: BTreeMap::new(),
             ms: START,
             blamed: Vec::new(),
+            refused: 0,
             asked: BTreeMap::new(),
             asked_of: BTreeSet::new(),
             under_way: Vec::new(),
@@ -102,7 +106,7 @@ impl Fixture {
         let blamed = self.sync.check_headers(&mut ctx, &mut self.peers, &mut self.chain);
         blamed.into_iter().for_each(|(peer, reason)| self.ban(&mut ctx, peer, reason));
         if self.chain.has_work() {
-            assert!(self.chain.advance(&mut ctx.db, &mut ctx.budget).refused.is_empty());
+            self.refused += self.chain.advance(&mut ctx.db, &mut ctx.budget).refused.len();
             self.sync.wake();
         }
         let inputs = SyncInputs { chain: &self.chain, relay: &self.relay };
