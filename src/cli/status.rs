@@ -335,7 +335,11 @@ fn clock(clock: &ClockStatus, style: Style) -> String {
         Some(_) => style.bad("not trusted"),
         None => "trusted".to_owned(),
     };
-    let synchronised = if clock.synchronised { "synchronised" } else { "not synchronised" };
+    let synchronised = match (clock.synchronised, clock.distrust) {
+        (true, _) => "synchronised",
+        (false, Some(_)) => "not synchronised",
+        (false, None) => "this network needs no time server",
+    };
     match clock.peers_offset_ms {
         Some(offset) => {
             let sign = if offset < 0 { '-' } else { '+' };
