@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use hypernode_core::types::clock::DAY_MS;
+
 use super::number::whole;
 pub use hypernode_core::types::clock::words;
 
@@ -14,7 +16,7 @@ pub fn parse(text: &str) -> Result<Duration, String> {
         "s" => 1_000,
         "m" => 60_000,
         "h" => 3_600_000,
-        "d" => 86_400_000,
+        "d" => DAY_MS,
         "" => {
             return Err(format!("{text:?} lacks its unit: {text}ms, {text}s, {text}m or {text}h"));
         }

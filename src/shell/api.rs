@@ -52,6 +52,8 @@ const HEAD_BYTES_MAX: usize = 16 * 1024;
 const BODY_BYTES_MAX: usize = 16 * 1024;
 /// Bytes of all answers that clients have not read yet: as much as our own client takes in one.
 const UNREAD_BYTES_MAX: usize = super::client::ANSWER_BYTES_MAX;
+/// An answer up to this length always has room: it needs no more memory than was set aside for the request, which is gone by then.
+const SHORT_ANSWER_BYTES: usize = BODY_BYTES_MAX;
 /// The memory that the API may take, in bytes: a request on each connection, and the answers that clients have not read yet.
 pub const MEMORY_BYTES: usize =
     CONNECTIONS_MAX * (HEAD_BYTES_MAX + BODY_BYTES_MAX) + UNREAD_BYTES_MAX;
@@ -275,8 +277,8 @@ fn make_room(connections: &mut Vec<Connection>, user: u32, bytes: usize) -> bool
     loop {
         let unread = connections.iter().map(|it| (it.user, it.answer_bytes.get()));
         let held: Vec<_> = unread.chain([(user, bytes)]).collect();
-        if bytes <= BODY_BYTES_MAX || held.iter().map(|it| it.1).sum::<usize>() <= UNREAD_BYTES_MAX
-        {
+        let all_bytes: usize = held.iter().map(|it| it.1).sum();
+        if bytes <= SHORT_ANSWER_BYTES || all_bytes <= UNREAD_BYTES_MAX {
             return true;
         }
         let at = gives_way(&held);

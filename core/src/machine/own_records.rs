@@ -18,13 +18,13 @@ use serde::{Deserialize, Serialize};
 use super::event::{WriteOrder, WriteRefusal};
 use super::event_context::EventContext;
 use super::tables::{self, Reader, Table};
-use crate::types::clock::{Height, Round, Timestamp};
+use crate::types::clock::{DAY_MS, Height, Round, Timestamp};
 use crate::types::codec;
 use crate::types::hash::{Hash, hash};
 use crate::types::record::Record;
 
 /// How long the key of an order is remembered.
-const KEY_LIFETIME_MS: u64 = 24 * 60 * 60 * 1000;
+const KEY_LIFETIME_MS: u64 = DAY_MS;
 /// How many keys are remembered at most. With more, the oldest is forgotten before its day is over.
 const KEYS_MAX: usize = 65_536;
 /// What a record takes in a block beside topic and content, in bytes: the signature, the sender, and some numbers.

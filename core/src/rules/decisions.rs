@@ -19,7 +19,7 @@ use serde::{Deserialize, Serialize};
 use crate::rules::quorum::is_two_thirds;
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, Voter};
-use crate::types::clock::Round;
+use crate::types::clock::{DAY_MS, Round};
 use crate::types::decision::Decision;
 use crate::types::key::PublicKey;
 use crate::types::network::{
@@ -27,7 +27,7 @@ use crate::types::network::{
 };
 
 /// How long a vote counts.
-const VOTE_LIFETIME_MS: u64 = 7 * 24 * 60 * 60 * 1000;
+const VOTE_LIFETIME_MS: u64 = 7 * DAY_MS;
 
 /// The votes of a member for decisions that are still open.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::types::clock::DAY_MS;
 use rustix::system::sysinfo;
 use serde::Serialize;
 
@@ -22,7 +23,7 @@ use crate::cli::output::Output;
 /// The directory of the last fetched release (`systemd/hypernode-update-fetch.service`).
 const FETCHED: &str = "/var/lib/hypernode-update-fetch";
 /// After so long without an answer from the place of the releases something is wrong with it.
-const STALE_MS: u64 = 2 * 24 * 3_600_000;
+const STALE_MS: u64 = 2 * DAY_MS;
 
 /// Say which version runs, whether a newer one waits or is on trial, and which one did not work here.
 #[derive(FromArgs, ArgsInfo, Debug)]

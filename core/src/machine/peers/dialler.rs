@@ -200,14 +200,18 @@ impl Dialler {
     pub fn may_answer(&self, endpoint: &Endpoint, key: &PublicKey) -> bool {
         self.targets().any(|target| target.key == *key)
             || self.entry_points().any(|entry| entry == *endpoint)
-            || !self.targets().any(|target| self.endpoints(&target.hosts).any(|it| it == *endpoint))
+            || self.targets_at(*endpoint).next().is_none()
     }
 
     /// Whether this is the endpoint of a target, but not of the one with this key.
     pub fn is_detour(&self, endpoint: &Endpoint, key: &PublicKey) -> bool {
-        let is_here = |it: &&Target| self.endpoints(&it.hosts).any(|it| it == *endpoint);
-        let owners = || self.targets().filter(is_here);
-        owners().next().is_some() && owners().all(|target| target.key != *key)
+        let mut owners = self.targets_at(*endpoint).peekable();
+        owners.peek().is_some() && owners.all(|target| target.key != *key)
+    }
+
+    /// The targets that we look for at this endpoint.
+    fn targets_at(&self, endpoint: Endpoint) -> impl Iterator<Item = &Target> {
+        self.targets().filter(move |target| self.endpoints(&target.hosts).any(|it| it == endpoint))
     }
 
     /// Whether a dial to this endpoint is under way.
