@@ -59,6 +59,7 @@ pub use finality::Breach;
 use finality::Finality;
 use sealed::CachedBuilder;
 pub use surplus::EVIDENCE_BLOCKS;
+use surplus::Vouchers;
 use tree::Tree;
 pub use tree::{Entry, INCOMPLETE_BYTES, INCOMPLETE_MAX};
 pub use trusted_checkpoint::Discarded;
@@ -92,7 +93,7 @@ pub enum HeaderVerdict {
     Orphan,
     /// Its slot has not begun by our clock.
     Future,
-    /// We have taken two blocks of this forger for this slot already.
+    /// We hold two blocks of this forger for this slot already.
     Surplus,
     /// We had it before, and its messages were not valid.
     Invalid,
@@ -138,6 +139,8 @@ pub struct Chain {
     cached_builder: RefCell<CachedBuilder>,
     /// Evidence of jurors that forged two blocks for one slot. It waits here until the node takes it.
     equivocations: Vec<Evidence>,
+    /// The blocks for whose sake we have taken a third block of a slot below them (`surplus.rs`).
+    vouchers: Vouchers,
     /// See `revision()`.
     revision: u64,
     /// A block that voters are agreeing on. It is kept and fetched, however light its chain is.

@@ -9,6 +9,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::Node;
+use super::votes::BRANCH_MAX;
 use crate::machine::chain::{Change, EVIDENCE_BLOCKS, HeaderVerdict};
 use crate::machine::duty::Forged;
 use crate::machine::event::PeerId;
@@ -91,6 +92,9 @@ impl Node {
         let asked = self.consensus.missing().is_some_and(|it| it.point() == point);
         let is_wanted = asked
             || self.is_awaited(header) && self.chain.blocks_of_slot(header) < BLOCKS_OF_SLOT_MAX;
+        if asked {
+            self.take_ancestors(ctx, &block);
+        }
         ctx.budget.spend(1);
         let verdict = self.chain.add_header(ctx.now, header.clone(), is_wanted, &ctx.db);
         self.pass_on_equivocation(ctx, &block);
@@ -117,7 +121,31 @@ impl Node {
                 }
             }
             HeaderVerdict::Refused(why) => self.refuse(ctx, Some(block.from), point, why),
-            HeaderVerdict::Orphan | HeaderVerdict::Surplus | HeaderVerdict::Invalid => {}
+            HeaderVerdict::Orphan | HeaderVerdict::Surplus => self.hold_back(&block, verdict),
+            HeaderVerdict::Invalid => {}
+        }
+    }
+
+    /// Remembers a surplus header that a peer has announced, and those that it announces on top of it. The peer may be showing us
+    /// the fork on which voters agree (`send_prepared_fork`). That comes lowest first, so only its last block tells us.
+    fn hold_back(&mut self, block: &Announced, verdict: HeaderVerdict) {
+        let Some(peer) = self.peers.peer_mut(block.from) else { return };
+        if verdict == HeaderVerdict::Surplus {
+            peer.held_back = vec![block.header.clone()];
+        } else if is_parent(peer.held_back.last(), block) && peer.held_back.len() < BRANCH_MAX {
+            peer.held_back.push(block.header.clone());
+        }
+    }
+
+    /// Voters are agreeing on this block. Takes the headers below it that we have held back, however many others we have for their
+    /// slots; sync fetches their bodies. Otherwise a juror could keep us from voting for ever, by using up our places for its slot.
+    fn take_ancestors(&mut self, ctx: &mut EventContext, block: &Announced) {
+        let Some(peer) = self.peers.peer_mut(block.from) else { return };
+        if is_parent(peer.held_back.last(), block) {
+            for header in std::mem::take(&mut peer.held_back) {
+                ctx.budget.spend(1);
+                self.chain.add_header(ctx.now, header, true, &ctx.db);
+            }
         }
     }
 
@@ -392,4 +420,8 @@ impl Node {
         let step = entry.header.header.previous == self.announced.hash;
         (step && self.is_masternode()).then(|| entry.header.clone())
     }
+}
+
+fn is_parent(header: Option<&Rc<SignedHeader>>, block: &Announced) -> bool {
+    header.is_some_and(|header| header.hash() == block.header.header.previous)
 }

@@ -16,7 +16,7 @@ use crate::types::message::{ByeReason, Message};
 use crate::types::seal::{Quorum, Seal, Vote};
 
 /// How many blocks we show of a fork on which voters agree. Forks are a block or two long.
-const BRANCH_MAX: usize = 8;
+pub(super) const BRANCH_MAX: usize = 8;
 
 impl Node {
     /// A peer has sent a vote, a proposal or a prepare quorum. Only masternodes vote and pass votes on, so others are ignored.

@@ -211,10 +211,7 @@ impl Chain {
         }
         for gone in self.tree.remove_branch(&point.hash) {
             self.delete_block(&gone.point, db);
-            if let Some(why) = why {
-                self.invalid.push_back((gone.point.hash, why));
-                self.tree.keep_counting(&gone);
-            }
+            self.invalid.extend(why.map(|why| (gone.point.hash, why)));
         }
         self.invalid.extend(why.map(|why| (point.hash, why)));
         while self.invalid.len() > INVALID_MAX {

@@ -36,8 +36,7 @@ impl Chain {
         if let Some(path) = &path {
             self.finality.show(seal);
             let has_left = self.tree.get(&seal.block).is_none() && path.fork != seal.point();
-            let has_trimmed = self.tree.forget_dropped();
-            if has_trimmed || has_left {
+            if self.tree.take_trimmed() || has_left {
                 // The sealed block, or blocks above it, may have left the memory while other chains were better. They are in
                 // the database only, and are candidates for the best chain now.
                 self.load_tree(path.fork.height.next(), db);

@@ -18,6 +18,7 @@ use std::rc::Rc;
 use super::finality::Finality;
 use super::path::previous_of;
 use super::sealed::CachedBuilder;
+use super::surplus::Vouchers;
 use super::tree::Tree;
 use super::trusted_checkpoint::UnconfirmedCertificates;
 use super::{Chain, ChainTip, Entry};
@@ -64,6 +65,7 @@ impl Chain {
             equivocations: Vec::new(),
             revision: 0,
             wanted: None,
+            vouchers: Vouchers::new(),
             orphan_bodies: BTreeSet::new(),
             early: None,
             finality: Finality::new(genesis_seal),

@@ -58,11 +58,9 @@ pub struct Tree {
     incomplete: BTreeSet<BlockHash>,
     /// Blocks without children.
     tips: BTreeSet<BlockHash>,
-    /// How many blocks of each slot and forger have left the tree since the last seal, and still count towards the limit of blocks
-    /// for a slot: full ones that `trim` has dropped, which are still in the database, and invalid ones.
-    dropped: BTreeMap<(Round, Slot, PublicKey), usize>,
-    /// Whether `trim` has dropped a full block since the last seal.
-    has_trimmed: bool,
+    /// How many full blocks of each slot and forger `trim` has dropped since `take_trimmed` was last called. They are still in the
+    /// database, so they count towards the limit of blocks for a slot.
+    trimmed: BTreeMap<(Round, Slot, PublicKey), usize>,
 }
 
 impl Entry {
@@ -93,8 +91,7 @@ impl Tree {
             slots: BTreeMap::new(),
             incomplete: BTreeSet::new(),
             tips: BTreeSet::new(),
-            dropped: BTreeMap::new(),
-            has_trimmed: false,
+            trimmed: BTreeMap::new(),
         }
     }
 
@@ -181,16 +178,10 @@ impl Tree {
         entries.filter(move |entry| entry.header.header.forger == *forger)
     }
 
-    /// How many blocks of a forger for a slot we have taken: those in memory, and those that were trimmed or invalid.
+    /// How many blocks of a forger for a slot we hold, in memory or trimmed.
     pub fn count_of_slot(&self, forger: &PublicKey, round: Round, slot: Slot) -> usize {
-        let dropped = self.dropped.get(&(round, slot, *forger)).copied().unwrap_or(0);
-        self.of_slot(forger, round, slot).count() + dropped
-    }
-
-    /// Goes on counting a block for its slot, although it has left the tree.
-    pub fn keep_counting(&mut self, entry: &Entry) {
-        let header = &entry.header.header;
-        *self.dropped.entry((header.round, header.slot, header.forger)).or_default() += 1;
+        let trimmed = self.trimmed.get(&(round, slot, *forger)).copied().unwrap_or(0);
+        self.of_slot(forger, round, slot).count() + trimmed
     }
 
     pub fn tip_count(&self) -> usize {
@@ -245,18 +236,15 @@ impl Tree {
                 None => break,
             }
         }
-        for entry in gone.iter().filter(|entry| entry.full) {
-            self.keep_counting(entry);
-            self.has_trimmed = true;
+        for header in gone.iter().filter(|entry| entry.full).map(|entry| &entry.header.header) {
+            *self.trimmed.entry((header.round, header.slot, header.forger)).or_default() += 1;
         }
         gone
     }
 
-    /// Stops counting the blocks that have left, because there is a new seal. Returns whether `trim` has dropped a full block since
-    /// the last call. Such a block is still in the database.
-    pub fn forget_dropped(&mut self) -> bool {
-        self.dropped.clear();
-        std::mem::take(&mut self.has_trimmed)
+    /// Whether `trim` has dropped a full block since the last call. Such a block is still in the database.
+    pub fn take_trimmed(&mut self) -> bool {
+        !std::mem::take(&mut self.trimmed).is_empty()
     }
 
     /// Forgets blocks older than the last two rounds that can be read back from the database. Tips stay, and so do blocks

@@ -3,6 +3,7 @@
 use super::*;
 use crate::machine::fixture::ChainBuilder;
 use crate::machine::limits::Limits;
+use crate::machine::tables::Overlay;
 use crate::rules::quorum::Electorate;
 use crate::types::block::Block;
 use crate::types::checkpoint::Checkpoint;
@@ -140,4 +141,29 @@ fn block_with_prepare_quorum_is_sent_to_a_peer_once_its_body_is_here() {
     test.say(4, Message::Messages(vec![message]));
     test.connect(2);
     assert_eq!(test.shown(2), [(block.header.hash(), ids)]);
+}
+
+/// The others are locked on this block, so a voter that never gets it can stop all sealing.
+#[test]
+fn prepared_block_is_fetched_although_the_slot_of_an_ancestor_is_full() {
+    let (mut test, (round, slot)) = Fixture::new();
+    let slots = [0, 1, 2].map(|later| (round, Slot(slot.0 + later)));
+    test.now.wall = test.builder.network.clock.end_of_forging(round);
+    let (genesis, state) = (*test.node.chain.tip(), test.builder.state());
+    let mut fork: Vec<Block> = Vec::new();
+    for at in slots {
+        let parent = fork.last().map_or(genesis, fixture::end_of);
+        fork.push(test.builder.block(&parent, &state, at, Vec::new(), 1));
+    }
+    test.connect(4);
+    test.say(4, Message::Prepared(Box::new(test.prepared(&fork[2]))));
+    for ms in 2..6 {
+        let decoy = test.builder.block(&genesis, &state, slots[0], Vec::new(), ms).header;
+        test.node.chain.add_header(test.now, Rc::new(decoy), true, &Overlay::new(&test.disk));
+    }
+    for block in &fork {
+        test.say(4, Message::NewBlock { header: block.header.clone(), ids: Vec::new() });
+    }
+    let target = test.node.chain.sync_target(|_| None, &test.disk);
+    assert_eq!(target.map(|entry| entry.point), Some(fork[2].header.point()));
 }
