@@ -139,7 +139,7 @@ impl Chain {
     /// A forger could show a header and keep its body back; if we waited for that, no other chain would ever be fetched. So
     /// a chain comes last when its lowest missing body is stalled: `stalled_at` says when we last gave up waiting for it. Of
     /// stalled chains, the one that we tried longest ago comes first. The block that voters are agreeing on comes after the
-    /// chains that are not stalled, and before those that are.
+    /// chains that are not stalled, and before those that are. Once it has stalled itself, it takes turns with them.
     pub fn sync_target(
         &self,
         stalled_at: impl Fn(&Point) -> Option<Monotonic>,
@@ -163,12 +163,9 @@ impl Chain {
         }
         // The block that voters are agreeing on may be on none of the better chains.
         let wanted = self.wanted.and_then(|point| self.tree.get(&point.hash));
-        let wanted = wanted.filter(|entry| !entry.full && stalled_at(entry).is_none());
-        match found {
-            Some((None, entry)) => Some(entry),
-            Some((Some(_), entry)) => wanted.or(Some(entry)),
-            None => wanted,
-        }
+        let wanted = wanted.filter(|entry| !entry.full).map(|entry| (stalled_at(entry), entry));
+        // Of two equal ones `min_by_key` returns the first.
+        found.into_iter().chain(wanted).min_by_key(|(at, _)| *at).map(|(_, entry)| entry)
     }
 
     /// Sets the block that voters are agreeing on: its body is fetched although it may be on no better chain. Returns

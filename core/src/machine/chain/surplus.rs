@@ -43,7 +43,8 @@ impl Chain {
     }
 
     /// How many of these fetched headers, lowest first, must be taken together. That is one, unless the first is surplus: then it
-    /// is all up to the first that can vouch. Zero if there are no headers.
+    /// is all up to the first that can vouch. That need not be the first that is not surplus, because the attacker may have used up
+    /// the vouchers of that slot, too. Zero if there are no headers.
     pub fn group_length<'a>(
         &self,
         headers: impl Iterator<Item = &'a SignedHeader>,
@@ -72,21 +73,24 @@ impl Chain {
         group: &[Rc<SignedHeader>],
         db: &Overlay,
     ) -> HeaderVerdict {
+        // With a voucher, the limit for a slot does not apply.
+        let is_wanted = group.len() > 1;
         let (lowest, voucher) = match group {
             [] => return HeaderVerdict::Known,
-            [single] => return self.add_header(now, single.clone(), false, db),
+            [single] => return self.add_header(now, single.clone(), is_wanted, db),
             [lowest, .., voucher] => (lowest, voucher),
         };
         if !self.can_vouch(voucher) {
             return HeaderVerdict::Surplus;
         }
         for header in group {
-            let verdict = self.add_header(now, header.clone(), true, db);
+            let verdict = self.add_header(now, header.clone(), is_wanted, db);
             if verdict != HeaderVerdict::Added {
                 self.forget_branch(&lowest.hash());
                 return verdict;
             }
         }
+        // No block of an earlier round can be added any more. Before the first seal, the sealed round is the one that still runs.
         let sealed_round = self.sealed.checkpoint.round;
         self.vouchers.retain(|(round, ..), _| *round >= sealed_round);
         self.vouchers.entry(forged_slot(voucher)).or_default().insert(voucher.hash());

@@ -16,6 +16,8 @@
 //!    remembered of it when it leaves.
 //!
 //! Nobody is left out for good: where only strangers or only unreliable peers have the answer, they are asked.
+//!
+//! Bodies come from several peers at once, in an order that uses the scores, too (`Sync::whom_to_ask`).
 
 use std::collections::BTreeMap;
 
@@ -143,6 +145,11 @@ impl Peers {
             None => true,
         });
         drawn.map(|at| from[at])
+    }
+
+    /// Draws a number below `count`, which must not be zero. All have the same chance.
+    pub fn draw_evenly(&mut self, count: usize) -> usize {
+        self.rng.index(count)
     }
 }
 

@@ -8,6 +8,7 @@
 //! for ever. So when no body comes for a while, this chain counts as *stalled*, and others are fetched first (`check_stall`).
 //! An honest chain can stall, too, when our line is down for some seconds. So stalled chains take turns, whatever they weigh.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::{PATIENCE_MS, Sync, SyncInputs};
@@ -15,7 +16,7 @@ use crate::machine::chain::Chain;
 use crate::machine::event::PeerId;
 use crate::machine::event_context::EventContext;
 use crate::machine::note::Note;
-use crate::machine::peers::Peers;
+use crate::machine::peers::{Peer, Peers};
 use crate::machine::serve::ANSWER_BYTES_MAX;
 use crate::rules::refusal::Refusal;
 use crate::types::clock::Monotonic;
@@ -55,26 +56,12 @@ impl Sync {
         &mut self,
         ctx: &mut EventContext,
         inputs: &SyncInputs,
-        peers: &Peers,
+        peers: &mut Peers,
     ) {
         self.plan_queue(ctx, inputs);
-        if self.queue.is_empty() {
-            return;
-        }
+        let Some(lowest) = self.queue.front().copied() else { return };
         let now = ctx.now.mono;
-        let mut idle: Vec<_> = peers
-            .ready()
-            .filter(|peer| !self.bodies.contains_key(&peer.id))
-            .filter(|peer| !self.passed_over.contains_key(&peer.id))
-            .filter(|peer| self.lacks.get(&peer.id) != Some(&self.target))
-            .filter_map(|peer| Some((peers.failure_score(peer), peer.tip?.point.height.0, peer.id)))
-            .collect();
-        // All other bodies wait for the lowest ones. So these are asked from the most reliable peer, and among equals from
-        // the one with the highest tip.
-        idle.sort_unstable_by_key(|(failure_score, height, peer)| {
-            (*failure_score, std::cmp::Reverse(*height), *peer)
-        });
-        for (_, height, peer) in idle {
+        for (peer, height) in self.whom_to_ask(&lowest, peers) {
             if self.bodies.len() >= self.asked_max {
                 break;
             }
@@ -93,6 +80,31 @@ impl Sync {
             let target = self.target;
             self.bodies.insert(peer, BodyRequest { sent: now, number, points, target });
         }
+    }
+
+    /// The idle peers that may have bodies from `lowest` on, each with the height of its tip. The first is asked for the lowest
+    /// bodies, for which all others wait. So members come first, of them the most reliable, and then the one with the highest tip.
+    ///
+    /// But hostile peers can look best: they claim any height, and clear their failure scores with cheap answers. So once the lowest
+    /// body has stalled, the first one is drawn by lot among the members, whatever their scores.
+    fn whom_to_ask(&self, lowest: &Point, peers: &mut Peers) -> Vec<(PeerId, u64)> {
+        let mut idle: Vec<(&Peer, u64)> = peers
+            .ready()
+            .filter(|peer| !self.bodies.contains_key(&peer.id))
+            .filter(|peer| !self.passed_over.contains_key(&peer.id))
+            .filter(|peer| self.lacks.get(&peer.id) != Some(&self.target))
+            .filter_map(|peer| Some((peer, peer.tip?.point.height.0)))
+            .filter(|(_, height)| *height >= lowest.height.0)
+            .collect();
+        idle.sort_unstable_by_key(|(peer, height)| {
+            (!peer.masternode, peers.failure_score(peer), Reverse(*height), peer.id)
+        });
+        let members = idle.iter().filter(|(peer, _)| peer.masternode).count();
+        let mut idle: Vec<_> = idle.into_iter().map(|(peer, height)| (peer.id, height)).collect();
+        if members > 1 && self.stalled.contains_key(&lowest.hash) {
+            idle.swap(0, peers.draw_evenly(members));
+        }
+        idle
     }
 
     /// A peer sends bodies, in the order in which they were asked for. Returns whether they were asked for at all. An error

@@ -77,3 +77,63 @@ fn chain_stalls_although_it_gets_a_new_header_now_and_then() {
     }
     assert_eq!(test.chain.tip().point, tip_of(&blocks).point);
 }
+
+/// The others may be locked on this block. Until we have it, nothing is sealed.
+#[test]
+fn block_that_voters_agree_on_gets_another_turn_after_it_has_stalled() {
+    let mut test = Fixture::new();
+    let (ours, fork) = (test.line(0, 1, 9), test.line(1, 2, 3));
+    test.join(2, 2, tip_of(&ours), Nature::Honest(ours.clone()));
+    assert!(test.run(&ours, ANSWER_MS).is_some());
+    let agreed = tip_of(&fork).point;
+    test.event(|test, ctx| {
+        for block in fork.iter() {
+            test.chain.add_header(ctx.now, Rc::new(block.header.clone()), false, &ctx.db);
+        }
+        test.chain.want(Some(agreed));
+        test.sync.wake();
+    });
+    test.run(&[], 3 * ANSWER_MS);
+    assert!(!test.sync.stalled.is_empty());
+    test.join(3, 3, tip_of(&fork), Nature::Honest(fork.clone()));
+    test.run(&[], ANSWER_MS);
+    assert!(test.chain.entry(&agreed.hash).is_some_and(|entry| entry.full));
+}
+
+/// Keeps a node waiting for bodies while four peers with these keys claim the highest tip and never answer. Between the questions they
+/// clear their failure scores, as they can with cheap answers to other questions. Returns whether the honest member was asked in time.
+fn fetches_despite_peers_with_clean_scores(hostile: [u8; 4], answer_times: u64) -> bool {
+    let mut test = Fixture::new();
+    let blocks = test.line(0, 1, 9);
+    for number in hostile {
+        let tip = tip_at(Point { height: Height(9_999), ..tip_of(&blocks).point }, 0);
+        test.join(number.into(), number, tip, Nature::Stalls);
+    }
+    test.join(2, 2, tip_at(tip_of(&blocks).point, 0), Nature::Honest(blocks.clone()));
+    let clear_scores = |test: &mut Fixture| {
+        for number in hostile.repeat(40) {
+            test.peers.rate(PeerId(number.into()), true, 0, ANSWER_MS);
+        }
+    };
+    clear_scores(&mut test);
+    test.event(|test, ctx| {
+        for block in blocks.iter() {
+            test.chain.add_header(ctx.now, Rc::new(block.header.clone()), false, &ctx.db);
+        }
+        test.sync.wake();
+    });
+    (0..2 * answer_times).any(|_| {
+        clear_scores(&mut test);
+        test.run(&blocks, ANSWER_MS / 2).is_some()
+    })
+}
+
+#[test]
+fn strangers_with_clean_scores_are_not_asked_for_bodies_before_a_member() {
+    assert!(fetches_despite_peers_with_clean_scores([21, 22, 23, 24], 1));
+}
+
+#[test]
+fn members_with_clean_scores_cannot_keep_the_lowest_bodies_back_for_ever() {
+    assert!(fetches_despite_peers_with_clean_scores([3, 4, 5, 6], 20));
+}
