@@ -127,7 +127,8 @@ impl Node {
     }
 
     /// Remembers a surplus header that a peer has announced, and those that it announces on top of it. The peer may be showing us
-    /// the fork on which voters agree (`send_prepared_fork`). That comes lowest first, so only its last block tells us.
+    /// the fork on which voters agree (`send_prepared_fork`). It sends the lowest block first, and voters name only the highest.
+    /// So we learn only at the end whether we need these headers.
     fn hold_back(&mut self, block: &Announced, verdict: HeaderVerdict) {
         let Some(peer) = self.peers.peer_mut(block.from) else { return };
         if verdict == HeaderVerdict::Surplus {

@@ -17,7 +17,7 @@
 //!
 //! Nobody is left out for good: where only strangers or only unreliable peers have the answer, they are asked.
 //!
-//! Bodies come from several peers at once, in an order that uses the scores, too (`Sync::whom_to_ask`).
+//! Bodies come from several peers at once, in an order that uses the scores, too (`Sync::peers_in_asking_order`).
 
 use std::collections::BTreeMap;
 

@@ -61,7 +61,7 @@ impl Sync {
         self.plan_queue(ctx, inputs);
         let Some(lowest) = self.queue.front().copied() else { return };
         let now = ctx.now.mono;
-        for (peer, height) in self.whom_to_ask(&lowest, peers) {
+        for (peer, height) in self.peers_in_asking_order(&lowest, peers) {
             if self.bodies.len() >= self.asked_max {
                 break;
             }
@@ -82,12 +82,15 @@ impl Sync {
         }
     }
 
-    /// The idle peers that may have bodies from `lowest` on, each with the height of its tip. The first is asked for the lowest
-    /// bodies, for which all others wait. So members come first, of them the most reliable, and then the one with the highest tip.
+    /// Lists the peers that we can ask for bodies now, in the order in which to ask them, each with the height of its tip. `lowest`
+    /// is the first block in the queue.
     ///
-    /// But hostile peers can look best: they claim any height, and clear their failure scores with cheap answers. So once the lowest
-    /// body has stalled, the first one is drawn by lot among the members, whatever their scores.
-    fn whom_to_ask(&self, lowest: &Point, peers: &mut Peers) -> Vec<(PeerId, u64)> {
+    /// The order matters because the first peer is asked for that block, and no later block can be applied without it. Members come
+    /// before strangers. After that, a lower failure score comes first, and then a higher tip.
+    ///
+    /// A hostile member can get to the front of that list: it can claim any height, and lower its score by answering easy questions.
+    /// So if we have already waited in vain for `lowest` (`check_stall`), a member drawn at random goes first.
+    fn peers_in_asking_order(&self, lowest: &Point, peers: &mut Peers) -> Vec<(PeerId, u64)> {
         let mut idle: Vec<(&Peer, u64)> = peers
             .ready()
             .filter(|peer| !self.bodies.contains_key(&peer.id))

@@ -55,6 +55,8 @@ struct Fixture {
     blamed: Vec<(u64, ByeReason)>,
     /// How many blocks were refused for their messages.
     refused: usize,
+    /// Whether peers offer invalid blocks. If not, a refused block fails the test.
+    offers_invalid_blocks: bool,
     /// How often each body was asked for, and which peers were asked for any.
     asked: BTreeMap<Point, u32>,
     asked_of: BTreeSet<PeerId>,
@@ -85,6 +87,7 @@ impl Fixture {
             ms: START,
             blamed: Vec::new(),
             refused: 0,
+            offers_invalid_blocks: false,
             asked: BTreeMap::new(),
             asked_of: BTreeSet::new(),
             under_way: Vec::new(),
@@ -107,6 +110,7 @@ impl Fixture {
         blamed.into_iter().for_each(|(peer, reason)| self.ban(&mut ctx, peer, reason));
         if self.chain.has_work() {
             self.refused += self.chain.advance(&mut ctx.db, &mut ctx.budget).refused.len();
+            assert!(self.offers_invalid_blocks || self.refused == 0);
             self.sync.wake();
         }
         let inputs = SyncInputs { chain: &self.chain, relay: &self.relay };

@@ -52,6 +52,7 @@ fn chains_that_end_in_an_unusable_header_do_not_fill_the_disk() {
 #[test]
 fn chains_that_end_in_an_invalid_block_do_not_fill_the_disk() {
     let mut test = Fixture::new();
+    test.offers_invalid_blocks = true;
     let builder = &test.builder;
     let too_early = builder.heartbeat(&fixture::key(1), Round(9), 0);
     let chain = |first: Block| {
