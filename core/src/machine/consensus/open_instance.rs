@@ -69,6 +69,8 @@ pub struct OpenInstance {
     instance: Instance,
     /// When its first view began here.
     started: Option<Monotonic>,
+    /// When the algorithm last told us to do something. Only the status reads it, to see whether the voting stands still.
+    last_output: Monotonic,
     /// The commits of the decision.
     certificate: Option<Quorum>,
     /// A checkpoint that has a prepare quorum, or is proposed, and whose block we lack.
@@ -114,6 +116,7 @@ impl OpenInstance {
             last_proposer: Cell::new(None),
             instance: Instance::new(index, electorate.clone(), own),
             started: None,
+            last_output: now.mono,
             certificate: None,
             missing: None,
             proposal_check: ProposalCheck::default(),
@@ -344,6 +347,7 @@ impl OpenInstance {
 
     fn perform(&mut self, now: Now, outputs: Vec<Output>, outcomes: &mut Vec<Outcome>) {
         for output in outputs {
+            self.last_output = now.mono;
             match output {
                 Output::Entered { view } => {
                     self.started.get_or_insert(now.mono);

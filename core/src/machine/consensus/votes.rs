@@ -44,7 +44,7 @@ pub enum Added {
 /// Which voters take part.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Turnout {
-    /// Positions of the voters from which nothing has come in the present view, nor in the one before it.
+    /// Positions of the voters that do not.
     pub missing: Vec<u16>,
     /// Weight of the others, in percent of all, rounded down.
     pub percent: u8,
@@ -274,11 +274,25 @@ impl Votes {
         wanted.chain(earlier).collect()
     }
 
-    /// Which voters take part, and which are silent.
+    /// Which voters take part. Those are missing from which nothing has come in the present view, nor in the one before it.
     pub fn turnout(&self) -> Turnout {
         let since = self.view.unwrap_or(0).saturating_sub(1);
+        self.turnout_without(|of_voter| of_voter.heard < Some(since))
+    }
+
+    /// Which voters have done the step that the present view waits for. That is the prepare until more than two thirds have
+    /// prepared, and then the commit.
+    pub fn turnout_of_step(&self) -> Turnout {
+        let waits_for_commits = self.is_past(Step::Prepare);
+        self.turnout_without(|of_voter| {
+            let [has_prepared, has_committed] = of_voter.done(self.view);
+            if waits_for_commits { !has_committed } else { !has_prepared }
+        })
+    }
+
+    fn turnout_without(&self, is_missing: impl Fn(&VoterVotes) -> bool) -> Turnout {
         let all = (0_u16..).zip(&self.by_voter);
-        let silent = all.filter(|(_, of_voter)| of_voter.heard < Some(since));
+        let silent = all.filter(|(_, of_voter)| is_missing(of_voter));
         let missing: Vec<u16> = silent.map(|(voter, _)| voter).collect();
         let weight: u64 = missing.iter().map(|voter| self.electorate.weight(*voter)).sum();
         let total = self.electorate.total();

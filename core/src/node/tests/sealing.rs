@@ -51,6 +51,25 @@ fn status_names_the_voters_that_sealing_waits_for() {
     assert_eq!((seal.round, seal.age_rounds, seal.open), (Round(2), Some(1), None));
 }
 
+/// Whichever of the two nodes proposes, in one of the runs node 0 has sent its prepare, and dies before its commit.
+#[test]
+fn status_names_a_voter_that_dies_between_two_of_its_votes() {
+    for vote in 1..=3 {
+        let mut world = World::new(2);
+        world.death = Some(Death { vote, effects: 0 });
+        let is_dead_after = |slots: &u64| {
+            world.run_until(slots * SLOT_MS);
+            world.down == Some(0)
+        };
+        let slots = [6, 12].into_iter().find(is_dead_after).expect("two seals have three votes");
+        world.deliver(1, Event::Disconnected { peer: PeerId(1), fault: Fault::None });
+        world.run_until((slots + 2) * SLOT_MS);
+        let open = world.nodes[1].status(world.now()).seal.open.expect("it cannot seal alone");
+        let dead = world.network.address_of(&fixture::key(1).public()).to_string();
+        assert_eq!((open.missing, open.voted_percent), (vec![dead], 50), "before vote {vote}");
+    }
+}
+
 #[test]
 fn view_without_its_proposer_fails_and_the_next_one_is_reported() {
     let mut network = (*network(2)).clone();

@@ -7,13 +7,19 @@ use crate::types::clock::Monotonic;
 
 /// So many voters that have not voted are named.
 const MISSING_MAX: usize = 16;
+/// The voting stands still when nothing has happened in it for so many slots. No time-out of a step is longer than one slot.
+const STANDSTILL_SLOTS: u64 = 2;
 
 impl OpenInstance {
     /// For people: how far it is, and who has not voted.
     pub fn status(&self, now: Monotonic, names: Names<'_>) -> Option<OpenSeal> {
         let view = self.instance.view()?;
         let open_ms = now.since(self.started?);
-        let turnout = self.instance.votes().turnout();
+        // While the voting goes on, some votes are always on their way, so we name only voters that have been silent for a whole
+        // view. But when too many have left in the middle of a view, that view never ends. Then we name those whose vote it lacks.
+        let votes = self.instance.votes();
+        let stands_still = now.since(self.last_output) >= STANDSTILL_SLOTS * self.slot_ms;
+        let turnout = if stands_still { votes.turnout_of_step() } else { votes.turnout() };
         let voter = |position: &u16| self.electorate.voter(*position);
         let missing = turnout.missing.iter().filter_map(voter).take(MISSING_MAX);
         let (missing, missing_names) = missing.map(|voter| names.of(&voter.public_key)).unzip();
