@@ -190,6 +190,12 @@ impl Chain {
         headers
     }
 
+    /// This block and its ancestors, as far as they are not on the best chain, lowest first. Empty if one of them is not here, or
+    /// if they conflict with the newest adopted seal.
+    pub fn fork_up_to(&self, end: &Point, db: &dyn Reader) -> Vec<Point> {
+        self.path_to(end, db).map(|path| path.blocks).unwrap_or_default()
+    }
+
     /// The same chain without its last block.
     pub(super) fn below(&self, tip: &ChainTip, db: &dyn Reader) -> Option<ChainTip> {
         let header = self.header_at(&tip.point, db)?;

@@ -112,10 +112,10 @@ impl Fixture {
         Quorum::new(checkpoint, 0, &votes)
     }
 
-    /// The blocks shown to a founder that asks for the votes of the second view.
-    fn shown(&mut self, founder: u8) -> Vec<(BlockHash, Vec<TxId>)> {
+    /// The blocks shown to a founder that asks for the votes of a view.
+    fn shown(&mut self, founder: u8, view: u32) -> Vec<(BlockHash, Vec<TxId>)> {
         let (prepares, commits) = (Vec::new(), Vec::new());
-        let heard = self.say(founder, Message::WantVotes { index: 1, view: 1, prepares, commits });
+        let heard = self.say(founder, Message::WantVotes { index: 1, view, prepares, commits });
         assert!(heard.iter().any(|it| matches!(it, Message::Prepared(_))), "{heard:?}");
         let shown = heard.into_iter().filter_map(|message| {
             let Message::NewBlock { header, ids } = message else { return None };
@@ -137,10 +137,10 @@ fn block_with_prepare_quorum_is_sent_to_a_peer_once_its_body_is_here() {
     test.say(4, Message::Prepared(Box::new(test.prepared(&block))));
 
     test.connect(3);
-    assert_eq!(test.shown(3), [], "a header alone would be one with wrong messages");
+    assert_eq!(test.shown(3, 1), [], "a header alone would be one with wrong messages");
     test.say(4, Message::Messages(vec![message]));
     test.connect(2);
-    assert_eq!(test.shown(2), [(block.header.hash(), ids)]);
+    assert_eq!(test.shown(2, 1), [(block.header.hash(), ids)]);
 }
 
 /// The others are locked on this block, so a voter that never gets it can stop all sealing.
@@ -166,4 +166,37 @@ fn prepared_block_is_fetched_although_the_slot_of_an_ancestor_is_full() {
     }
     let target = test.node.chain.sync_target(|_| None, &test.disk);
     assert_eq!(target.map(|entry| entry.point), Some(fork[2].header.point()));
+}
+
+/// The campaign found this with seed 79408: two voters were locked on such a block, the third never got it, and sealing stopped.
+#[test]
+fn long_fork_that_we_have_left_is_shown_in_parts() {
+    let (mut test, _) = Fixture::new();
+    let own = test.builder.address(&fixture::key(1));
+    let slots = (0..).flat_map(|round| (0..5).map(move |slot| (Round(round), Slot(slot))));
+    let slots = slots.filter(|(round, slot)| test.builder.plan(*round).juror(*slot) != Some(&own));
+    let slots: Vec<(Round, Slot)> = slots.take(28).collect();
+    let (genesis, state) = (*test.node.chain.tip(), test.builder.state());
+    let (mut fork, mut better): (Vec<Block>, Vec<Block>) = (Vec::new(), Vec::new());
+    test.connect(4);
+    for (at, number) in slots.into_iter().zip(0..) {
+        test.now.wall = test.builder.network.clock.start_of(at.0, at.1).plus(SLOT_MS / 2);
+        test.now.mono = test.now.mono.plus(100);
+        let chains = [(&mut better, 1), (&mut fork, 2)];
+        for (chain, ms) in chains.into_iter().take(if number < 20 { 2 } else { 1 }) {
+            let parent = chain.last().map_or(genesis, fixture::end_of);
+            let block = test.builder.block(&parent, &state, at, Vec::new(), ms);
+            test.say(4, Message::NewBlock { header: block.header.clone(), ids: Vec::new() });
+            chain.push(block);
+        }
+    }
+    assert_eq!(test.node.chain.tip().point, better[27].header.point());
+    test.say(4, Message::Prepared(Box::new(test.prepared(&fork[19]))));
+
+    let hashes: Vec<BlockHash> = fork.iter().map(|block| block.header.hash()).collect();
+    for (founder, view, part) in [(2, 2, 0..8), (3, 3, 8..12)] {
+        test.connect(founder);
+        let shown: Vec<BlockHash> = test.shown(founder, view).iter().map(|it| it.0).collect();
+        assert_eq!(shown, [&hashes[part], &hashes[12..]].concat(), "view {view}");
+    }
 }
