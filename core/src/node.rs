@@ -294,6 +294,7 @@ impl Node {
             Message::NewBlock { header, ids } => self.new_block(ctx, from, header, ids),
             Message::Find { .. }
             | Message::WantHeaders { .. }
+            | Message::WantAncestors { .. }
             | Message::WantBodies { .. }
             | Message::WantSeals { .. }
             | Message::WantState { .. }
@@ -312,11 +313,18 @@ impl Node {
                 }
             }
             Message::Headers { request, headers } => {
-                let asked = self.sync.headers(ctx.now.mono, from, *request, headers);
-                self.peers.answered(from, asked, bytes);
+                match self.sync.ancestors(ctx, (from, *request), headers, &mut self.chain) {
+                    Ok(asked) => {
+                        let asked =
+                            asked || self.sync.headers(ctx.now.mono, from, *request, headers);
+                        self.peers.answered(from, asked, bytes);
+                    }
+                    Err(reason) => self.peers.ban(ctx, from, reason),
+                }
             }
             Message::Gone { request } => {
                 self.sync.headers_gone(ctx.now, from, *request);
+                self.sync.ancestors_gone(ctx.now.mono, from, *request);
                 self.sync.bodies_gone(&mut self.peers, from, *request);
             }
             // The peer is about to close the connection. `Disconnected` follows when it has.

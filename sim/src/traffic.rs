@@ -76,6 +76,7 @@ impl Traffic {
             | Message::Find { .. }
             | Message::Intersect { .. }
             | Message::WantHeaders { .. }
+            | Message::WantAncestors { .. }
             | Message::Headers { .. }
             | Message::Gone { .. }
             | Message::Proposal(_)

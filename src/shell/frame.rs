@@ -52,7 +52,7 @@ impl Owed {
     /// Notes what a message that we send asks for.
     pub fn asked(&self, message: &Message) {
         match message {
-            Message::WantHeaders { .. } => add(&self.0.headers),
+            Message::WantHeaders { .. } | Message::WantAncestors { .. } => add(&self.0.headers),
             Message::WantBodies { .. } => add(&self.0.bodies),
             Message::WantSeals { .. } => add(&self.0.seals),
             Message::WantState { .. } => add(&self.0.states),

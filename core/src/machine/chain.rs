@@ -57,6 +57,7 @@ use crate::types::tx::Tx;
 use early::Early;
 pub use finality::Breach;
 use finality::Finality;
+pub use path::previous_of;
 use sealed::CachedBuilder;
 pub use surplus::EVIDENCE_BLOCKS;
 use surplus::Vouchers;
@@ -143,8 +144,10 @@ pub struct Chain {
     vouchers: Vouchers,
     /// See `revision()`.
     revision: u64,
-    /// A block that voters are agreeing on. It is kept and fetched, however light its chain is.
+    /// The block that has the highest prepare quorum. It is kept and fetched, however light its chain is.
     wanted: Option<Point>,
+    /// The header that `add_ancestor` was given last. It is kept, too, because the way to the wanted block goes on from it.
+    last_ancestor: Option<BlockHash>,
     /// Bodies to be deleted from the database: they came before the blocks below them, and then their headers, which were in
     /// memory only, left the tree.
     orphan_bodies: BTreeSet<Point>,
@@ -251,7 +254,7 @@ impl Chain {
     }
 
     /// Checks a header and takes it into the tree. A third block of one juror for one slot is taken only if it `is_wanted`: when a
-    /// chain goes on through it (`surplus.rs`), or voters may be agreeing on it.
+    /// chain goes on through it (`surplus.rs`), or voters agree on it.
     pub fn add_header(
         &mut self,
         now: Now,
@@ -294,6 +297,18 @@ impl Chain {
         HeaderVerdict::Added
     }
 
+    /// Like `add_header`, for a block that has a prepare quorum or is an ancestor of such a block. It is taken however many blocks
+    /// its slot has, and however many heavier forks there are.
+    pub fn add_ancestor(
+        &mut self,
+        now: Now,
+        header: Rc<SignedHeader>,
+        db: &Overlay,
+    ) -> HeaderVerdict {
+        self.last_ancestor = Some(header.hash());
+        self.add_header(now, header, true, db)
+    }
+
     /// Takes a header into the tree. `proven` says that it is an ancestor of a certified block, or that block itself.
     fn insert(
         &mut self,
@@ -313,9 +328,10 @@ impl Chain {
         self.trim();
     }
 
-    /// Drops headers when the tree holds too many. The block that voters are agreeing on stays, however light its chain is.
+    /// Drops headers when the tree holds too many. The wanted block stays, however light its chain is.
     pub(in crate::machine::chain) fn trim(&mut self) {
-        let gone = self.tree.trim(self.tip.point.hash, self.wanted.map(|point| point.hash));
+        let wanted = self.wanted.map(|point| point.hash);
+        let gone = self.tree.trim(&[Some(self.tip.point.hash), wanted, self.last_ancestor]);
         self.left_memory(gone);
     }
 

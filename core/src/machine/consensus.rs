@@ -47,7 +47,6 @@ use super::status::{RegistryMismatch, SealStatus};
 use super::tables::{self, Reader, Table};
 use crate::rules::names::Names;
 use crate::rules::sealed::SealedState;
-use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::key::{SecretKey, Verifier};
 use crate::types::message::{Message, VOTES_MAX};
@@ -182,22 +181,10 @@ impl Consensus {
         }
     }
 
-    /// A checkpoint that is proposed or has a prepare quorum in the open instance, and whose block we lack.
-    pub fn missing(&self) -> Option<&Checkpoint> {
-        self.open.as_ref()?.missing()
-    }
-
-    /// The block that the chain must fetch or keep for the voting, even if no better chain leads through it: the missing one,
-    /// otherwise the one with a prepare quorum.
-    pub fn needed_block(&self) -> Option<Point> {
-        let prepared = || self.open.as_ref()?.prepared().map(|quorum| &quorum.checkpoint);
-        self.missing().or_else(prepared).map(Checkpoint::point)
-    }
-
-    /// The block that has a prepare quorum, for a peer that is still in this instance in a later view than the first.
-    pub fn prepared_block(&self, index: u64, view: u32) -> Option<Point> {
-        let open = self.open.as_ref().filter(|open| open.index == index && view > 0)?;
-        open.prepared().map(|quorum| quorum.checkpoint.point())
+    /// The block that has the highest prepare quorum in the open instance. Voters may be locked on it, so the chain must fetch and keep
+    /// it, even if no better chain leads through it.
+    pub fn prepared_block(&self) -> Option<Point> {
+        self.open.as_ref()?.prepared().map(|quorum| quorum.checkpoint.point())
     }
 
     /// A connection is over: drops what the peer has sent and what is not verified yet.

@@ -181,6 +181,7 @@ impl DoubleSignProtection {
             | Message::Find { .. }
             | Message::Intersect { .. }
             | Message::WantHeaders { .. }
+            | Message::WantAncestors { .. }
             | Message::Gone { .. }
             | Message::WantVotes { .. }
             | Message::Prepared(_)

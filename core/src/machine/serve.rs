@@ -8,7 +8,7 @@ use super::event_context::EventContext;
 use super::tables::{self, Reader, StoredSeal, Table};
 use crate::types::block::BODY_BYTES_MAX;
 use crate::types::codec;
-use crate::types::message::{Message, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES};
+use crate::types::message::{ANCESTORS_MAX, Message, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES};
 use crate::types::point::Point;
 use crate::types::seal::Seal;
 
@@ -75,6 +75,17 @@ pub fn headers(
     let answer = match chain.headers_above(above, &ctx.db).filter(|_| kept) {
         Some(headers) => Message::Headers { request, headers },
         None => Message::Gone { request },
+    };
+    ctx.out.send(peer, answer);
+}
+
+/// The headers up to a block of any fork, as far as they are above the newest seal.
+pub fn ancestors(ctx: &mut EventContext, peer: PeerId, request: u32, of: &Point, chain: &Chain) {
+    let branch = chain.branch(of, ANCESTORS_MAX, &ctx.db);
+    let headers: Vec<_> = branch.iter().map(|header| (**header).clone()).collect();
+    let answer = match headers.is_empty() {
+        true => Message::Gone { request },
+        false => Message::Headers { request, headers },
     };
     ctx.out.send(peer, answer);
 }

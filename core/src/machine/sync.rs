@@ -11,10 +11,13 @@
 //!    headers from there on (`headers.rs`). Each is checked, and their weight shows whether the chain really is better.
 //! 4. Bodies towards the best of these chains come from several peers at once (`bodies.rs`).
 //!
+//! One block is fetched although it may be on nobody's best chain: the one that has a prepare quorum (`ancestors.rs`).
+//!
 //! Headers are asked from one peer at a time, and each body from one peer, so nothing is fetched twice unless somebody is
 //! late. A peer that promised a chain and does not have it, or sends what is provably wrong, is banned. One that is late
 //! is not asked for a while, and less likely to be asked later: `peers/reliability.rs` draws whom to ask.
 
+mod ancestors;
 mod bodies;
 mod headers;
 mod segments;
@@ -35,6 +38,7 @@ use crate::types::hash::BlockHash;
 use crate::types::message::Tip;
 use crate::types::point::Point;
 
+use ancestors::AncestorSearch;
 use bodies::BodyRequest;
 use headers::HeaderRequest;
 
@@ -62,6 +66,7 @@ pub(crate) struct Sync {
     asked_max: usize,
     next_request: u32,
     headers: Option<HeaderRequest>,
+    ancestors: AncestorSearch,
     bodies: BTreeMap<PeerId, BodyRequest>,
     /// Bodies to ask for, lowest first. They lead to `target`.
     queue: VecDeque<Point>,
@@ -106,6 +111,7 @@ impl Sync {
             asked_max,
             next_request: 0,
             headers: None,
+            ancestors: AncestorSearch::default(),
             bodies: BTreeMap::new(),
             queue: VecDeque::new(),
             target: None,
@@ -175,6 +181,7 @@ impl Sync {
         // Before the headers: once the target is stalled, lighter chains are worth a question again.
         self.check_stall(now, inputs);
         self.ask_headers(ctx, inputs, peers);
+        self.ask_ancestors(ctx, inputs.chain, peers);
         self.ask_bodies(ctx, inputs, peers);
         self.measure(ctx, inputs);
         let deadlines = self.bodies.values().map(|request| request.sent.plus(self.answer_ms));

@@ -9,7 +9,6 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::Node;
-use super::votes::BRANCH_MAX;
 use crate::machine::chain::{Change, EVIDENCE_BLOCKS, HeaderVerdict};
 use crate::machine::duty::Forged;
 use crate::machine::event::PeerId;
@@ -32,9 +31,6 @@ use crate::types::tx::Tx;
 const EARLY_MAX: usize = 16;
 /// Of these from one peer, so that none can take the places of the others.
 const EARLY_OF_PEER_MAX: usize = 2;
-/// Blocks of one juror for one slot that we take while voters are agreeing on a block that we lack: it may stand on any of
-/// them.
-const BLOCKS_OF_SLOT_MAX: usize = 4;
 /// While old blocks are fetched, peers hear of our tip only this often.
 const TIP_EVERY_MS: u64 = 10_000;
 
@@ -67,10 +63,7 @@ impl Node {
         // Blocks are announced when they are new. An older one may be a tip, for sync to look at; checking it here would
         // let a peer have us draw the jurors of any round.
         let is_old = self.round.is_some_and(|now| header.header.round.next() < now);
-        // Except for blocks that voters may be agreeing on. Checking those is cheap, because the jurors of these rounds are
-        // known already.
-        let awaited = self.is_awaited(header);
-        if !is_old || awaited {
+        if !is_old {
             let (header, ids) = (Rc::new(header.clone()), ids.to_vec());
             let known = self.chain.sealed().checkpoint.index;
             self.take_block(ctx, Announced { from, header, point, ids, known });
@@ -79,24 +72,11 @@ impl Node {
         self.sync.tip_moved(from);
     }
 
-    /// Whether voters are agreeing on a block that we lack, and this one may be it or one of its ancestors.
-    fn is_awaited(&self, header: &SignedHeader) -> bool {
-        self.consensus.missing().is_some_and(|it| header.header.round <= it.round)
-    }
-
     /// Takes a block that was announced, now or earlier.
     fn take_block(&mut self, ctx: &mut EventContext, block: Announced) {
         let (header, point) = (&block.header, block.point);
-        // Of a juror who forged several blocks for one slot we take two, which is the evidence (docs/protocol.md §8). We take
-        // more of them only while voters speak of a block that is missing here: it may be this one, or stand on it.
-        let asked = self.consensus.missing().is_some_and(|it| it.point() == point);
-        let is_wanted = asked
-            || self.is_awaited(header) && self.chain.blocks_of_slot(header) < BLOCKS_OF_SLOT_MAX;
-        if asked {
-            self.take_ancestors(ctx, &block);
-        }
         ctx.budget.spend(1);
-        let verdict = self.chain.add_header(ctx.now, header.clone(), is_wanted, &ctx.db);
+        let verdict = self.chain.add_header(ctx.now, header.clone(), false, &ctx.db);
         self.pass_on_equivocation(ctx, &block);
         match verdict {
             HeaderVerdict::Added => {
@@ -107,7 +87,7 @@ impl Node {
                 let lacks = self.chain.entry(&point.hash).is_some_and(|entry| !entry.stored);
                 // Sync takes further headers for a slot if a chain goes on above them, however light that chain is. We leave their
                 // bodies to sync, too, which fetches only those of a better chain.
-                let is_surplus = !is_wanted && self.chain.blocks_of_slot(header) > EVIDENCE_BLOCKS;
+                let is_surplus = self.chain.blocks_of_slot(header) > EVIDENCE_BLOCKS;
                 if lacks && !is_surplus && !self.relay.is_pending(&point.hash) {
                     self.complete(ctx, block);
                 }
@@ -121,32 +101,7 @@ impl Node {
                 }
             }
             HeaderVerdict::Refused(why) => self.refuse(ctx, Some(block.from), point, why),
-            HeaderVerdict::Orphan | HeaderVerdict::Surplus => self.hold_back(&block, verdict),
-            HeaderVerdict::Invalid => {}
-        }
-    }
-
-    /// Remembers a surplus header that a peer has announced, and those that it announces on top of it. The peer may be showing us
-    /// the fork on which voters agree (`send_prepared_fork`). It sends the lowest block first, and voters name only the highest.
-    /// So we learn only at the end whether we need these headers.
-    fn hold_back(&mut self, block: &Announced, verdict: HeaderVerdict) {
-        let Some(peer) = self.peers.peer_mut(block.from) else { return };
-        if verdict == HeaderVerdict::Surplus {
-            peer.held_back = vec![block.header.clone()];
-        } else if is_parent(peer.held_back.last(), block) && peer.held_back.len() < BRANCH_MAX {
-            peer.held_back.push(block.header.clone());
-        }
-    }
-
-    /// Voters are agreeing on this block. Takes the headers below it that we have held back, however many others we have for their
-    /// slots; sync fetches their bodies. Otherwise a juror could keep us from voting for ever, by using up our places for its slot.
-    fn take_ancestors(&mut self, ctx: &mut EventContext, block: &Announced) {
-        let Some(peer) = self.peers.peer_mut(block.from) else { return };
-        if is_parent(peer.held_back.last(), block) {
-            for header in std::mem::take(&mut peer.held_back) {
-                ctx.budget.spend(1);
-                self.chain.add_header(ctx.now, header, true, &ctx.db);
-            }
+            HeaderVerdict::Orphan | HeaderVerdict::Surplus | HeaderVerdict::Invalid => {}
         }
     }
 
@@ -421,8 +376,4 @@ impl Node {
         let step = entry.header.header.previous == self.announced.hash;
         (step && self.is_masternode()).then(|| entry.header.clone())
     }
-}
-
-fn is_parent(header: Option<&Rc<SignedHeader>>, block: &Announced) -> bool {
-    header.is_some_and(|header| header.hash() == block.header.header.previous)
 }

@@ -395,6 +395,7 @@ impl Fixture {
             }
             16 => Message::Find { request, locator: points },
             17 => Message::Intersect { request, point: self.point() },
+            18 if request % 2 == 0 => Message::WantAncestors { request, of: self.point() },
             18 => Message::WantHeaders { request, above: self.point() },
             19 | 20 => {
                 let headers = some.into_iter().map(|block| block.header).collect();

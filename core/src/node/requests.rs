@@ -14,8 +14,10 @@ impl Node {
     /// A peer asks for something.
     pub(super) fn take_request(&mut self, from: PeerId, request: &Message) {
         let Some(peer) = self.peers.get(from) else { return };
-        // The votes of the open instance are for those who vote.
-        if peer.masternode || !matches!(request, Message::WantVotes { .. }) {
+        // The votes of the open instance, and the forks that they are about, are for those who vote.
+        let is_for_voters =
+            matches!(request, Message::WantVotes { .. } | Message::WantAncestors { .. });
+        if peer.masternode || !is_for_voters {
             self.requests.add(peer, request.clone());
         }
     }
@@ -50,6 +52,10 @@ impl Node {
             Message::WantHeaders { request, above } => {
                 serve::headers(ctx, to, *request, above, &self.announced, &self.chain);
             }
+            Message::WantAncestors { request, of } => {
+                serve::ancestors(ctx, to, *request, of, &self.chain);
+                unread_bytes = ctx.out.bytes_after(sent_before);
+            }
             Message::WantBodies { request, points } => serve::bodies(ctx, to, *request, points),
             Message::WantSeals { request, after } => serve::seals(ctx, to, *request, *after),
             Message::WantState { request, index, part } => {
@@ -58,7 +64,6 @@ impl Node {
             Message::WantVotes { index, view, prepares, commits } => {
                 self.consensus.serve(ctx, to, (*index, *view), (prepares, commits));
                 unread_bytes = ctx.out.bytes_after(sent_before);
-                self.send_prepared_fork(ctx, to, *index, *view);
             }
             Message::Want(ids) => {
                 self.relay.answer(ctx, to, ids, &self.mempool);

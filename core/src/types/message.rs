@@ -33,6 +33,8 @@ pub(crate) const BLOCK_IDS_MAX: usize = 1_000;
 pub const LOCATOR_MAX: usize = 64;
 /// Headers in one answer: 512 of 300 bytes stay below the limit of a frame.
 pub const HEADERS_MAX: usize = 512;
+/// Headers in the answer to a question for ancestors. One event must be able to verify all of them.
+pub const ANCESTORS_MAX: usize = 32;
 /// Bodies asked for in one request.
 pub const BODIES_MAX: usize = 128;
 /// Votes in one answer: 256 of 150 bytes stay below the limit of control messages.
@@ -101,7 +103,13 @@ pub enum Message {
         request: u32,
         above: Point,
     },
-    /// These headers, ascending.
+    /// Asks for the header of this block and those of its nearest ancestors, on whichever fork they are. The answer has at most
+    /// [`ANCESTORS_MAX`] headers, and ends with this one.
+    WantAncestors {
+        request: u32,
+        of: Point,
+    },
+    /// The headers that were asked for, ascending.
     Headers {
         request: u32,
         headers: Vec<SignedHeader>,
@@ -325,6 +333,7 @@ impl Message {
             Message::Joined { .. } => 28,
             Message::Watch(_) => 29,
             Message::Test(_) => 30,
+            Message::WantAncestors { .. } => 31,
         }
     }
 
@@ -347,6 +356,7 @@ impl Message {
             | Message::Find { .. }
             | Message::Intersect { .. }
             | Message::WantHeaders { .. }
+            | Message::WantAncestors { .. }
             | Message::Headers { .. }
             | Message::Gone { .. }
             | Message::WantVotes { .. }

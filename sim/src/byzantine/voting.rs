@@ -90,6 +90,7 @@ impl BadVoter {
             | Message::Find { .. }
             | Message::Intersect { .. }
             | Message::WantHeaders { .. }
+            | Message::WantAncestors { .. }
             | Message::Headers { .. }
             | Message::Gone { .. }
             | Message::WantVotes { .. }

@@ -120,6 +120,7 @@ impl Checks {
             | Message::Find { .. }
             | Message::Intersect { .. }
             | Message::WantHeaders { .. }
+            | Message::WantAncestors { .. }
             | Message::Headers { .. }
             | Message::Gone { .. }
             | Message::WantVotes { .. }

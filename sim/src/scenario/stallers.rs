@@ -81,6 +81,7 @@ fn is_question(message: &Message) -> bool {
         Message::WantSeals { .. }
             | Message::Find { .. }
             | Message::WantHeaders { .. }
+            | Message::WantAncestors { .. }
             | Message::WantBodies { .. }
     )
 }

@@ -84,6 +84,7 @@ fn messages(sample: &Sample) -> Vec<(&'static str, Message)> {
         ("bodies", Message::Bodies { request, bodies: vec![first.messages, second.messages] }),
         ("find", Message::Find { request, locator: points }),
         ("intersect", Message::Intersect { request, point }),
+        ("want_ancestors", Message::WantAncestors { request, of: sample.genesis().point }),
         ("want_headers", Message::WantHeaders { request, above: sample.genesis().point }),
         ("headers", Message::Headers { request, headers }),
         ("gone", Message::Gone { request: u32::MAX }),

@@ -406,6 +406,7 @@ fn chain_message() -> impl Strategy<Value = Message> {
             .prop_map(|(request, locator)| Message::Find { request, locator }),
         (request(), point()).prop_map(|(request, point)| Message::Intersect { request, point }),
         (request(), point()).prop_map(|(request, above)| Message::WantHeaders { request, above }),
+        (request(), point()).prop_map(|(request, of)| Message::WantAncestors { request, of }),
         (request(), vec(header(), 0..4))
             .prop_map(|(request, headers)| Message::Headers { request, headers }),
         request().prop_map(|request| Message::Gone { request }),

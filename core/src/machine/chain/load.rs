@@ -65,6 +65,7 @@ impl Chain {
             equivocations: Vec::new(),
             revision: 0,
             wanted: None,
+            last_ancestor: None,
             vouchers: Vouchers::new(),
             orphan_bodies: BTreeSet::new(),
             early: None,

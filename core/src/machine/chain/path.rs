@@ -50,7 +50,7 @@ impl Path {
 }
 
 /// The point of a header's parent. Nothing for a height of 0, which only genesis has.
-pub(super) fn previous_of(header: &Header) -> Option<Point> {
+pub fn previous_of(header: &Header) -> Option<Point> {
     Some(Point { height: Height(header.height.0.checked_sub(1)?), hash: header.previous })
 }
 
@@ -138,8 +138,8 @@ impl Chain {
     ///
     /// A forger could show a header and keep its body back; if we waited for that, no other chain would ever be fetched. So
     /// a chain comes last when its lowest missing body is stalled: `stalled_at` says when we last gave up waiting for it. Of
-    /// stalled chains, the one that we tried longest ago comes first. The block that voters are agreeing on comes after the
-    /// chains that are not stalled, and before those that are. Once it has stalled itself, it takes turns with them.
+    /// stalled chains, the one that we tried longest ago comes first. The wanted block comes before all others, because a
+    /// forger can hand out the bodies of a better chain very slowly. Once it has stalled itself, it takes turns with them.
     pub fn sync_target(
         &self,
         stalled_at: impl Fn(&Point) -> Option<Monotonic>,
@@ -161,17 +161,27 @@ impl Chain {
                 found = Some((at, entry));
             }
         }
-        // The block that voters are agreeing on may be on none of the better chains.
-        let wanted = self.wanted.and_then(|point| self.tree.get(&point.hash));
+        // The wanted block may be on none of the better chains.
+        let wanted = self.wanted_entry();
         let wanted = wanted.filter(|entry| !entry.full).map(|entry| (stalled_at(entry), entry));
         // Of two equal ones `min_by_key` returns the first.
-        found.into_iter().chain(wanted).min_by_key(|(at, _)| *at).map(|(_, entry)| entry)
+        wanted.into_iter().chain(found).min_by_key(|(at, _)| *at).map(|(_, entry)| entry)
     }
 
-    /// Sets the block that voters are agreeing on: its body is fetched although it may be on no better chain. Returns
+    /// Sets the block that has the highest prepare quorum: its body is fetched although it may be on no better chain. Returns
     /// whether it is another one than before.
     pub fn want(&mut self, point: Option<Point>) -> bool {
         std::mem::replace(&mut self.wanted, point) != point
+    }
+
+    /// The block that `want` has set.
+    pub fn wanted(&self) -> Option<Point> {
+        self.wanted
+    }
+
+    /// The wanted block in the tree. While its header is missing, the last of its ancestors that we have fetched.
+    pub fn wanted_entry(&self) -> Option<&Entry> {
+        self.tree.get(&self.wanted?.hash).or_else(|| self.tree.get(&self.last_ancestor?))
     }
 
     /// The last headers up to a block, lowest first: at most `most`, and none at or below the newest sealed block.
@@ -188,12 +198,6 @@ impl Chain {
         }
         headers.reverse();
         headers
-    }
-
-    /// This block and its ancestors, as far as they are not on the best chain, lowest first. Empty if one of them is not here, or
-    /// if they conflict with the newest adopted seal.
-    pub fn fork_up_to(&self, end: &Point, db: &dyn Reader) -> Vec<Point> {
-        self.path_to(end, db).map(|path| path.blocks).unwrap_or_default()
     }
 
     /// The same chain without its last block.

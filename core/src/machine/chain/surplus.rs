@@ -12,7 +12,7 @@
 //! its messages turn out to be invalid, and its forger could then vouch again and again.
 //!
 //! A chain that ends in surplus blocks has no voucher, and is not followed until another juror builds on it. If voters agree on
-//! such a block before that, it comes in another way (`Node::take_ancestors`).
+//! such a block before that, it comes in another way (`sync/ancestors.rs`).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;

@@ -218,15 +218,15 @@ impl Tree {
         Some(entry)
     }
 
-    /// Drops tips until there are no more tips and no more incomplete blocks than allowed. The lightest chains go first. The end
-    /// of the best chain stays, and so do proven blocks and the block that voters have asked for. Returns what was dropped.
-    pub fn trim(&mut self, best: BlockHash, wanted: Option<BlockHash>) -> Vec<Entry> {
+    /// Drops tips until there are no more tips and no more incomplete blocks than allowed. The lightest chains go first. Proven
+    /// blocks stay, and so do those in `kept`. Returns what was dropped.
+    pub fn trim(&mut self, kept: &[Option<BlockHash>]) -> Vec<Entry> {
         let mut gone = Vec::new();
         while self.incomplete.len() > INCOMPLETE_MAX || self.tips.len() > TIPS_MAX {
             let surplus = self.incomplete.len() > INCOMPLETE_MAX;
             let worst = self
                 .tips()
-                .filter(|entry| entry.point.hash != best && Some(entry.point.hash) != wanted)
+                .filter(|entry| !kept.contains(&Some(entry.point.hash)))
                 .filter(|entry| !entry.proven)
                 .filter(|entry| !surplus || !entry.full)
                 .min_by_key(|entry| (entry.chain_weight(), entry.point.hash))

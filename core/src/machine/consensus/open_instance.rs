@@ -73,8 +73,6 @@ pub struct OpenInstance {
     last_output: Monotonic,
     /// The commits of the decision.
     certificate: Option<Quorum>,
-    /// A checkpoint that has a prepare quorum, or is proposed, and whose block we lack.
-    missing: Option<Checkpoint>,
     proposal_check: ProposalCheck,
     basis: Option<Basis>,
     /// Checkpoints by their hashes, since votes contain only the hash.
@@ -118,7 +116,6 @@ impl OpenInstance {
             started: None,
             last_output: now.mono,
             certificate: None,
-            missing: None,
             proposal_check: ProposalCheck::default(),
             basis: None,
             checkpoints: VecDeque::new(),
@@ -280,7 +277,6 @@ impl OpenInstance {
                 self.started = Some(ctx.now.mono);
                 self.input(ctx.now, Input::Start, outcomes);
             }
-            self.look_for_missing(ctx, inputs);
             self.judge_again(ctx, inputs, outcomes);
         }
         while let Some((at, step)) = self.elapsed(ctx.now.mono) {
@@ -415,23 +411,6 @@ impl OpenInstance {
 
     fn candidate(&mut self, ctx: &EventContext, inputs: &VoterInputs) -> Option<Candidate> {
         self.proposal_check.candidate(&self.basis?, (inputs.chain, inputs.ledger), &ctx.db)
-    }
-
-    /// Looks whether we lack a block that voters agree on or that is proposed, so that the node can fetch it (§10).
-    fn look_for_missing(&mut self, ctx: &EventContext, inputs: &VoterInputs) {
-        let Some(basis) = self.basis else { return };
-        let now = self.instance.view().and_then(|at| self.proposals.get(&at));
-        let prepared = self.prepared.as_ref().map(|quorum| quorum.checkpoint);
-        let candidates = prepared.into_iter().chain(now.map(|proposal| proposal.checkpoint));
-        self.missing = candidates.into_iter().find(|checkpoint| {
-            let (sources, db) = ((inputs.chain, inputs.ledger), &ctx.db);
-            let verdict = self.proposal_check.verdict(checkpoint, &basis, ctx.now, sources, db);
-            verdict == Verdict::Unknown && !self.proposal_check.is_computing()
-        });
-    }
-
-    pub fn missing(&self) -> Option<&Checkpoint> {
-        self.missing.as_ref().filter(|_| !self.is_decided())
     }
 
     /// What we think of a checkpoint proposed in a view. `has_quorum` says whether the proposal itself has a prepare quorum.

@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
-use std::rc::Rc;
 
 use crate::machine::event::PeerId;
 use crate::machine::status::PeerStatus;
@@ -11,7 +10,6 @@ use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{BlockHash, Hash};
-use crate::types::header::SignedHeader;
 use crate::types::key::PublicKey;
 use crate::types::message::{ByeReason, Hello, Tip};
 use crate::types::version;
@@ -54,8 +52,6 @@ pub struct Peer {
     pub unanswered: u32,
     /// Blocks that it showed more than a slot before their time.
     pub early_blocks: u32,
-    /// The headers of a fork that it has announced last, lowest first, if we had too many blocks for the slot of the lowest.
-    pub held_back: Vec<Rc<SignedHeader>>,
     /// It has shown a quorum in which our signature does not hold: our votes are not looked for in its quorums any more.
     pub shows_invalid_quorums: bool,
     /// Why it said that it closes.
@@ -96,7 +92,6 @@ impl Peer {
             clock: None,
             unanswered: 0,
             early_blocks: 0,
-            held_back: Vec::new(),
             shows_invalid_quorums: false,
             bye: None,
             connected: now,

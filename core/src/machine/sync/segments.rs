@@ -155,7 +155,7 @@ fn leads_to(tip: &Tip, next: &Checkpoint, chain: &Chain) -> bool {
 }
 
 /// The points of these headers, if each is the parent of the next and the first is a child of `above`. Otherwise nothing.
-fn linked(above: &Point, headers: &[SignedHeader]) -> Option<Vec<Point>> {
+pub(super) fn linked(above: &Point, headers: &[SignedHeader]) -> Option<Vec<Point>> {
     let mut points = Vec::with_capacity(headers.len().min(HEADERS_MAX));
     let mut below = *above;
     for header in headers {

@@ -206,6 +206,7 @@ impl Fixture {
             | Message::Bye(_)
             | Message::WantBodies { .. }
             | Message::Find { .. }
+            | Message::WantAncestors { .. }
             | Message::WantHeaders { .. } => panic!("{message:?} is no answer"),
         });
     }
@@ -299,6 +300,7 @@ fn answer(builder: &ChainBuilder, nature: &Nature, message: &Message) -> Option<
         | Message::Bodies { .. }
         | Message::Intersect { .. }
         | Message::Headers { .. }
+        | Message::WantAncestors { .. }
         | Message::Gone { .. } => return None,
     })
 }

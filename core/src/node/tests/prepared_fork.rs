@@ -1,4 +1,7 @@
-//! What is shown of the block that voters agree on: a node among peers of which each asks for votes.
+//! The block that has a prepare quorum is on a fork that everybody has left. A node that lacks it must get it, and one that has it must
+//! give it. Voters are locked on that block, so a voter that never gets it can stop all sealing.
+
+use std::collections::VecDeque;
 
 use super::*;
 use crate::machine::fixture::ChainBuilder;
@@ -7,9 +10,9 @@ use crate::machine::tables::Overlay;
 use crate::rules::quorum::Electorate;
 use crate::types::block::Block;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::hash::TxId;
+use crate::types::message::{ANCESTORS_MAX, ByeReason};
+use crate::types::point::Point;
 use crate::types::seal::{Quorum, Vote};
-use crate::types::tx::Tx;
 
 /// Founders 2 to 4 are more than two thirds of the four.
 const VOTERS: std::ops::RangeInclusive<u8> = 2..=4;
@@ -19,17 +22,15 @@ struct Fixture {
     node: Node,
     disk: Disk,
     now: Now,
+    /// Why the node has closed connections.
+    closed: Vec<ByeReason>,
 }
 
 impl Fixture {
-    /// Founder 1 in the first slot that is another's.
-    fn new() -> (Fixture, (Round, Slot)) {
+    /// Founder 1 in the first slot, connected to founder 4.
+    fn new() -> Fixture {
         let builder = ChainBuilder::new(network(4));
-        let own = builder.address(&fixture::key(1));
-        let plan = builder.plan(Round(0));
-        let slot = (0..5).map(Slot).find(|slot| plan.juror(*slot) != Some(&own));
-        let at = (Round(0), slot.expect("four draw"));
-        let wall = builder.network.clock.start_of(at.0, at.1).plus(SLOT_MS / 2);
+        let wall = builder.network.clock.origin.plus(SLOT_MS / 2);
         let now = Now { wall, mono: Monotonic(1_000_000), synchronised: true };
         let disk = Disk::default();
         let setup = Setup {
@@ -48,7 +49,9 @@ impl Fixture {
             is_metered: false,
         };
         let node = Node::open(setup, now, &disk).expect("the disk is empty");
-        (Fixture { builder, node, disk, now }, at)
+        let mut test = Fixture { builder, node, disk, now, closed: Vec::new() };
+        test.connect(4);
+        test
     }
 
     /// What a founder hears upon what it says.
@@ -70,7 +73,8 @@ impl Fixture {
                 Effect::Send { peers, message } if peers.contains(&PeerId(founder.into())) => {
                     heard.push((*message).clone());
                 }
-                Effect::Close { .. } | Effect::Stop(_) => panic!("no reason to close: {effect:?}"),
+                Effect::Close { reason, .. } => self.closed.push(reason),
+                Effect::Stop(why) => panic!("no reason to stop: {why:?}"),
                 Effect::Send { .. }
                 | Effect::Dial { .. }
                 | Effect::Resolve { .. }
@@ -112,91 +116,177 @@ impl Fixture {
         Quorum::new(checkpoint, 0, &votes)
     }
 
-    /// The blocks shown to a founder that asks for the votes of a view.
-    fn shown(&mut self, founder: u8, view: u32) -> Vec<(BlockHash, Vec<TxId>)> {
-        let (prepares, commits) = (Vec::new(), Vec::new());
-        let heard = self.say(founder, Message::WantVotes { index: 1, view, prepares, commits });
-        assert!(heard.iter().any(|it| matches!(it, Message::Prepared(_))), "{heard:?}");
-        let shown = heard.into_iter().filter_map(|message| {
-            let Message::NewBlock { header, ids } = message else { return None };
-            Some((header.hash(), ids))
-        });
-        shown.collect()
+    /// The first slots whose jurors are other founders.
+    fn slots(&self, count: usize) -> Vec<(Round, Slot)> {
+        let own = self.builder.address(&fixture::key(1));
+        let slots = (0..).flat_map(|round| (0..5).map(move |slot| (Round(round), Slot(slot))));
+        let is_others = |at: &(Round, Slot)| self.builder.plan(at.0).juror(at.1) != Some(&own);
+        slots.filter(is_others).take(count).collect()
+    }
+
+    /// Empty blocks for these slots, on top of each other from genesis on. Each `variant` gives another chain.
+    fn chain(&self, slots: &[(Round, Slot)], variant: u64) -> Vec<Block> {
+        let (genesis, state) = (*self.builder.chain(&Disk::default()).tip(), self.builder.state());
+        let mut blocks: Vec<Block> = Vec::new();
+        for at in slots {
+            let parent = blocks.last().map_or(genesis, fixture::end_of);
+            blocks.push(self.builder.block(&parent, &state, *at, Vec::new(), variant));
+        }
+        blocks
+    }
+
+    /// Founder 4 announces the blocks of these chains, each in its slot. The first chain must be the longest.
+    fn announce(&mut self, chains: &[&[Block]]) {
+        for (number, first) in chains[0].iter().enumerate() {
+            let header = &first.header.header;
+            let start = self.builder.network.clock.start_of(header.round, header.slot);
+            self.now.wall = start.plus(SLOT_MS / 2);
+            self.now.mono = self.now.mono.plus(100);
+            for block in chains.iter().filter_map(|chain| chain.get(number)) {
+                self.say(4, Message::NewBlock { header: block.header.clone(), ids: Vec::new() });
+            }
+        }
+    }
+
+    /// Makes a fork of so many blocks that the node has never seen, and lets the node follow a better chain.
+    fn miss_a_fork(&mut self, length: usize) -> Vec<Block> {
+        let slots = self.slots(length + 10);
+        let better = self.chain(&slots, 1);
+        self.announce(&[&better]);
+        assert_eq!(self.node.chain.tip().point, end(&better));
+        self.chain(&slots[..length], 2)
+    }
+
+    /// Gives the node the headers of other blocks for these slots, as a hostile juror would. Each stands on the node's best chain.
+    fn add_decoys(&mut self, slots: &[(Round, Slot)], for_each_slot: u64) {
+        let (db, state) = (Overlay::new(&self.disk), self.builder.state());
+        let genesis = *self.builder.chain(&Disk::default()).tip();
+        for at in slots {
+            let parent = self.node.chain.last_before(at.0, &db).unwrap_or(genesis);
+            for variant in 10..10 + for_each_slot {
+                let decoy = self.builder.block(&parent, &state, *at, Vec::new(), variant).header;
+                self.node.chain.add_header(self.now, Rc::new(decoy), true, &db);
+            }
+        }
+    }
+
+    /// Founder 4 shows the prepare quorum of the fork's last block, and answers the node's questions about the fork for half a minute.
+    /// `twist` may change each answer. Returns whether the node has the whole fork then.
+    fn offer(&mut self, fork: &[Block], mut twist: impl FnMut(Message) -> Option<Message>) -> bool {
+        let quorum = self.prepared(fork.last().expect("a fork has blocks"));
+        let mut heard = VecDeque::from(self.say(4, Message::Prepared(Box::new(quorum))));
+        for _ in 0..300 {
+            if let Some(answer) = heard.pop_front().and_then(|it| twist(answer(fork, &it)?)) {
+                heard.extend(self.say(4, answer));
+            }
+            self.now.mono = self.now.mono.plus(100);
+            heard.extend(self.handle(4, Event::Wake));
+        }
+        self.node.chain.round_of_full(&end(fork), &self.disk).is_some()
     }
 }
 
-#[test]
-fn block_with_prepare_quorum_is_sent_to_a_peer_once_its_body_is_here() {
-    let (mut test, at) = Fixture::new();
-    test.connect(4);
-    let message: Tx = test.builder.heartbeat(&fixture::key(4), at.0, 7);
-    let chain = &test.node.chain;
-    let block = test.builder.block(chain.tip(), chain.state(), at, vec![message.clone()], 1);
-    let (header, ids) = (block.header.clone(), vec![message.id()]);
-    test.say(4, Message::NewBlock { header, ids: ids.clone() });
-    test.say(4, Message::Prepared(Box::new(test.prepared(&block))));
-
-    test.connect(3);
-    assert_eq!(test.shown(3, 1), [], "a header alone would be one with wrong messages");
-    test.say(4, Message::Messages(vec![message]));
-    test.connect(2);
-    assert_eq!(test.shown(2, 1), [(block.header.hash(), ids)]);
+fn end(blocks: &[Block]) -> Point {
+    blocks.last().expect("a chain has blocks").header.point()
 }
 
-/// The others are locked on this block, so a voter that never gets it can stop all sealing.
-#[test]
-fn prepared_block_is_fetched_although_the_slot_of_an_ancestor_is_full() {
-    let (mut test, (round, slot)) = Fixture::new();
-    let slots = [0, 1, 2].map(|later| (round, Slot(slot.0 + later)));
-    test.now.wall = test.builder.network.clock.end_of_forging(round);
-    let (genesis, state) = (*test.node.chain.tip(), test.builder.state());
-    let mut fork: Vec<Block> = Vec::new();
-    for at in slots {
-        let parent = fork.last().map_or(genesis, fixture::end_of);
-        fork.push(test.builder.block(&parent, &state, at, Vec::new(), 1));
+/// What an honest peer that holds this fork answers.
+fn answer(fork: &[Block], question: &Message) -> Option<Message> {
+    let position = |point: &Point| fork.iter().position(|block| block.header.point() == *point);
+    if let Message::WantAncestors { request, of } = question {
+        let branch = fork[..=position(of)?].rchunks(ANCESTORS_MAX).next()?;
+        let headers = branch.iter().map(|block| block.header.clone()).collect();
+        return Some(Message::Headers { request: *request, headers });
     }
-    test.connect(4);
-    test.say(4, Message::Prepared(Box::new(test.prepared(&fork[2]))));
-    for ms in 2..6 {
-        let decoy = test.builder.block(&genesis, &state, slots[0], Vec::new(), ms).header;
-        test.node.chain.add_header(test.now, Rc::new(decoy), true, &Overlay::new(&test.disk));
-    }
-    for block in &fork {
-        test.say(4, Message::NewBlock { header: block.header.clone(), ids: Vec::new() });
-    }
-    let target = test.node.chain.sync_target(|_| None, &test.disk);
-    assert_eq!(target.map(|entry| entry.point), Some(fork[2].header.point()));
+    let Message::WantBodies { request, points } = question else { return None };
+    position(points.first()?)?;
+    Some(Message::Bodies { request: *request, bodies: vec![Vec::new(); points.len()] })
 }
 
 /// The campaign found this with seed 79408: two voters were locked on such a block, the third never got it, and sealing stopped.
 #[test]
-fn long_fork_that_we_have_left_is_shown_in_parts() {
-    let (mut test, _) = Fixture::new();
-    let own = test.builder.address(&fixture::key(1));
-    let slots = (0..).flat_map(|round| (0..5).map(move |slot| (Round(round), Slot(slot))));
-    let slots = slots.filter(|(round, slot)| test.builder.plan(*round).juror(*slot) != Some(&own));
-    let slots: Vec<(Round, Slot)> = slots.take(28).collect();
-    let (genesis, state) = (*test.node.chain.tip(), test.builder.state());
-    let (mut fork, mut better): (Vec<Block>, Vec<Block>) = (Vec::new(), Vec::new());
-    test.connect(4);
-    for (at, number) in slots.into_iter().zip(0..) {
-        test.now.wall = test.builder.network.clock.start_of(at.0, at.1).plus(SLOT_MS / 2);
-        test.now.mono = test.now.mono.plus(100);
-        let chains = [(&mut better, 1), (&mut fork, 2)];
-        for (chain, ms) in chains.into_iter().take(if number < 20 { 2 } else { 1 }) {
-            let parent = chain.last().map_or(genesis, fixture::end_of);
-            let block = test.builder.block(&parent, &state, at, Vec::new(), ms);
-            test.say(4, Message::NewBlock { header: block.header.clone(), ids: Vec::new() });
-            chain.push(block);
-        }
+fn prepared_block_is_fetched_with_a_fork_of_any_length() {
+    for length in [1, ANCESTORS_MAX, 2 * ANCESTORS_MAX + 5] {
+        let mut test = Fixture::new();
+        let fork = test.miss_a_fork(length);
+        assert!(test.offer(&fork, Some), "{length} blocks");
     }
-    assert_eq!(test.node.chain.tip().point, better[27].header.point());
-    test.say(4, Message::Prepared(Box::new(test.prepared(&fork[19]))));
+}
 
-    let hashes: Vec<BlockHash> = fork.iter().map(|block| block.header.hash()).collect();
-    for (founder, view, part) in [(2, 2, 0..8), (3, 3, 8..12)] {
-        test.connect(founder);
-        let shown: Vec<BlockHash> = test.shown(founder, view).iter().map(|it| it.0).collect();
-        assert_eq!(shown, [&hashes[part], &hashes[12..]].concat(), "view {view}");
+#[test]
+fn prepared_block_is_fetched_although_the_slot_of_an_ancestor_is_full() {
+    let mut test = Fixture::new();
+    let fork = test.miss_a_fork(20);
+    test.add_decoys(&test.slots(3)[2..], 4);
+    assert_eq!(test.node.chain.blocks_of_slot(&fork[2].header), 4);
+    assert!(test.offer(&fork, Some));
+}
+
+#[test]
+fn prepared_block_is_fetched_although_heavier_forks_fill_the_tree() {
+    let mut test = Fixture::new();
+    let fork = test.miss_a_fork(ANCESTORS_MAX + 5);
+    test.add_decoys(&test.slots(45)[10..], 2);
+    assert_eq!(test.node.chain.tip_count(), 64);
+    assert!(test.offer(&fork, Some));
+}
+
+#[test]
+fn prepared_block_is_asked_for_again_after_silence_and_after_gone() {
+    let mut test = Fixture::new();
+    let fork = test.miss_a_fork(3);
+    let mut answers = 0;
+    assert!(test.offer(&fork, |answer| {
+        let Message::Headers { request, .. } = answer else { return Some(answer) };
+        answers += 1;
+        match answers {
+            1 => None,
+            2 => Some(Message::Gone { request }),
+            _ => Some(answer),
+        }
+    }));
+    assert_eq!(answers, 3);
+}
+
+/// Otherwise a hostile juror could use our question to get around the limit of blocks for its slot.
+#[test]
+fn headers_that_do_not_lead_to_the_prepared_block_are_refused() {
+    for lie in 0..4 {
+        let mut test = Fixture::new();
+        let fork = test.miss_a_fork(ANCESTORS_MAX + 1);
+        let other = test.chain(&test.slots(1), 3);
+        let blocks = match lie {
+            0 => Vec::new(),
+            1 => other.clone(),
+            2 => vec![other[0].clone(), fork[ANCESTORS_MAX].clone()],
+            _ => fork.clone(),
+        };
+        assert!(!test.offer(&fork, |answer| {
+            let Message::Headers { request, .. } = answer else { return Some(answer) };
+            let headers = blocks.iter().map(|block| block.header.clone()).collect();
+            Some(Message::Headers { request, headers })
+        }));
+        assert_eq!(test.closed, [ByeReason::Invalid], "lie {lie}");
+        assert!(!test.node.chain.knows(&end(&other), &test.disk));
     }
+}
+
+#[test]
+fn fork_that_we_have_left_is_given_to_members_that_ask_for_it() {
+    let mut test = Fixture::new();
+    let slots = test.slots(ANCESTORS_MAX + 15);
+    let (better, fork) = (test.chain(&slots, 1), test.chain(&slots[..ANCESTORS_MAX + 5], 2));
+    test.announce(&[&better, &fork]);
+    assert_eq!(test.node.chain.tip().point, end(&better));
+
+    let question = Message::WantAncestors { request: 7, of: end(&fork) };
+    let expected = answer(&fork, &question).expect("the fork has that block");
+    assert!(test.say(4, question.clone()).contains(&expected));
+    let stranger = 9;
+    test.connect(stranger);
+    assert!(!test.say(stranger, question).contains(&expected));
+
+    let of = end(&test.chain(&slots[..1], 3));
+    let heard = test.say(4, Message::WantAncestors { request: 8, of });
+    assert!(heard.contains(&Message::Gone { request: 8 }), "{heard:?}");
 }

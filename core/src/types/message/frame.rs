@@ -54,7 +54,7 @@ impl std::error::Error for FrameError {}
 /// limit.
 pub fn body_max(kind: u8) -> Result<usize, FrameError> {
     match kind {
-        1..=9 | 11..=13 | 15 | 16 | 18..=20 | 22 | 24 | 26..=30 => Ok(CONTROL_MAX),
+        1..=9 | 11..=13 | 15 | 16 | 18..=20 | 22 | 24 | 26..=31 => Ok(CONTROL_MAX),
         14 => Ok(HEADERS_BYTES_MAX),
         17 | 21 => Ok(QUORUM_BYTES_MAX),
         23 | 25 => Ok(SEALS_BYTES_MAX),
@@ -90,6 +90,7 @@ impl Message {
             Message::Find { request, locator } => codec::encode(&(request, locator)),
             Message::Intersect { request, point } => codec::encode(&(request, point)),
             Message::WantHeaders { request, above } => codec::encode(&(request, above)),
+            Message::WantAncestors { request, of } => codec::encode(&(request, of)),
             Message::Headers { request, headers } => codec::encode(&(request, headers)),
             Message::Gone { request } => codec::encode(request),
             Message::Bye(reason) => codec::encode(reason),
@@ -166,10 +167,8 @@ impl Message {
                 .map(|(request, point)| Message::Intersect { request, point })?,
             13 => codec::decode(body, max)
                 .map(|(request, above)| Message::WantHeaders { request, above })?,
-            14 => {
-                let (request, headers) = codec::decode(body, max)?;
-                Message::Headers { request, headers }
-            }
+            14 => codec::decode(body, max)
+                .map(|(request, headers)| Message::Headers { request, headers })?,
             15 => Message::Gone { request: codec::decode(body, max)? },
             16 => Message::Bye(codec::decode(body, max)?),
             17 => Message::Proposal(codec::decode(body, max)?),
@@ -204,6 +203,8 @@ impl Message {
                 .map(|(verdict, definition)| Message::Joined { verdict, definition })?,
             29 => Message::Watch(codec::decode(body, max)?),
             30 => Message::Test(codec::decode(body, max)?),
+            31 => codec::decode(body, max)
+                .map(|(request, of)| Message::WantAncestors { request, of })?,
             _ => return Ok(None),
         }))
     }
@@ -243,6 +244,7 @@ impl Message {
             | Message::Tip(_)
             | Message::Intersect { .. }
             | Message::WantHeaders { .. }
+            | Message::WantAncestors { .. }
             | Message::Gone { .. }
             | Message::Vote(_)
             | Message::WantSeals { .. }

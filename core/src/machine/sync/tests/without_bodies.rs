@@ -100,6 +100,25 @@ fn block_that_voters_agree_on_gets_another_turn_after_it_has_stalled() {
     assert!(test.chain.entry(&agreed.hash).is_some_and(|entry| entry.full));
 }
 
+/// After a long outage, one juror can sign a better chain for all the slots that were missed.
+#[test]
+fn block_that_voters_agree_on_comes_before_a_better_chain_that_arrives_slowly() {
+    let mut test = Fixture::new();
+    let (slow, fork) = (test.line(0, 1, 200), test.line(1, 2, 3));
+    test.join(2, 2, tip_at(tip_of(&slow).point, 0), Nature::Drips(slow.clone()));
+    test.join(3, 3, tip_at(tip_of(&fork).point, 0), Nature::Honest(fork.clone()));
+    let agreed = tip_of(&fork).point;
+    test.event(|test, ctx| {
+        for block in slow.iter().chain(fork.iter()) {
+            test.chain.add_header(ctx.now, Rc::new(block.header.clone()), false, &ctx.db);
+        }
+        test.chain.want(Some(agreed));
+        test.sync.wake();
+    });
+    test.run(&[], 3 * ANSWER_MS);
+    assert!(test.chain.entry(&agreed.hash).is_some_and(|entry| entry.full));
+}
+
 /// Keeps a node waiting for bodies while four peers with these keys claim the highest tip and never answer. Between the questions they
 /// clear their failure scores, as they can with cheap answers to other questions. Returns whether the honest member was asked in time.
 fn fetches_despite_peers_with_clean_scores(hostile: [u8; 4], answer_times: u64) -> bool {

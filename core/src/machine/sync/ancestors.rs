@@ -1,0 +1,122 @@
+//! Fetching the block that has a prepare quorum, when it is on a fork that we do not know (`docs/protocol.md` §12, ADR 30).
+//!
+//! Voters that have committed to a block are locked on it, and vote for no other. If they are more than a third, that block is the
+//! only one that can be sealed. But after a network split, everybody may have gone over to a better chain. A voter that was on the
+//! other side has never seen the block, and ordinary sync will not bring it, because sync follows only the best chains of peers.
+//! If that voter is needed for a quorum, sealing stops for good.
+//!
+//! So we ask for the block by its hash. The answer is its header and those of its nearest ancestors. Each header holds the hash of
+//! its parent, so nobody can slip in another one. Therefore the limits against a juror's floods need not apply to them
+//! (`Chain::add_ancestor`). If they did, that juror could keep the block from us.
+//!
+//! A header can be checked only when its parent is here, and the fork may be longer than one answer. So we first walk down, and
+//! remember only where each answer ended. Once an answer reaches a block that we know, we take its headers, and ask for the earlier
+//! answers again on the way up. The bodies are fetched like all others (`bodies.rs`).
+
+use std::rc::Rc;
+
+use super::segments::linked;
+use super::{PATIENCE_MS, Sync, WINDOW_MAX};
+use crate::machine::chain::{Chain, HeaderVerdict, previous_of};
+use crate::machine::event::PeerId;
+use crate::machine::event_context::EventContext;
+use crate::machine::peers::Peers;
+use crate::types::clock::Monotonic;
+use crate::types::header::SignedHeader;
+use crate::types::message::{ANCESTORS_MAX, ByeReason, Message};
+use crate::types::point::Point;
+
+/// How far we are with fetching the headers up to one prepared block.
+#[derive(Debug, Default)]
+pub struct AncestorSearch {
+    /// The prepared block, followed by ever lower ancestors of it that we lack. The last one is asked for next.
+    points: Vec<Point>,
+    /// The peer that was asked for the last of these points, and the number of the request.
+    request: Option<(PeerId, u32)>,
+    /// When the next peer is asked, unless a useful answer comes before.
+    ask_at: Monotonic,
+}
+
+impl Sync {
+    /// Asks a member for the next headers, if the prepared block is missing. We cannot tell who has it, so the member is drawn at
+    /// random. Failure scores play no part, because a hostile peer can clear its score with cheap answers.
+    pub(super) fn ask_ancestors(
+        &mut self,
+        ctx: &mut EventContext,
+        chain: &Chain,
+        peers: &mut Peers,
+    ) {
+        let now = ctx.now.mono;
+        let prepared = chain.wanted();
+        if self.ancestors.points.first() != prepared.as_ref() {
+            let points = prepared.into_iter().collect();
+            self.ancestors = AncestorSearch { points, ..AncestorSearch::default() };
+        }
+        // On the way up, the last points are those that we have fetched since we noted them.
+        let is_missing = |point: &Point| !chain.knows(point, &ctx.db);
+        let Some(lowest) = self.ancestors.points.iter().rposition(is_missing) else { return };
+        if now < self.ancestors.ask_at {
+            self.due = self.due.min(self.ancestors.ask_at);
+            return;
+        }
+        let members: Vec<PeerId> =
+            peers.ready().filter(|peer| peer.masternode).map(|peer| peer.id).collect();
+        // A seal that we have not adopted makes this vote obsolete. And headers without bodies stay in memory, so if there are
+        // many, their bodies come first.
+        let without_body = chain.wanted_entry().map_or(0, |entry| chain.lacking(entry).len());
+        if members.is_empty() || chain.awaits_seal() || without_body >= WINDOW_MAX {
+            return;
+        }
+        let (peer, number) = (members[peers.draw_evenly(members.len())], self.request_number());
+        let search = &mut self.ancestors;
+        search.points.truncate(lowest + 1);
+        search.request = Some((peer, number));
+        search.ask_at = now.plus(self.answer_ms);
+        self.due = self.due.min(search.ask_at);
+        ctx.out.send(peer, Message::WantAncestors { request: number, of: search.points[lowest] });
+    }
+
+    /// A peer sends headers. Returns whether they answer our question for ancestors. An error is the peer's fault.
+    pub fn ancestors(
+        &mut self,
+        ctx: &mut EventContext,
+        (from, number): (PeerId, u32),
+        headers: &[SignedHeader],
+        chain: &mut Chain,
+    ) -> Result<bool, ByeReason> {
+        let search = &mut self.ancestors;
+        if search.request.take_if(|request| *request == (from, number)).is_none() {
+            return Ok(false);
+        }
+        let parent = headers.first().and_then(|first| previous_of(&first.header));
+        let points = parent.and_then(|parent| linked(&parent, headers)).unwrap_or_default();
+        if headers.len() > ANCESTORS_MAX || points.last() != search.points.last() {
+            return Err(ByeReason::Invalid);
+        }
+        let highest_known = points.iter().rposition(|point| chain.knows(point, &ctx.db));
+        if highest_known.is_none() && !parent.is_some_and(|it| chain.knows(&it, &ctx.db)) {
+            search.points.extend(parent);
+        } else {
+            for header in &headers[highest_known.map_or(0, |at| at + 1)..] {
+                ctx.budget.spend(1);
+                let header = Rc::new(header.clone());
+                if chain.add_ancestor(ctx.now, header, &ctx.db) != HeaderVerdict::Added {
+                    // Our clock may be behind, for example. Every peer would send the same headers, so we wait before we ask again.
+                    self.wake();
+                    return Ok(true);
+                }
+            }
+        }
+        search.ask_at = ctx.now.mono;
+        self.wake();
+        Ok(true)
+    }
+
+    /// A peer answers that it lacks the block, too. That is no fault. The pause is for the case that nobody has it.
+    pub fn ancestors_gone(&mut self, now: Monotonic, from: PeerId, number: u32) {
+        if self.ancestors.request.take_if(|request| *request == (from, number)).is_some() {
+            self.ancestors.ask_at = now.plus(PATIENCE_MS);
+            self.wake();
+        }
+    }
+}
