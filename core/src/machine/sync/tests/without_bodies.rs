@@ -105,8 +105,6 @@ fn block_that_voters_agree_on_gets_another_turn_after_it_has_stalled() {
 fn block_that_voters_agree_on_comes_before_a_better_chain_that_arrives_slowly() {
     let mut test = Fixture::new();
     let (slow, fork) = (test.line(0, 1, 200), test.line(1, 2, 3));
-    test.join(2, 2, tip_at(tip_of(&slow).point, 0), Nature::Drips(slow.clone()));
-    test.join(3, 3, tip_at(tip_of(&fork).point, 0), Nature::Honest(fork.clone()));
     let agreed = tip_of(&fork).point;
     test.event(|test, ctx| {
         for block in slow.iter().chain(fork.iter()) {
@@ -115,7 +113,13 @@ fn block_that_voters_agree_on_comes_before_a_better_chain_that_arrives_slowly() 
         test.chain.want(Some(agreed));
         test.sync.wake();
     });
-    test.run(&[], 3 * ANSWER_MS);
+    test.join(2, 2, tip_at(tip_of(&slow).point, 0), Nature::Drips(slow.clone()));
+    test.join(3, 3, tip_at(tip_of(&fork).point, 0), Nature::Honest(fork.clone()));
+    for _ in 0..12 {
+        // A peer that gives too few bodies is asked again only after it has shown its tip anew.
+        test.event(|test, _| test.show(2, tip_at(tip_of(&slow).point, 0)));
+        test.run(&[], ANSWER_MS / 4);
+    }
     assert!(test.chain.entry(&agreed.hash).is_some_and(|entry| entry.full));
 }
 
