@@ -11,11 +11,11 @@
 //!    headers from there on (`headers.rs`). Each is checked, and their weight shows whether the chain really is better.
 //! 4. Bodies towards the best of these chains come from several peers at once (`bodies.rs`).
 //!
-//! One block is fetched although it may be on nobody's best chain: the one that has a prepare quorum (`ancestors.rs`).
-//!
 //! Headers are asked from one peer at a time, and each body from one peer, so nothing is fetched twice unless somebody is
 //! late. A peer that promised a chain and does not have it, or sends what is provably wrong, is banned. One that is late
 //! is not asked for a while, and less likely to be asked later: `peers/reliability.rs` draws whom to ask.
+//!
+//! The block that has a prepare quorum may be on nobody's best chain. Its headers are fetched apart from all this (`ancestors.rs`).
 
 mod ancestors;
 mod bodies;

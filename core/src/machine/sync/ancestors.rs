@@ -11,7 +11,7 @@
 //!
 //! A header can be checked only when its parent is here, and the fork may be longer than one answer. So we first walk down, and
 //! remember only where each answer ended. Once an answer reaches a block that we know, we take its headers, and ask for the earlier
-//! answers again on the way up. The bodies are fetched like all others (`bodies.rs`).
+//! answers again on the way up. Then `bodies.rs` fetches their bodies, before those of other chains.
 
 use std::rc::Rc;
 

@@ -190,7 +190,8 @@ fn end(blocks: &[Block]) -> Point {
     blocks.last().expect("a chain has blocks").header.point()
 }
 
-/// What an honest peer that holds this fork answers.
+/// Plays an honest peer that has the blocks in `fork`: returns its reply to a request for their headers or bodies. Returns `None` for
+/// other messages, and for blocks that are not in `fork`.
 fn answer(fork: &[Block], question: &Message) -> Option<Message> {
     let position = |point: &Point| fork.iter().position(|block| block.header.point() == *point);
     if let Message::WantAncestors { request, of } = question {
@@ -203,7 +204,8 @@ fn answer(fork: &[Block], question: &Message) -> Option<Message> {
     Some(Message::Bodies { request: *request, bodies: vec![Vec::new(); points.len()] })
 }
 
-/// The campaign found this with seed 79408: two voters were locked on such a block, the third never got it, and sealing stopped.
+/// In the simulated network of seed 79408, two voters were locked on the last block of a long fork. The third never got that block,
+/// and sealing stopped.
 #[test]
 fn prepared_block_is_fetched_with_a_fork_of_any_length() {
     for length in [1, ANCESTORS_MAX, 2 * ANCESTORS_MAX + 5] {
@@ -248,7 +250,8 @@ fn prepared_block_is_asked_for_again_after_silence_and_after_gone() {
     assert_eq!(answers, 3);
 }
 
-/// Otherwise a hostile juror could use our question to get around the limit of blocks for its slot.
+/// The limit of two blocks for a slot does not apply to these answers. If we took any header in them, a hostile juror could fill our
+/// disk with its blocks.
 #[test]
 fn headers_that_do_not_lead_to_the_prepared_block_are_refused() {
     for lie in 0..4 {
