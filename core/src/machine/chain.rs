@@ -59,8 +59,7 @@ pub use finality::Breach;
 use finality::Finality;
 pub use path::previous_of;
 use sealed::CachedBuilder;
-pub use surplus::EVIDENCE_BLOCKS;
-use surplus::Vouchers;
+use surplus::FirstHeaders;
 use tree::Tree;
 pub use tree::{Entry, INCOMPLETE_BYTES, INCOMPLETE_MAX};
 pub use trusted_checkpoint::Discarded;
@@ -94,7 +93,7 @@ pub enum HeaderVerdict {
     Orphan,
     /// Its slot has not begun by our clock.
     Future,
-    /// We hold two blocks of this forger for this slot already.
+    /// We have taken two other blocks of this forger for this slot.
     Surplus,
     /// We had it before, and its messages were not valid.
     Invalid,
@@ -140,8 +139,8 @@ pub struct Chain {
     cached_builder: RefCell<CachedBuilder>,
     /// Evidence of jurors that forged two blocks for one slot. It waits here until the node takes it.
     equivocations: Vec<Evidence>,
-    /// The blocks for whose sake we have taken a third block of a slot below them (`surplus.rs`).
-    vouchers: Vouchers,
+    /// Tells which further blocks of a slot are too many (`surplus.rs`).
+    first_headers: FirstHeaders,
     /// See `revision()`.
     revision: u64,
     /// The block that has the highest prepare quorum. It is kept and fetched, however light its chain is.
@@ -282,9 +281,10 @@ impl Chain {
         if let Err(why) = self.rules().check_header(&header, &parent.as_parent()) {
             return HeaderVerdict::Refused(why);
         }
-        if self.blocks_of_slot(&header) >= EVIDENCE_BLOCKS && !is_wanted {
+        if self.is_surplus(&header) && !is_wanted {
             return HeaderVerdict::Surplus;
         }
+        self.first_headers.note(fields, point.hash);
         let same_slot: Vec<&Entry> =
             self.tree.of_slot(&fields.forger, fields.round, fields.slot).collect();
         if let [first] = same_slot[..] {

@@ -9,7 +9,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::Node;
-use crate::machine::chain::{Change, EVIDENCE_BLOCKS, HeaderVerdict};
+use crate::machine::chain::{Change, HeaderVerdict};
 use crate::machine::duty::Forged;
 use crate::machine::event::PeerId;
 use crate::machine::event_context::{Consumer, EventContext};
@@ -87,8 +87,7 @@ impl Node {
                 let lacks = self.chain.entry(&point.hash).is_some_and(|entry| !entry.stored);
                 // Sync takes further headers for a slot if a chain goes on above them, however light that chain is. We leave their
                 // bodies to sync, too, which fetches only those of a better chain.
-                let is_surplus = self.chain.blocks_of_slot(header) > EVIDENCE_BLOCKS;
-                if lacks && !is_surplus && !self.relay.is_pending(&point.hash) {
+                if lacks && !self.chain.is_surplus(header) && !self.relay.is_pending(&point.hash) {
                     self.complete(ctx, block);
                 }
             }

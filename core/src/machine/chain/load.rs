@@ -18,7 +18,7 @@ use std::rc::Rc;
 use super::finality::Finality;
 use super::path::previous_of;
 use super::sealed::CachedBuilder;
-use super::surplus::Vouchers;
+use super::surplus::FirstHeaders;
 use super::tree::Tree;
 use super::trusted_checkpoint::UnconfirmedCertificates;
 use super::{Chain, ChainTip, Entry};
@@ -66,7 +66,7 @@ impl Chain {
             revision: 0,
             wanted: None,
             last_ancestor: None,
-            vouchers: Vouchers::new(),
+            first_headers: FirstHeaders::default(),
             orphan_bodies: BTreeSet::new(),
             early: None,
             finality: Finality::new(genesis_seal),
@@ -83,6 +83,9 @@ impl Chain {
         let lowest_recent = recent.last().map_or(Height(1), |(point, _)| point.height);
         self.load_tree(lowest_recent.min(self.lowest_rival(&self.tip, db)), db);
         self.trim();
+        for (point, stored) in tables::headers(db, self.sealed.checkpoint.height.next()) {
+            self.first_headers.note(&stored.header.header, point.hash);
+        }
         self.load_finality(db)?;
         self.orphan_bodies = self.find_orphan_bodies(db);
         Ok(recent.into_iter().rev().map(|(_, body)| body).collect())

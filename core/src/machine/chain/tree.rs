@@ -58,9 +58,8 @@ pub struct Tree {
     incomplete: BTreeSet<BlockHash>,
     /// Blocks without children.
     tips: BTreeSet<BlockHash>,
-    /// How many full blocks of each slot and forger `trim` has dropped since `take_trimmed` was last called. They are still in the
-    /// database, so they count towards the limit of blocks for a slot.
-    trimmed: BTreeMap<(Round, Slot, PublicKey), usize>,
+    /// Whether `trim` has dropped a full block since `take_trimmed` was last called.
+    has_trimmed: bool,
 }
 
 impl Entry {
@@ -91,7 +90,7 @@ impl Tree {
             slots: BTreeMap::new(),
             incomplete: BTreeSet::new(),
             tips: BTreeSet::new(),
-            trimmed: BTreeMap::new(),
+            has_trimmed: false,
         }
     }
 
@@ -178,12 +177,6 @@ impl Tree {
         entries.filter(move |entry| entry.header.header.forger == *forger)
     }
 
-    /// How many blocks of a forger for a slot we hold, in memory or trimmed.
-    pub fn count_of_slot(&self, forger: &PublicKey, round: Round, slot: Slot) -> usize {
-        let trimmed = self.trimmed.get(&(round, slot, *forger)).copied().unwrap_or(0);
-        self.of_slot(forger, round, slot).count() + trimmed
-    }
-
     pub fn tip_count(&self) -> usize {
         self.tips.len()
     }
@@ -236,15 +229,13 @@ impl Tree {
                 None => break,
             }
         }
-        for header in gone.iter().filter(|entry| entry.full).map(|entry| &entry.header.header) {
-            *self.trimmed.entry((header.round, header.slot, header.forger)).or_default() += 1;
-        }
+        self.has_trimmed |= gone.iter().any(|entry| entry.full);
         gone
     }
 
     /// Whether `trim` has dropped a full block since the last call. Such a block is still in the database.
     pub fn take_trimmed(&mut self) -> bool {
-        !std::mem::take(&mut self.trimmed).is_empty()
+        std::mem::take(&mut self.has_trimmed)
     }
 
     /// Forgets blocks older than the last two rounds that can be read back from the database. Tips stay, and so do blocks

@@ -220,7 +220,7 @@ fn prepared_block_is_fetched_although_the_slot_of_an_ancestor_is_full() {
     let mut test = Fixture::new();
     let fork = test.miss_a_fork(20);
     test.add_decoys(&test.slots(3)[2..], 4);
-    assert_eq!(test.node.chain.blocks_of_slot(&fork[2].header), 4);
+    assert!(test.node.chain.is_surplus(&fork[2].header));
     assert!(test.offer(&fork, Some));
 }
 

@@ -1,6 +1,7 @@
 //! What is sealed stays, in whatever order blocks and seals arrive.
 
 mod left_forks;
+mod two_of_a_slot;
 
 use std::rc::Rc;
 

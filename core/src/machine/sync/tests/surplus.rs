@@ -63,8 +63,8 @@ fn chains_that_end_in_an_invalid_block_do_not_fill_the_disk() {
         vec![first, Block { header, messages: vec![too_early.clone()] }]
     };
     let chains = test.rivals().into_iter().map(chain).collect();
-    assert_eq!(test.bodies_after(chains), 4, "two for the first slot, and two that had a voucher");
-    assert_eq!(test.refused, 4, "the second block of each");
+    assert_eq!(test.bodies_after(chains), 2, "two for the first slot");
+    assert_eq!(test.refused, 2, "the second block of each");
 }
 
 /// One event checks 48 headers, so the surplus ones do not fit into the first event together with the header above them.

@@ -121,22 +121,3 @@ fn block_above_a_certified_seal_is_followed_after_a_restart_with_many_heavier_fo
     assert_eq!(node.chain.sealed().checkpoint, seal.certificate.checkpoint);
     assert_eq!(node.chain.tip().point, good.header.point());
 }
-
-/// They stay on the disk, so without this one slot would be enough to fill it.
-#[test]
-fn blocks_that_memory_has_dropped_count_towards_the_two_of_a_slot() {
-    let (mut one, mut other) = two();
-    let light: Vec<Block> =
-        (1..=3).map(|after_ms| one.forge((Round(4), Slot(2)), Vec::new(), after_ms)).collect();
-    for block in &light[..2] {
-        assert_eq!(one.take(block), HeaderVerdict::Added);
-    }
-    for block in other.round(4, &[0, 1], &[]) {
-        assert_eq!(one.take(&block), HeaderVerdict::Added);
-    }
-    for after_ms in 1..=70 {
-        one.header(&other.forge((Round(5), Slot(0)), Vec::new(), after_ms));
-    }
-    assert!(light.iter().all(|block| one.chain.entry(&block.header.hash()).is_none()));
-    assert_eq!(one.chain.blocks_of_slot(&light[2].header), 2);
-}
