@@ -313,20 +313,12 @@ impl Node {
                 }
             }
             Message::Headers { request, headers } => {
-                match self.sync.ancestors(ctx, (from, *request), headers, &mut self.chain) {
-                    Ok(asked) => {
-                        let asked =
-                            asked || self.sync.headers(ctx.now.mono, from, *request, headers);
-                        self.peers.answered(from, asked, bytes);
-                    }
+                match self.sync.headers(ctx, (from, *request), headers, &mut self.chain) {
+                    Ok(asked) => self.peers.answered(from, asked, bytes),
                     Err(reason) => self.peers.ban(ctx, from, reason),
                 }
             }
-            Message::Gone { request } => {
-                self.sync.headers_gone(ctx.now, from, *request);
-                self.sync.ancestors_gone(ctx.now.mono, from, *request);
-                self.sync.bodies_gone(&mut self.peers, from, *request);
-            }
+            Message::Gone { request } => self.sync.gone(ctx.now, (from, *request), &mut self.peers),
             // The peer is about to close the connection. `Disconnected` follows when it has.
             Message::Bye(reason) => self.peers.bye(from, *reason),
             Message::Proposal(_) | Message::Vote(_) | Message::Votes(_) | Message::Prepared(_) => {

@@ -33,9 +33,10 @@ use super::note::Note;
 use super::peers::{Peers, answer_ms};
 use super::relay::Relay;
 use super::status::SyncStatus;
-use crate::types::clock::Monotonic;
+use crate::types::clock::{Monotonic, Now};
 use crate::types::hash::BlockHash;
-use crate::types::message::Tip;
+use crate::types::header::SignedHeader;
+use crate::types::message::{ByeReason, Tip};
 use crate::types::point::Point;
 
 use ancestors::AncestorSearch;
@@ -150,6 +151,29 @@ impl Sync {
     /// Whether blocks are being fetched.
     pub fn is_running(&self) -> bool {
         self.running
+    }
+
+    /// A peer sends headers, as the answer to the request with this number. Returns whether we have asked for them. An error is the
+    /// peer's fault.
+    pub fn headers(
+        &mut self,
+        ctx: &mut EventContext,
+        (from, number): (PeerId, u32),
+        headers: &[SignedHeader],
+        chain: &mut Chain,
+    ) -> Result<bool, ByeReason> {
+        if self.ancestors.end_request(from, number) {
+            self.take_ancestors(ctx, headers, chain)?;
+            return Ok(true);
+        }
+        Ok(self.keep_headers(ctx.now.mono, from, number, headers))
+    }
+
+    /// A peer answers that it lacks what we asked for. The number belongs to one request at most, which may be of any kind.
+    pub fn gone(&mut self, now: Now, (from, number): (PeerId, u32), peers: &mut Peers) {
+        self.headers_gone(now, from, number);
+        self.ancestors_gone(now.mono, from, number);
+        self.bodies_gone(peers, from, number);
     }
 
     /// A peer is gone: what it owed is asked from others. Returns whether it owed an answer.

@@ -37,6 +37,13 @@ pub struct AncestorSearch {
     ask_at: Monotonic,
 }
 
+impl AncestorSearch {
+    /// Ends the open request if this answer belongs to it, and returns whether it does.
+    pub fn end_request(&mut self, from: PeerId, number: u32) -> bool {
+        self.request.take_if(|request| *request == (from, number)).is_some()
+    }
+}
+
 impl Sync {
     /// Asks a member for the next headers, if the prepared block is missing. We cannot tell who has it, so the member is drawn at
     /// random. Failure scores play no part, because a hostile peer can clear its score with cheap answers.
@@ -76,18 +83,14 @@ impl Sync {
         ctx.out.send(peer, Message::WantAncestors { request: number, of: search.points[lowest] });
     }
 
-    /// A peer sends headers. Returns whether they answer our question for ancestors. An error is the peer's fault.
-    pub fn ancestors(
+    /// Takes the answer to our request for ancestors. An error is the peer's fault.
+    pub(super) fn take_ancestors(
         &mut self,
         ctx: &mut EventContext,
-        (from, number): (PeerId, u32),
         headers: &[SignedHeader],
         chain: &mut Chain,
-    ) -> Result<bool, ByeReason> {
+    ) -> Result<(), ByeReason> {
         let search = &mut self.ancestors;
-        if search.request.take_if(|request| *request == (from, number)).is_none() {
-            return Ok(false);
-        }
         let parent = headers.first().and_then(|first| previous_of(&first.header));
         let points = parent.and_then(|parent| linked(&parent, headers)).unwrap_or_default();
         if headers.len() > ANCESTORS_MAX || points.last() != search.points.last() {
@@ -103,18 +106,18 @@ impl Sync {
                 if chain.add_ancestor(ctx.now, header, &ctx.db) != HeaderVerdict::Added {
                     // Our clock may be behind, for example. Every peer would send the same headers, so we wait before we ask again.
                     self.wake();
-                    return Ok(true);
+                    return Ok(());
                 }
             }
         }
         search.ask_at = ctx.now.mono;
         self.wake();
-        Ok(true)
+        Ok(())
     }
 
     /// A peer answers that it lacks the block, too. That is no fault. The pause is for the case that nobody has it.
-    pub fn ancestors_gone(&mut self, now: Monotonic, from: PeerId, number: u32) {
-        if self.ancestors.request.take_if(|request| *request == (from, number)).is_some() {
+    pub(super) fn ancestors_gone(&mut self, now: Monotonic, from: PeerId, number: u32) {
+        if self.ancestors.end_request(from, number) {
             self.ancestors.ask_at = now.plus(PATIENCE_MS);
             self.wake();
         }

@@ -155,7 +155,7 @@ impl Sync {
     /// The peer answers that it does not have these bodies, or not any more. That may be no fault. But a peer that always
     /// says so, and shows a new tip each time, would be asked again and again for the lowest bodies, for which all others
     /// wait. So it counts as a failure.
-    pub fn bodies_gone(&mut self, peers: &mut Peers, from: PeerId, number: u32) {
+    pub(super) fn bodies_gone(&mut self, peers: &mut Peers, from: PeerId, number: u32) {
         if self.bodies.get(&from).is_some_and(|request| request.number == number) {
             if let Some(request) = self.bodies.remove(&from) {
                 // Only towards this target: the peer may be on another fork, and have all bodies there.

@@ -160,7 +160,7 @@ impl Sync {
 
     /// A peer sends headers above the point that we asked about: they are kept for `check_headers`. Returns whether they
     /// were asked for.
-    pub fn headers(
+    pub(super) fn keep_headers(
         &mut self,
         now: Monotonic,
         from: PeerId,
@@ -251,7 +251,7 @@ impl Sync {
     }
 
     /// The peer answers that the point we asked about is not on its chain, or not any more. That breaks no promise.
-    pub fn headers_gone(&mut self, now: Now, from: PeerId, number: u32) {
+    pub(super) fn headers_gone(&mut self, now: Now, from: PeerId, number: u32) {
         if self.request_of(from, number).is_some() {
             self.end_headers(from, now.mono);
             self.wake();

@@ -169,7 +169,8 @@ impl Fixture {
                 wrong.into_iter().for_each(|reason| test.ban(ctx, from, reason));
             }
             Message::Headers { request, headers } => {
-                test.sync.headers(ctx.now.mono, from, *request, headers);
+                let verdict = test.sync.headers(ctx, (from, *request), headers, &mut test.chain);
+                verdict.err().into_iter().for_each(|reason| test.ban(ctx, from, reason));
             }
             Message::Bodies { request, bodies } => {
                 let (peers, chain) = (&mut test.peers, &mut test.chain);
@@ -178,8 +179,7 @@ impl Fixture {
                 }
             }
             Message::Gone { request } => {
-                test.sync.headers_gone(ctx.now, from, *request);
-                test.sync.bodies_gone(&mut test.peers, from, *request);
+                test.sync.gone(ctx.now, (from, *request), &mut test.peers);
             }
             Message::Hello(_)
             | Message::Ping { .. }
