@@ -147,6 +147,8 @@ pub struct Chain {
     wanted: Option<Point>,
     /// The header that `add_ancestor` was given last. It is kept, too, because the way to the wanted block goes on from it.
     last_ancestor: Option<BlockHash>,
+    /// The header that `add_fetched` has taken last. It is kept because a better chain is light while only its first headers are here.
+    last_fetched: Option<BlockHash>,
     /// Bodies to be deleted from the database: they came before the blocks below them, and then their headers, which were in
     /// memory only, left the tree.
     orphan_bodies: BTreeSet<Point>,
@@ -328,10 +330,11 @@ impl Chain {
         self.trim();
     }
 
-    /// Drops headers when the tree holds too many. The wanted block stays, however light its chain is.
+    /// Drops headers when the tree holds too many. The wanted block and the chains that are being fetched stay, however light they are.
     pub(in crate::machine::chain) fn trim(&mut self) {
         let wanted = self.wanted.map(|point| point.hash);
-        let gone = self.tree.trim(&[Some(self.tip.point.hash), wanted, self.last_ancestor]);
+        let kept = [Some(self.tip.point.hash), wanted, self.last_ancestor, self.last_fetched];
+        let gone = self.tree.trim(&kept);
         self.left_memory(gone);
     }
 

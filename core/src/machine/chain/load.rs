@@ -66,6 +66,7 @@ impl Chain {
             revision: 0,
             wanted: None,
             last_ancestor: None,
+            last_fetched: None,
             first_headers: FirstHeaders::default(),
             orphan_bodies: BTreeSet::new(),
             early: None,

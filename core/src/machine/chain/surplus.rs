@@ -11,8 +11,9 @@
 //! on it. Then the chain of the honest members goes through a block that is surplus here. But neither can we take a peer's word
 //! that a chain goes on above such a block: it would say so of thousands.
 //!
-//! So surplus headers are taken only as a *group*, together with a valid header above them that is not surplus, their *voucher*.
-//! A slot has at most two such headers, and there are only so many slots.
+//! So fetched surplus headers wait outside the tree until a valid header above them comes that is not surplus, their *voucher*.
+//! A slot has at most two such headers, and there are only so many slots. The voucher may be far up: when all others have been
+//! down, their chain can begin with every slot that the juror had in that time.
 //!
 //! A chain that ends in surplus blocks has no voucher, and is not followed until another juror builds on it. If voters agree on
 //! such a block before that, it comes in another way (`sync/ancestors.rs`).
@@ -20,8 +21,9 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use super::{Chain, HeaderVerdict};
-use crate::machine::tables::{Overlay, Reader};
+use super::{Chain, HeaderVerdict, INCOMPLETE_MAX};
+use crate::machine::tables::Overlay;
+use crate::rules::refusal::Refusal;
 use crate::types::clock::{Now, Round, Slot};
 use crate::types::hash::BlockHash;
 use crate::types::header::{Header, SignedHeader};
@@ -29,9 +31,9 @@ use crate::types::key::PublicKey;
 
 /// Blocks of one juror for one slot that we take without a special reason. Two prove that it has signed twice.
 const EVIDENCE_BLOCKS: usize = 2;
-/// Headers in a group. One event must be able to verify all of them. A chain with more surplus blocks in a row is followed only
-/// once it is sealed.
-const GROUP_MAX: usize = 32;
+/// Headers that may wait for a voucher. A third of the members needs two weeks to get so many slots at the main network's pace. A
+/// chain with more surplus blocks in a row is followed only once voters agree on it.
+const UNVOUCHED_MAX: usize = INCOMPLETE_MAX / 2;
 
 /// A slot, and the juror who has forged in it. On different forks that may be different jurors.
 type ForgedSlot = (Round, Slot, PublicKey);
@@ -62,49 +64,59 @@ impl Chain {
         first.is_some_and(|first| first.len() == EVIDENCE_BLOCKS && !first.contains(&header.hash()))
     }
 
-    /// How many of these fetched headers, lowest first, must be taken together. That is one, unless the first is new and surplus:
-    /// then it is all up to the first that is not surplus. Zero if there are no headers.
-    pub fn group_length<'a>(
-        &self,
-        headers: impl Iterator<Item = &'a SignedHeader>,
-        db: &dyn Reader,
-    ) -> usize {
-        let mut length = 0;
-        for header in headers.take(GROUP_MAX) {
-            length += 1;
-            if !self.is_surplus(header) || length == 1 && self.knows(&header.point(), db) {
+    /// Like `add_header`, for the headers of a peer's chain, lowest first. Verifies one signature.
+    ///
+    /// A surplus header is put into `unvouched`, and there is no verdict yet. The next header that is not surplus is taken together
+    /// with all that wait there, or else none of them is.
+    pub fn add_fetched(
+        &mut self,
+        now: Now,
+        header: Rc<SignedHeader>,
+        unvouched: &mut Vec<Rc<SignedHeader>>,
+        db: &Overlay,
+    ) -> Option<HeaderVerdict> {
+        if !self.is_surplus(&header) || unvouched.is_empty() && self.knows(&header.point(), db) {
+            return Some(self.add_all_or_none(now, unvouched.drain(..).chain([header]), db));
+        }
+        if unvouched.len() == UNVOUCHED_MAX {
+            return Some(HeaderVerdict::Surplus);
+        }
+        // Without this check one slot would be enough to make us verify thousands of signatures.
+        let slot_of = |it: &SignedHeader| (it.header.round, it.header.slot);
+        if unvouched.last().is_some_and(|parent| slot_of(parent) >= slot_of(&header)) {
+            return Some(HeaderVerdict::Refused(Refusal::Slot));
+        }
+        // The verifier remembers the result, so the event that brings the voucher does not have to verify all of them.
+        if !header.is_signed(&self.network, &self.verifier) {
+            return Some(HeaderVerdict::Refused(Refusal::Signature));
+        }
+        unvouched.push(header);
+        None
+    }
+
+    /// Takes headers whether they are surplus or not. Each must be the parent of the next. Returns the verdict on the first one
+    /// that cannot be taken, or else on the last one.
+    fn add_all_or_none(
+        &mut self,
+        now: Now,
+        headers: impl Iterator<Item = Rc<SignedHeader>>,
+        db: &Overlay,
+    ) -> HeaderVerdict {
+        let (mut verdict, mut lowest_added) = (HeaderVerdict::Known, None);
+        for header in headers {
+            let hash = header.hash();
+            self.last_fetched = Some(hash);
+            verdict = self.add_header(now, header, true, db);
+            if verdict == HeaderVerdict::Added {
+                lowest_added.get_or_insert(hash);
+            } else if verdict != HeaderVerdict::Known {
+                if let Some(lowest) = lowest_added {
+                    self.forget_branch(&lowest);
+                }
                 break;
             }
         }
-        length
-    }
-
-    /// Takes all headers of a group, or none. Each must be the parent of the next. Returns the verdict on the first one that
-    /// cannot be taken, or else on the last one.
-    pub fn add_group(
-        &mut self,
-        now: Now,
-        group: &[Rc<SignedHeader>],
-        db: &Overlay,
-    ) -> HeaderVerdict {
-        // With a voucher, the limit for a slot does not apply.
-        let is_wanted = group.len() > 1;
-        let (lowest, voucher) = match group {
-            [] => return HeaderVerdict::Known,
-            [single] => return self.add_header(now, single.clone(), is_wanted, db),
-            [lowest, .., voucher] => (lowest, voucher),
-        };
-        if self.is_surplus(voucher) {
-            return HeaderVerdict::Surplus;
-        }
-        for header in group {
-            let verdict = self.add_header(now, header.clone(), is_wanted, db);
-            if verdict != HeaderVerdict::Added {
-                self.forget_branch(&lowest.hash());
-                return verdict;
-            }
-        }
-        HeaderVerdict::Added
+        verdict
     }
 }
 

@@ -34,6 +34,8 @@ pub struct HeaderRequest {
     pub promised: Tip,
     /// Only for headers up to a certified block: the last header of each answer that has come and is not proven yet.
     pub trail: Option<Vec<Point>>,
+    /// The last headers that have come, if they are too many for their slots and wait for a voucher (`chain/surplus.rs`).
+    pub unvouched: Vec<Rc<SignedHeader>>,
 }
 
 /// How far a request is. `Find` asks which of these points is on the peer's chain, `Above` asks for the headers after one.
@@ -56,7 +58,8 @@ pub enum Asked {
 
 impl HeaderRequest {
     pub fn new(peer: PeerId, number: u32, sent: Monotonic, asked: Asked, promised: Tip) -> Self {
-        HeaderRequest { peer, sent, took_ms: 0, number, asked, promised, trail: None }
+        let (trail, unvouched) = (None, Vec::new());
+        HeaderRequest { peer, sent, took_ms: 0, number, asked, promised, trail, unvouched }
     }
 
     /// Whether the peer owes an answer.
@@ -197,21 +200,21 @@ impl Sync {
         let from = request.peer;
         let Asked::Checking { above, left, full } = &mut request.asked else { return None };
         let empty = left.is_empty();
-        loop {
-            let length = chain.group_length(left.iter(), &ctx.db);
-            if length == 0 || length > ctx.budget.left_for(Consumer::Headers) {
-                break;
+        while ctx.budget.left_for(Consumer::Headers) > 0 {
+            let Some(header) = left.pop_front().map(Rc::new) else { break };
+            ctx.budget.spend(1);
+            let next = header.point();
+            if next.height != above.height.next() || header.header.previous != above.hash {
+                return Some((from, ByeReason::Invalid));
             }
-            ctx.budget.spend(length);
-            let group: Vec<_> = left.drain(..length).map(Rc::new).collect();
-            for header in &group {
-                let next = header.point();
-                if next.height != above.height.next() || header.header.previous != above.hash {
-                    return Some((from, ByeReason::Invalid));
-                }
-                *above = next;
-            }
-            match chain.add_group(ctx.now, &group, &ctx.db) {
+            *above = next;
+            let verdict = chain.add_fetched(ctx.now, header, &mut request.unvouched, &ctx.db);
+            // If the peer's chain ends here, no voucher can come any more.
+            let is_end = left.is_empty() && !*full;
+            let Some(verdict) = verdict.or(is_end.then_some(HeaderVerdict::Surplus)) else {
+                continue;
+            };
+            match verdict {
                 HeaderVerdict::Added | HeaderVerdict::Known => {}
                 HeaderVerdict::Refused(why) if why.is_provable() => {
                     return Some((from, ByeReason::Invalid));

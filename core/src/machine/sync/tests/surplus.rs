@@ -1,8 +1,9 @@
 //! Jurors that sign many blocks for one slot, and offer them as the beginnings of ever new chains.
 
 use super::*;
-use crate::machine::chain::HeaderVerdict;
+use crate::machine::chain::{ChainTip, HeaderVerdict};
 use crate::machine::tables::Table;
+use crate::rules::refusal::Refusal;
 use crate::types::block::messages_root;
 use crate::types::header::Header;
 
@@ -23,6 +24,22 @@ impl Fixture {
         let mut blocks: Vec<Block> = (1..=u64::from(TRIES)).map(block).collect();
         blocks.sort_by_key(|block| std::cmp::Reverse(block.header.hash()));
         blocks
+    }
+
+    fn add_header(&mut self, block: &Block) {
+        let header = Rc::new(block.header.clone());
+        self.event(|test, ctx| {
+            let verdict = test.chain.add_header(ctx.now, header, false, &ctx.db);
+            assert_eq!(verdict, HeaderVerdict::Added);
+        });
+    }
+
+    /// Uses up the slot of a block with two other headers, whose bodies nobody has.
+    fn add_decoys(&mut self, parent: &ChainTip, real: &Block) {
+        let at = (real.header.header.round, real.header.header.slot);
+        for ms in [102, 103] {
+            self.add_header(&self.builder.block(parent, &self.builder.state(), at, Vec::new(), ms));
+        }
     }
 
     /// Offers each chain twice, each time on a new connection: a peer whose headers were of no use is not asked for bodies until it
@@ -67,23 +84,46 @@ fn chains_that_end_in_an_invalid_block_do_not_fill_the_disk() {
     assert_eq!(test.refused, 2, "the second block of each");
 }
 
-/// One event checks 48 headers, so the surplus ones do not fit into the first event together with the header above them.
+/// After an outage of all others, a chain can begin with a long run of one juror's blocks. The first run here is longer than what one
+/// event checks, and the second one goes on in the next answer.
 #[test]
-fn honest_chain_is_followed_through_several_surplus_blocks() {
-    let mut test = Fixture::new();
-    let blocks = test.line(0, 1, 60);
-    for real in &blocks[45..50] {
-        let at = (real.header.header.round, real.header.header.slot);
-        for ms in [2, 3] {
-            let decoy =
-                test.builder.block(test.chain.tip(), &test.builder.state(), at, Vec::new(), ms);
-            test.event(|test, ctx| {
-                let verdict = test.chain.add_header(ctx.now, Rc::new(decoy.header), false, &ctx.db);
-                assert_eq!(verdict, HeaderVerdict::Added);
-            });
-        }
+fn honest_chain_is_followed_through_many_surplus_blocks_in_a_row() {
+    for run in [0..100, HEADERS_MAX - 2..HEADERS_MAX + 2] {
+        let mut test = Fixture::new();
+        let blocks = test.line(0, 1, run.end + 1);
+        let genesis = *test.chain.tip();
+        blocks[run].iter().for_each(|real| test.add_decoys(&genesis, real));
+        test.join(2, 2, tip_of(&blocks), Nature::Honest(blocks.clone()));
+        assert!(test.run(&blocks, ANSWER_MS).is_some());
+        assert_eq!(test.blamed, []);
     }
+}
+
+/// While its first headers come, the honest chain is lighter than each of the forks.
+#[test]
+fn honest_chain_is_followed_although_many_forks_fill_the_tree() {
+    let mut test = Fixture::new();
+    let (blocks, other) = (test.line(0, 1, 60), test.line(0, 4, 50));
+    other[..10].iter().for_each(|block| test.add_header(block));
+    other[10..].iter().for_each(|it| test.add_decoys(&fixture::end_of(&other[9]), it));
+    assert_eq!(test.chain.tip_count(), 64);
     test.join(2, 2, tip_of(&blocks), Nature::Honest(blocks.clone()));
     assert!(test.run(&blocks, ANSWER_MS).is_some());
-    assert_eq!(test.blamed, []);
+}
+
+#[test]
+fn surplus_headers_wait_for_a_voucher_only_if_they_are_signed_and_their_slots_rise() {
+    let mut test = Fixture::new();
+    let (blocks, genesis) = (test.line(0, 1, 2), *test.chain.tip());
+    blocks.iter().for_each(|real| test.add_decoys(&genesis, real));
+    let same_slot = test.block_on(&blocks[0], 0, 0).header;
+    let mut unsigned = blocks[1].header.clone();
+    unsigned.signature.0[0] ^= 1;
+    test.event(|test, ctx| {
+        let mut unvouched = Vec::new();
+        let mut add = |it| test.chain.add_fetched(ctx.now, Rc::new(it), &mut unvouched, &ctx.db);
+        assert_eq!(add(blocks[0].header.clone()), None);
+        assert_eq!(add(same_slot), Some(HeaderVerdict::Refused(Refusal::Slot)));
+        assert_eq!(add(unsigned), Some(HeaderVerdict::Refused(Refusal::Signature)));
+    });
 }
