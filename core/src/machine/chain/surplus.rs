@@ -3,20 +3,22 @@
 //! A juror can sign any number of blocks for its slot, each of up to 512 KiB, and what we store stays until the next seal. Two
 //! are enough to prove the offence. Every further one is *surplus*.
 //!
-//! It would not do to count the blocks in the tree. They leave it in many ways: as too light, too old, too early or invalid. The
-//! juror can bring each of these about, and would then have room for the next block. So we note the first two headers of each slot
-//! apart from the tree, and forget them only when a seal has closed their round.
+//! It would not do to count the blocks in the tree, because the juror can make them leave it: it can crowd them out with heavier
+//! forks, let them grow old, or put invalid messages into them. Each time it would have room for the next block. So we note its first
+//! two headers of each slot apart from the tree, and forget them only when a later round is sealed.
 //!
 //! We cannot simply refuse all surplus blocks. The juror may give two blocks to us and a third one to the next juror, who builds
 //! on it. Then the chain of the honest members goes through a block that is surplus here. But neither can we take a peer's word
 //! that a chain goes on above such a block: it would say so of thousands.
 //!
 //! So fetched surplus headers wait outside the tree until a valid header above them comes that is not surplus, their *voucher*.
-//! A slot has at most two such headers, and there are only so many slots. The voucher may be far up: when all others have been
-//! down, their chain can begin with every slot that the juror had in that time.
+//! Each slot gives only two possible vouchers, and that bounds the number of surplus blocks, too.
 //!
-//! A chain that ends in surplus blocks has no voucher, and is not followed until another juror builds on it. If voters agree on
-//! such a block before that, it comes in another way (`sync/ancestors.rs`).
+//! Many headers may have to wait. While all other nodes are down, the juror forges alone. Afterwards it can give us two chains through
+//! all its slots of that time, and the others a third one. Then each of its blocks in their chain is surplus here.
+//!
+//! A chain that ends in surplus blocks has no voucher, and is not followed until it gets one. If voters agree on such a block before
+//! that, it comes in another way (`sync/ancestors.rs`).
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -29,16 +31,17 @@ use crate::types::hash::BlockHash;
 use crate::types::header::{Header, SignedHeader};
 use crate::types::key::PublicKey;
 
-/// Blocks of one juror for one slot that we take without a special reason. Two prove that it has signed twice.
+/// Blocks of one juror for one slot that we take without a voucher. Two prove that it has signed twice.
 const EVIDENCE_BLOCKS: usize = 2;
-/// Headers that may wait for a voucher. A third of the members needs two weeks to get so many slots at the main network's pace. A
-/// chain with more surplus blocks in a row is followed only once voters agree on it.
+/// Headers that may wait for a voucher. They enter the tree together, so they must fit beside those that are there. A hostile third of
+/// the members needs two weeks to get this many slots at the main network's pace. A chain with more surplus blocks in a row is
+/// followed only once voters agree on it.
 const UNVOUCHED_MAX: usize = INCOMPLETE_MAX / 2;
 
 /// A slot, and the juror who has forged in it. On different forks that may be different jurors.
 type ForgedSlot = (Round, Slot, PublicKey);
 
-/// The first two valid headers that we have taken for each slot since the newest adopted seal.
+/// The first two valid headers that we have taken for each slot and juror, from the last sealed round on.
 #[derive(Default)]
 pub struct FirstHeaders(BTreeMap<ForgedSlot, Vec<BlockHash>>);
 
@@ -64,9 +67,10 @@ impl Chain {
         first.is_some_and(|first| first.len() == EVIDENCE_BLOCKS && !first.contains(&header.hash()))
     }
 
-    /// Like `add_header`, for the headers of a peer's chain, lowest first. Verifies one signature.
+    /// Like `add_header`, for the headers of a peer's chain. The caller sees to it that each is the child of the one before, and drops
+    /// `unvouched` when it gives the chain up. Costs one signature check at most.
     ///
-    /// A surplus header is put into `unvouched`, and there is no verdict yet. The next header that is not surplus is taken together
+    /// A new surplus header is put into `unvouched`, and the result is `None`. The next header that is not surplus is taken together
     /// with all that wait there, or else none of them is.
     pub fn add_fetched(
         &mut self,
@@ -75,13 +79,15 @@ impl Chain {
         unvouched: &mut Vec<Rc<SignedHeader>>,
         db: &Overlay,
     ) -> Option<HeaderVerdict> {
+        // A surplus header that we have taken earlier needs no second voucher. But it cannot vouch for those that wait.
         if !self.is_surplus(&header) || unvouched.is_empty() && self.knows(&header.point(), db) {
             return Some(self.add_all_or_none(now, unvouched.drain(..).chain([header]), db));
         }
         if unvouched.len() == UNVOUCHED_MAX {
             return Some(HeaderVerdict::Surplus);
         }
-        // Without this check one slot would be enough to make us verify thousands of signatures.
+        // Slots must rise along a chain. If we checked that only later, one slot would be enough to make us verify thousands of
+        // signatures.
         let slot_of = |it: &SignedHeader| (it.header.round, it.header.slot);
         if unvouched.last().is_some_and(|parent| slot_of(parent) >= slot_of(&header)) {
             return Some(HeaderVerdict::Refused(Refusal::Slot));
