@@ -42,7 +42,7 @@ use crate::rules::plan::Plans;
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::Anchor;
 use crate::rules::state::ChainState;
-use crate::rules::validity::{FUTURE_MS, Parent, Rules};
+use crate::rules::validity::{FUTURE_MS, Parent, Rules, check_size};
 use crate::types::block::BlockBody;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now, Round, Slot};
@@ -357,8 +357,8 @@ impl Chain {
         self.invalid.iter().find(|(other, _)| other == hash).map(|(_, why)| *why)
     }
 
-    /// Stores the messages of a block whose header is in the tree. An error means that they are not those of the header:
-    /// whoever sent them is to blame.
+    /// Stores the messages of a block whose header is in the tree. An error means that they are not those of the header, or
+    /// more than any block may have: whoever sent them is to blame.
     pub fn add_body(
         &mut self,
         hash: &BlockHash,
@@ -366,6 +366,8 @@ impl Chain {
         db: &mut Overlay,
     ) -> Result<(), Refusal> {
         if let Some(entry) = self.tree.get(hash).filter(|entry| !entry.stored) {
+            // Other faults show only when the block joins the best chain, and until then it takes room on the disk.
+            check_size(messages)?;
             let body = BlockBody::from(messages.to_vec());
             self.rules().check_root(&entry.header.header, &body)?;
             self.store_body(hash, body, db);

@@ -289,9 +289,7 @@ impl Rules<'_> {
         if messages.len() > parameters.messages_max as usize {
             return Err(Refusal::TooMany);
         }
-        if codec::encode(&messages).len() > BODY_BYTES_MAX {
-            return Err(Refusal::TooMany);
-        }
+        check_size(messages)?;
         let senders: BTreeSet<_> = messages.iter().map(|message| message.sender).collect();
         let few = messages.len() < constants.messages_min as usize;
         if few || senders.len() < constants.senders_min as usize {
@@ -384,4 +382,9 @@ impl Rules<'_> {
         let secret = key.secret_of(&self.network.id(), round);
         if commitment_to(&secret) == *commitment { Ok(Some(secret)) } else { Err(Refusal::Reveal) }
     }
+}
+
+/// Whether these messages fit into one block, whatever its chain and its parameters.
+pub fn check_size(messages: &[Tx]) -> Result<(), Refusal> {
+    if codec::encode(&messages).len() <= BODY_BYTES_MAX { Ok(()) } else { Err(Refusal::TooMany) }
 }
