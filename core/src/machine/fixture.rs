@@ -22,7 +22,7 @@ use crate::rules::sealed::Anchor;
 use crate::rules::state::ChainState;
 use crate::rules::validity::{IdentifiedTx, Rules};
 use crate::types::address::Address;
-use crate::types::block::Block;
+use crate::types::block::{Block, messages_root};
 use crate::types::checkpoint::{Checkpoint, Registered, Voter};
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::endpoint::Endpoint;
@@ -174,6 +174,15 @@ impl ChainBuilder {
         let forger = forger.expect("the juror is a founder");
         let built = self.rules().build_block(&parent, state, messages, time, &forger);
         built.expect("an empty block is allowed").0
+    }
+
+    /// The same block with other messages, which need not be valid.
+    pub fn with_messages(&self, block: Block, messages: Vec<Tx>) -> Block {
+        let ids: Vec<_> = messages.iter().map(Tx::id).collect();
+        let header = Header { messages_root: messages_root(&ids), ..block.header.header };
+        let mut keys = (1..).take(self.network.founders.len()).map(key);
+        let forger = keys.find(|key| key.public() == header.forger).expect("a founder");
+        Block { header: header.sign(&forger, &self.network, &self.verifier), messages }
     }
 
     /// Empty blocks, one on the other, in every `step`-th forging slot from the `first` on.

@@ -7,7 +7,8 @@
 //! 2. [`Rules::check_body`], when the block joins the best chain. Only then is the state there that decides about its messages:
 //!    [`ChainState`], which holds the keys of earlier messages and the secrets that are due.
 //!
-//! Signatures cost the most to check. So they come last in the check of a header, and last in that of each single message.
+//! Signatures cost the most to check, so they come last. Those of a body come after all other checks of all its messages. Otherwise
+//! a juror could keep us busy with a thousand well-signed messages that no block may hold.
 //!
 //! [`Rules::build_block`] checks the messages and the revealed secret with the same functions, so a forger puts nothing into its
 //! block that others would refuse, and a new rule has one place. It does not check the header. Whether the slot is ours is asked
@@ -170,6 +171,17 @@ impl Rules<'_> {
         body: &BlockBody,
         state: &ChainState,
     ) -> Result<(), Refusal> {
+        self.check_body_content(header, body, state)?;
+        body.messages.iter().try_for_each(|message| self.check_signatures(message))
+    }
+
+    /// The first half of `check_body`: everything but the signatures. The chain spreads these over several events.
+    pub(crate) fn check_body_content(
+        &self,
+        header: &Header,
+        body: &BlockBody,
+        state: &ChainState,
+    ) -> Result<(), Refusal> {
         self.check_root(header, body)?;
         if !body.ids().windows(2).all(|pair| pair[0] < pair[1]) {
             return Err(Refusal::Order);
@@ -184,7 +196,7 @@ impl Rules<'_> {
             if !keys.insert(key) || state.holds(&key) {
                 return Err(Refusal::DuplicateKey);
             }
-            self.check_message(message, &block, state)?;
+            self.check_message_content(message, &block, state)?;
         }
         let mut written = state.written_in(header.round);
         let mut records: Vec<&Tx> =
@@ -206,6 +218,31 @@ impl Rules<'_> {
     /// Whether this block may hold this message. Whether the chain holds one with the same key already is not checked
     /// here.
     pub fn check_message(
+        &self,
+        message: &Tx,
+        block: &BlockContext,
+        state: &ChainState,
+    ) -> Result<(), Refusal> {
+        self.check_message_content(message, block, state)?;
+        self.check_signatures(message)
+    }
+
+    /// Checks the signature of a message, and the two in its evidence if it holds some.
+    pub(crate) fn check_signatures(&self, message: &Tx) -> Result<(), Refusal> {
+        // The evidence comes first. So when the verifier remembers a message, it remembers its evidence, too.
+        if let Body::Equivocation(evidence) = &message.body {
+            if !evidence.is_signed(self.network, self.verifier) {
+                return Err(Refusal::Evidence);
+            }
+        }
+        if !message.is_signed(self.network, self.verifier) {
+            return Err(Refusal::Signature);
+        }
+        Ok(())
+    }
+
+    /// The first half of `check_message`: everything but the signatures.
+    fn check_message_content(
         &self,
         message: &Tx,
         block: &BlockContext,
@@ -247,13 +284,10 @@ impl Rules<'_> {
                 }
             }
         }
-        if !message.is_signed(self.network, self.verifier) {
-            return Err(Refusal::Signature);
-        }
         Ok(())
     }
 
-    /// Whether evidence proves that a member signed twice, and not too long before the block that holds the evidence.
+    /// Whether evidence says that a member signed twice, and not too long before the block that holds the evidence.
     fn check_evidence(
         &self,
         evidence: &Evidence,
@@ -277,7 +311,7 @@ impl Rules<'_> {
         if anchor.state.member(&self.network.address_of(&offender)).is_none() {
             return Err(Refusal::Unregistered);
         }
-        if !evidence.is_proof() || !evidence.is_signed(self.network, self.verifier) {
+        if !evidence.is_proof() {
             return Err(Refusal::Evidence);
         }
         Ok(())

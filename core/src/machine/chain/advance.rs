@@ -21,9 +21,7 @@ use crate::machine::tables::{self, MainRecord, Overlay, Reader, Table};
 use crate::rules::refusal::Refusal;
 use crate::types::block::BlockBody;
 use crate::types::header::Header;
-use crate::types::message::BLOCK_IDS_MAX;
 use crate::types::point::Point;
-use crate::types::tx::{Body, Tx};
 
 /// Steps in one event.
 const STEPS_MAX: usize = 128;
@@ -100,12 +98,9 @@ impl Chain {
             }
             // What a certified seal proves by its hash is not looked at again (§12).
             let proven = self.tree.get(&point.hash).is_some_and(|entry| entry.proven);
-            if !proven && !self.verify_some(&body.messages, budget) {
-                return None;
-            }
             let verdict = match proven {
                 true => Ok(()),
-                false => self.rules().check_body(&header.header, &body, &self.state),
+                false => self.check_body_within(&header.header, &body, budget)?,
             };
             match verdict {
                 Ok(()) => change.applied.push(self.apply(tip, &header.header, body, db)),
@@ -129,40 +124,31 @@ impl Chain {
         true
     }
 
-    /// Verifies the signatures of a block's messages, and the verifier remembers the good ones: `check_body` then finds them
-    /// without work. False when the event may verify no more; the next one goes on from here.
-    fn verify_some(&self, messages: &[Tx], budget: &mut SignatureBudget) -> bool {
-        // `check_body` refuses a block with too many messages before it looks at a signature. And if there were more than
-        // the verifier remembers, we would never be done.
-        if messages.len() > BLOCK_IDS_MAX {
-            return true;
+    /// Like `Rules::check_body`, but returns `None` when this event may verify no more signatures. The verifier remembers the good
+    /// ones, so the next event goes on from there. It has room for more signatures than a block may hold.
+    fn check_body_within(
+        &self,
+        header: &Header,
+        body: &BlockBody,
+        budget: &mut SignatureBudget,
+    ) -> Option<Result<(), Refusal>> {
+        let rules = self.rules();
+        if let Err(why) = rules.check_body_content(header, body, &self.state) {
+            return Some(Err(why));
         }
-        for message in messages {
-            if message.is_known_signed(&self.network, &self.verifier) {
-                continue;
+        for message in &body.messages {
+            if !message.is_known_signed(&self.network, &self.verifier) {
+                let cost = message.signature_count();
+                if budget.left_for(Consumer::Bodies) < cost {
+                    return None;
+                }
+                budget.spend(cost);
             }
-            // Evidence holds two more signatures. They are verified before the message's own, because a message that is
-            // known as signed is skipped above: its evidence must have been verified, too.
-            let proof = match &message.body {
-                Body::Equivocation(evidence) => Some(evidence),
-                Body::Heartbeat { .. }
-                | Body::TestReports(_)
-                | Body::Ballot(_)
-                | Body::Record(_) => None,
-            };
-            let cost = message.signature_count();
-            if budget.left_for(Consumer::Bodies) < cost {
-                return false;
-            }
-            budget.spend(cost);
-            let (network, verifier) = (&self.network, &self.verifier);
-            let proven = proof.is_none_or(|evidence| evidence.is_signed(network, verifier));
-            if !proven || !message.is_signed(network, verifier) {
-                // `check_body` will find the same, and say why the block is refused.
-                return true;
+            if let Err(why) = rules.check_signatures(message) {
+                return Some(Err(why));
             }
         }
-        true
+        Some(Ok(()))
     }
 
     fn apply(

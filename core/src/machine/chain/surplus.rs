@@ -12,10 +12,14 @@
 //! that a chain goes on above such a block: it would say so of thousands.
 //!
 //! So fetched surplus headers wait outside the tree until a valid header above them comes that is not surplus, their *voucher*.
-//! Each slot gives only two possible vouchers, and that bounds the number of surplus blocks, too.
 //!
 //! Many headers may have to wait. While all other nodes are down, the juror forges alone. Afterwards it can give us two chains through
 //! all its slots of that time, and the others a third one. Then each of its blocks in their chain is surplus here.
+//!
+//! The voucher may be a block of that same juror, or of an accomplice. With each of its slots it could vouch for yet another chain
+//! through all earlier ones, and we would store the square of their number. So the blocks of one member vouch only once for each slot.
+//! But an honest member may have left the chain that it vouched for, and we must be able to follow it to the new one. So a block that
+//! was forged after the member last vouched may vouch for any slots. That costs a hostile member the wait for its next slot.
 //!
 //! A chain that ends in surplus blocks has no voucher, and is not followed until it gets one. If voters agree on such a block before
 //! that, it comes in another way (`sync/ancestors.rs`).
@@ -26,7 +30,7 @@ use std::rc::Rc;
 use super::{Chain, HeaderVerdict, INCOMPLETE_MAX};
 use crate::machine::tables::Overlay;
 use crate::rules::refusal::Refusal;
-use crate::types::clock::{Now, Round, Slot};
+use crate::types::clock::{Monotonic, Now, Round, Slot};
 use crate::types::hash::BlockHash;
 use crate::types::header::{Header, SignedHeader};
 use crate::types::key::PublicKey;
@@ -44,6 +48,14 @@ type ForgedSlot = (Round, Slot, PublicKey);
 /// The first two valid headers that we have taken for each slot and juror, from the last sealed round on.
 #[derive(Default)]
 pub struct FirstHeaders(BTreeMap<ForgedSlot, Vec<BlockHash>>);
+
+/// What we remember of the last time that a block of one member vouched for others.
+pub struct Vouched {
+    /// The slot of the last header that had waited for it.
+    up_to: (Round, Slot),
+    /// When we took these headers.
+    at: Monotonic,
+}
 
 impl FirstHeaders {
     /// Notes a valid header, unless its slot has two already.
@@ -70,8 +82,8 @@ impl Chain {
     /// Like `add_header`, for the headers of a peer's chain. The caller sees to it that each is the child of the one before, and drops
     /// `unvouched` when it gives the chain up. Costs one signature check at most.
     ///
-    /// A new surplus header is put into `unvouched`, and the result is `None`. The next header that is not surplus is taken together
-    /// with all that wait there, or else none of them is.
+    /// A new surplus header is put into `unvouched`, and the result is `None`. The same happens to the headers above it, until one
+    /// comes that may vouch for them. That one is taken together with all that wait, or else none of them is.
     pub fn add_fetched(
         &mut self,
         now: Now,
@@ -79,17 +91,25 @@ impl Chain {
         unvouched: &mut Vec<Rc<SignedHeader>>,
         db: &Overlay,
     ) -> Option<HeaderVerdict> {
-        // A surplus header that we have taken earlier needs no second voucher. But it cannot vouch for those that wait.
-        if !self.is_surplus(&header) || unvouched.is_empty() && self.knows(&header.point(), db) {
-            return Some(self.add_all_or_none(now, unvouched.drain(..).chain([header]), db));
+        // A surplus header that we have taken earlier needs no second voucher.
+        if unvouched.is_empty() && (!self.is_surplus(&header) || self.knows(&header.point(), db)) {
+            return Some(self.add_all_or_none(now, [header].into_iter(), db));
+        }
+        let last_waiting = unvouched.last().map(|it| slot_of(it));
+        if let Some(up_to) = last_waiting.filter(|_| self.may_vouch(now, &header, &unvouched[0])) {
+            let forger = header.header.forger;
+            let verdict = self.add_all_or_none(now, unvouched.drain(..).chain([header]), db);
+            if matches!(verdict, HeaderVerdict::Added | HeaderVerdict::Known) {
+                self.vouched.insert(forger, Vouched { up_to, at: now.mono });
+            }
+            return Some(verdict);
         }
         if unvouched.len() == UNVOUCHED_MAX {
             return Some(HeaderVerdict::Surplus);
         }
         // Slots must rise along a chain. If we checked that only later, one slot would be enough to make us verify thousands of
         // signatures.
-        let slot_of = |it: &SignedHeader| (it.header.round, it.header.slot);
-        if unvouched.last().is_some_and(|parent| slot_of(parent) >= slot_of(&header)) {
+        if last_waiting.is_some_and(|parent| parent >= slot_of(&header)) {
             return Some(HeaderVerdict::Refused(Refusal::Slot));
         }
         // The verifier remembers the result, so the event that brings the voucher does not have to verify all of them.
@@ -98,6 +118,17 @@ impl Chain {
         }
         unvouched.push(header);
         None
+    }
+
+    /// Whether `header` may vouch for the headers below it, of which `first_waiting` is the lowest.
+    fn may_vouch(&self, now: Now, header: &SignedHeader, first_waiting: &SignedHeader) -> bool {
+        let fields = &header.header;
+        // We compare ages instead of times, so that it does no harm if the wall clock was wrong when the member last vouched.
+        let age_ms = now.wall.since(self.network.clock.start_of(fields.round, fields.slot));
+        let is_allowed = |last: &Vouched| {
+            slot_of(first_waiting) > last.up_to || age_ms < now.mono.since(last.at)
+        };
+        !self.is_surplus(header) && self.vouched.get(&fields.forger).is_none_or(is_allowed)
     }
 
     /// Takes headers whether they are surplus or not. Each must be the parent of the next. Returns the verdict on the first one
@@ -124,6 +155,10 @@ impl Chain {
         }
         verdict
     }
+}
+
+fn slot_of(signed: &SignedHeader) -> (Round, Slot) {
+    (signed.header.round, signed.header.slot)
 }
 
 fn forged_slot(header: &Header) -> ForgedSlot {

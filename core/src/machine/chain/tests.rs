@@ -175,25 +175,37 @@ fn block_with_invalid_body_does_not_change_the_chain() {
     assert_eq!(again, HeaderVerdict::Invalid);
 }
 
+/// All signatures are good. A node that verified them first would need many events for such a block, and would not forge meanwhile.
 #[test]
-fn block_with_too_many_messages_is_refused_before_they_are_verified() {
-    let test = Fixture::new();
-    let mut disk = Disk::default();
-    let genesis = *test.open(&disk).tip();
-    let at = (Round(1), Slot(0));
-    let mut block = test.block(&genesis, &test.builder.state(), at, 0);
-    // All signatures are good. A node that verified them first would need many events for this block.
-    block.messages =
-        (0..1_100).map(|it| test.builder.heartbeat(&fixture::key(9), at.0, it)).collect();
-    block.messages.sort_by_key(|tx| tx.id());
-    let ids: Vec<_> = block.messages.iter().map(|tx| tx.id()).collect();
-    block.header = resigned(&test, &block, messages_root(&ids));
-    // This chain has a verifier of its own, which remembers none of these signatures.
-    let mut chain = ChainBuilder::new(test.builder.network.clone()).chain(&disk);
-    let change = test.feed(&mut chain, &mut disk, &[block]);
-    assert_eq!(change.refused.len(), 1, "in the first event, not one of seventeen");
-    assert_eq!(change.refused[0].1, Refusal::TooMany);
-    assert!(!chain.has_work());
+fn invalid_block_is_refused_before_its_signatures_are_verified() {
+    for (count, why) in [(1_100, Refusal::TooMany), (1_000, Refusal::DuplicateKey)] {
+        let (test, mut disk) = (Fixture::new(), Disk::default());
+        let at = (Round(1), Slot(0));
+        let empty = test.block(test.open(&disk).tip(), &test.builder.state(), at, 0);
+        let heartbeat = |it| test.builder.heartbeat(&fixture::key(1), at.0, it);
+        let mut messages: Vec<_> = (0..count).map(heartbeat).collect();
+        messages.sort_by_key(|tx| tx.id());
+        let block = test.builder.with_messages(empty, messages);
+        // This chain has a verifier of its own, which remembers none of these signatures.
+        let other = ChainBuilder::new(test.builder.network.clone());
+        let mut chain = other.chain(&disk);
+        let point = block.header.point();
+        assert_eq!(test.feed(&mut chain, &mut disk, &[block]).refused, [(point, why)]);
+        assert_eq!(other.verifier.checks(), 1, "only the header");
+        assert!(!chain.has_work());
+    }
+}
+
+#[test]
+fn block_with_a_badly_signed_message_is_refused() {
+    let (test, mut disk) = (Fixture::new(), Disk::default());
+    let mut chain = test.open(&disk);
+    let good = test.block(chain.tip(), &test.builder.state(), (Round(1), Slot(0)), 1);
+    let mut messages = good.messages.clone();
+    messages[0].signature.0[0] ^= 1;
+    let block = test.builder.with_messages(good, messages);
+    let point = block.header.point();
+    assert_eq!(test.feed(&mut chain, &mut disk, &[block]).refused, [(point, Refusal::Signature)]);
 }
 
 fn resigned(test: &Fixture, block: &Block, root: Hash) -> SignedHeader {

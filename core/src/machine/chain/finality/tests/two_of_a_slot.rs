@@ -2,9 +2,6 @@
 //! for the next, one slot would be enough to fill the disk.
 
 use super::*;
-use crate::types::block::messages_root;
-use crate::types::header::Header;
-use crate::types::tx::Tx;
 
 /// Offers the header of a block that nobody vouches for.
 fn offer(node: &mut SingleNode, block: &Block) -> HeaderVerdict {
@@ -15,15 +12,6 @@ fn offer(node: &mut SingleNode, block: &Block) -> HeaderVerdict {
 /// Three different blocks for the last slot of round 4.
 fn rivals(node: &SingleNode) -> Vec<Block> {
     (1..=3).map(|after_ms| node.forge((Round(4), Slot(2)), Vec::new(), after_ms)).collect()
-}
-
-/// The same block with other messages, which need not be valid.
-fn with_messages(node: &SingleNode, block: Block, messages: Vec<Tx>) -> Block {
-    let ids: Vec<_> = messages.iter().map(Tx::id).collect();
-    let header = Header { messages_root: messages_root(&ids), ..block.header.header };
-    let forger = ALL.map(fixture::key).into_iter().find(|key| key.public() == header.forger);
-    let (network, verifier) = (&node.builder.network, &node.builder.verifier);
-    Block { header: header.sign(&forger.expect("a founder"), network, verifier), messages }
 }
 
 #[test]
@@ -66,7 +54,7 @@ fn blocks_that_are_too_old_for_memory_count_also_after_a_restart() {
 fn invalid_blocks_count() {
     let (mut node, _) = two();
     let too_early = node.heartbeat(&fixture::key(1), Round(9));
-    let spoil = |block| with_messages(&node, block, vec![too_early.clone()]);
+    let spoil = |block| node.builder.with_messages(block, vec![too_early.clone()]);
     let invalid: Vec<Block> = rivals(&node).into_iter().map(spoil).collect();
     for block in &invalid[..2] {
         assert_eq!(node.take(block), HeaderVerdict::Added);
@@ -79,7 +67,7 @@ fn invalid_blocks_count() {
 fn body_that_is_too_long_is_not_stored_on_a_fork() {
     let (mut node, _) = two();
     let messages = vec![node.heartbeat(&fixture::key(1), Round(4)); 5_000];
-    let long = with_messages(&node, rivals(&node).remove(0), messages);
+    let long = node.builder.with_messages(rivals(&node).remove(0), messages);
     node.round(4, &[0, 1], &[]);
     assert_eq!(node.header(&long), HeaderVerdict::Added);
     assert_eq!(node.body(&long), Err(Refusal::TooMany));
