@@ -9,10 +9,8 @@ use crate::machine::fixture::{self, ChainBuilder, Disk};
 use crate::machine::tables::{Overlay, Table, main_record, parse_point_key, point_key};
 use crate::rules::refusal::Refusal;
 use crate::rules::state::ChainState;
-use crate::types::block::{Block, messages_root};
+use crate::types::block::Block;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot};
-use crate::types::hash::Hash;
-use crate::types::header::SignedHeader;
 use crate::types::rng::Rng;
 
 const FOUNDERS: u8 = 4;
@@ -206,13 +204,6 @@ fn block_with_a_badly_signed_message_is_refused() {
     let block = test.builder.with_messages(good, messages);
     let point = block.header.point();
     assert_eq!(test.feed(&mut chain, &mut disk, &[block]).refused, [(point, Refusal::Signature)]);
-}
-
-fn resigned(test: &Fixture, block: &Block, root: Hash) -> SignedHeader {
-    let mut header = block.header.header.clone();
-    header.messages_root = root;
-    let forger = (1..=FOUNDERS).map(fixture::key).find(|key| key.public() == header.forger);
-    header.sign(&forger.expect("a founder"), &test.builder.network, &test.builder.verifier)
 }
 
 #[test]
