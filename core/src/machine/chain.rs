@@ -33,7 +33,7 @@ mod tree;
 mod trusted_checkpoint;
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use super::tables::{self, Overlay, Reader, Table};
@@ -49,7 +49,7 @@ use crate::types::clock::{Monotonic, Now, Round, Slot};
 use crate::types::evidence::Evidence;
 use crate::types::hash::BlockHash;
 use crate::types::header::SignedHeader;
-use crate::types::key::{PublicKey, Verifier};
+use crate::types::key::Verifier;
 use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
@@ -59,7 +59,8 @@ pub use finality::Breach;
 use finality::Finality;
 pub use path::previous_of;
 use sealed::CachedBuilder;
-use surplus::{FirstHeaders, Vouched};
+use surplus::FirstHeaders;
+pub use surplus::Unvouched;
 use tree::Tree;
 pub use tree::{Entry, INCOMPLETE_BYTES, INCOMPLETE_MAX};
 pub use trusted_checkpoint::Discarded;
@@ -141,8 +142,6 @@ pub struct Chain {
     equivocations: Vec<Evidence>,
     /// Tells which further blocks of a slot are too many (`surplus.rs`).
     first_headers: FirstHeaders,
-    /// The members whose blocks have vouched for such further blocks since we adopted the last seal.
-    vouched: BTreeMap<PublicKey, Vouched>,
     /// See `revision()`.
     revision: u64,
     /// The block that has the highest prepare quorum. It is kept and fetched, however light its chain is.

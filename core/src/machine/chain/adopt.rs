@@ -80,7 +80,6 @@ impl Chain {
         self.plans.add(anchor.clone());
         self.sealed = anchor;
         self.first_headers.forget_before(seal.round);
-        self.vouched.clear();
         if let Some(block) = self.tip_at(&seal.point(), db) {
             // No later block may name an older seal than this one does. The oldest state still needed is that of the seal on
             // which the round of this block stands: its messages are judged by it.

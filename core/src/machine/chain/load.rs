@@ -12,7 +12,7 @@
 //! last. An error here means that the database cannot be used.
 
 use std::cell::RefCell;
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use super::finality::Finality;
@@ -68,7 +68,6 @@ impl Chain {
             last_ancestor: None,
             last_fetched: None,
             first_headers: FirstHeaders::default(),
-            vouched: BTreeMap::new(),
             orphan_bodies: BTreeSet::new(),
             early: None,
             finality: Finality::new(genesis_seal),

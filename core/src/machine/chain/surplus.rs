@@ -11,18 +11,21 @@
 //! on it. Then the chain of the honest members goes through a block that is surplus here. But neither can we take a peer's word
 //! that a chain goes on above such a block: it would say so of thousands.
 //!
-//! So fetched surplus headers wait outside the tree until a valid header above them comes that is not surplus, their *voucher*.
+//! So fetched surplus headers wait outside the tree until valid headers come above them that are not surplus, their *vouchers*.
+//! A slot gives only two vouchers, and the hash of its parent ties each to one chain.
 //!
-//! Many headers may have to wait. While all other nodes are down, the juror forges alone. Afterwards it can give us two chains through
-//! all its slots of that time, and the others a third one. Then each of its blocks in their chain is surplus here.
+//! Many surplus headers may come in a row. While all other nodes are down, the juror forges alone. Afterwards it can give us two chains
+//! through all its slots of that time, and the others a third one. Then each of its blocks in their chain is surplus here.
 //!
-//! The voucher may be a block of that same juror, or of an accomplice. With each of its slots it could vouch for yet another chain
-//! through all earlier ones, and we would store the square of their number. So the blocks of one member vouch only once for each slot.
-//! But an honest member may have left the chain that it vouched for, and we must be able to follow it to the new one. So a block that
-//! was forged after the member last vouched may vouch for any slots. That costs a hostile member the wait for its next slot.
+//! How many of them may one voucher let in? That depends on its age:
 //!
-//! A chain that ends in surplus blocks has no voucher, and is not followed until it gets one. If voters agree on such a block before
-//! that, it comes in another way (`sync/ancestors.rs`).
+//! - *A recent voucher, less than a round old, lets in any number.* So we follow an honest member as soon as it builds on such a
+//!   chain. If it took several honest blocks, hostile jurors could keep each honest member on a chain of its own for ever.
+//! - *An older voucher lets in four.* The juror can be its own voucher. Without this limit each of its old slots would bring a new
+//!   chain through all earlier ones, and we would store the square of their number. Old vouchers must count for something, though:
+//!   the recent end of the honest chain may be thousands of blocks away, and that many headers cannot wait.
+//!
+//! If voters agree on a block before it has its vouchers, it comes in another way (`sync/ancestors.rs`).
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -30,16 +33,18 @@ use std::rc::Rc;
 use super::{Chain, HeaderVerdict, INCOMPLETE_MAX};
 use crate::machine::tables::Overlay;
 use crate::rules::refusal::Refusal;
-use crate::types::clock::{Monotonic, Now, Round, Slot};
+use crate::types::clock::{Now, Round, Slot};
 use crate::types::hash::BlockHash;
 use crate::types::header::{Header, SignedHeader};
 use crate::types::key::PublicKey;
 
 /// Blocks of one juror for one slot that we take without a voucher. Two prove that it has signed twice.
 const EVIDENCE_BLOCKS: usize = 2;
-/// Headers that may wait for a voucher. They enter the tree together, so they must fit beside those that are there. A hostile third of
-/// the members needs two weeks to get this many slots at the main network's pace. A chain with more surplus blocks in a row is
-/// followed only once voters agree on it.
+/// Surplus headers that one old voucher lets in. So old vouchers bring at most eight blocks for each slot, beside its first two.
+const SURPLUS_PER_OLD_VOUCHER: usize = 4;
+/// Headers that may wait, the vouchers among them included. They enter the tree together, so they must fit beside those that are there.
+/// A hostile third of the members needs over a week of the main network's slots to go beyond that. Such a chain is followed only once
+/// voters agree on it.
 const UNVOUCHED_MAX: usize = INCOMPLETE_MAX / 2;
 
 /// A slot, and the juror who has forged in it. On different forks that may be different jurors.
@@ -49,12 +54,12 @@ type ForgedSlot = (Round, Slot, PublicKey);
 #[derive(Default)]
 pub struct FirstHeaders(BTreeMap<ForgedSlot, Vec<BlockHash>>);
 
-/// What we remember of the last time that a block of one member vouched for others.
-pub struct Vouched {
-    /// The slot of the last header that had waited for it.
-    up_to: (Round, Slot),
-    /// When we took these headers.
-    at: Monotonic,
+/// The last headers of a peer's chain, from a new surplus one on, while there are too few vouchers among them.
+#[derive(Debug, Default)]
+pub struct Unvouched {
+    headers: Vec<Rc<SignedHeader>>,
+    /// How many of them are surplus and have no voucher yet.
+    without_voucher: usize,
 }
 
 impl FirstHeaders {
@@ -82,53 +87,46 @@ impl Chain {
     /// Like `add_header`, for the headers of a peer's chain. The caller sees to it that each is the child of the one before, and drops
     /// `unvouched` when it gives the chain up. Costs one signature check at most.
     ///
-    /// A new surplus header is put into `unvouched`, and the result is `None`. The same happens to the headers above it, until one
-    /// comes that may vouch for them. That one is taken together with all that wait, or else none of them is.
+    /// A new surplus header is put into `unvouched`, and the result is `None`. The same happens to the headers above it, until the
+    /// last voucher comes that they need. That one is taken together with all that wait, or else none of them is.
     pub fn add_fetched(
         &mut self,
         now: Now,
         header: Rc<SignedHeader>,
-        unvouched: &mut Vec<Rc<SignedHeader>>,
+        unvouched: &mut Unvouched,
         db: &Overlay,
     ) -> Option<HeaderVerdict> {
-        // A surplus header that we have taken earlier needs no second voucher.
-        if unvouched.is_empty() && (!self.is_surplus(&header) || self.knows(&header.point(), db)) {
-            return Some(self.add_all_or_none(now, [header].into_iter(), db));
+        let Unvouched { headers: waiting, without_voucher } = unvouched;
+        if !self.is_surplus(&header) {
+            let let_in = self.vouches_for(now, &header.header);
+            *without_voucher = without_voucher.saturating_sub(let_in);
+        } else if !self.knows(&header.point(), db) {
+            *without_voucher += 1;
         }
-        let last_waiting = unvouched.last().map(|it| slot_of(it));
-        if let Some(up_to) = last_waiting.filter(|_| self.may_vouch(now, &header, &unvouched[0])) {
-            let forger = header.header.forger;
-            let verdict = self.add_all_or_none(now, unvouched.drain(..).chain([header]), db);
-            if matches!(verdict, HeaderVerdict::Added | HeaderVerdict::Known) {
-                self.vouched.insert(forger, Vouched { up_to, at: now.mono });
-            }
-            return Some(verdict);
+        if *without_voucher == 0 {
+            return Some(self.add_all_or_none(now, waiting.drain(..).chain([header]), db));
         }
-        if unvouched.len() == UNVOUCHED_MAX {
+        if waiting.len() == UNVOUCHED_MAX {
             return Some(HeaderVerdict::Surplus);
         }
         // Slots must rise along a chain. If we checked that only later, one slot would be enough to make us verify thousands of
         // signatures.
-        if last_waiting.is_some_and(|parent| parent >= slot_of(&header)) {
+        let slot_of = |it: &SignedHeader| (it.header.round, it.header.slot);
+        if waiting.last().is_some_and(|parent| slot_of(parent) >= slot_of(&header)) {
             return Some(HeaderVerdict::Refused(Refusal::Slot));
         }
-        // The verifier remembers the result, so the event that brings the voucher does not have to verify all of them.
+        // The verifier remembers the result, so the event that brings the last voucher does not have to verify all of them.
         if !header.is_signed(&self.network, &self.verifier) {
             return Some(HeaderVerdict::Refused(Refusal::Signature));
         }
-        unvouched.push(header);
+        waiting.push(header);
         None
     }
 
-    /// Whether `header` may vouch for the headers below it, of which `first_waiting` is the lowest.
-    fn may_vouch(&self, now: Now, header: &SignedHeader, first_waiting: &SignedHeader) -> bool {
-        let fields = &header.header;
-        // We compare ages instead of times, so that it does no harm if the wall clock was wrong when the member last vouched.
-        let age_ms = now.wall.since(self.network.clock.start_of(fields.round, fields.slot));
-        let is_allowed = |last: &Vouched| {
-            slot_of(first_waiting) > last.up_to || age_ms < now.mono.since(last.at)
-        };
-        !self.is_surplus(header) && self.vouched.get(&fields.forger).is_none_or(is_allowed)
+    /// How many surplus headers this voucher lets in.
+    fn vouches_for(&self, now: Now, voucher: &Header) -> usize {
+        let is_recent = now.wall < self.network.clock.start_of(voucher.round.next(), voucher.slot);
+        if is_recent { usize::MAX } else { SURPLUS_PER_OLD_VOUCHER }
     }
 
     /// Takes headers whether they are surplus or not. Each must be the parent of the next. Returns the verdict on the first one
@@ -155,10 +153,6 @@ impl Chain {
         }
         verdict
     }
-}
-
-fn slot_of(signed: &SignedHeader) -> (Round, Slot) {
-    (signed.header.round, signed.header.slot)
 }
 
 fn forged_slot(header: &Header) -> ForgedSlot {

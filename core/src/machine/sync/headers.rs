@@ -11,7 +11,7 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::{STILL_MAX, Sync, SyncInputs, WINDOW_MAX};
-use crate::machine::chain::{Chain, HeaderVerdict};
+use crate::machine::chain::{Chain, HeaderVerdict, Unvouched};
 use crate::machine::event::PeerId;
 use crate::machine::event_context::{Consumer, EventContext};
 use crate::machine::peers::Peers;
@@ -34,8 +34,8 @@ pub struct HeaderRequest {
     pub promised: Tip,
     /// Only for headers up to a certified block: the last header of each answer that has come and is not proven yet.
     pub trail: Option<Vec<Point>>,
-    /// The last headers that have come, if they are too many for their slots and wait for a voucher (`chain/surplus.rs`).
-    pub unvouched: Vec<Rc<SignedHeader>>,
+    /// The last headers that have come, if they are too many for their slots and wait for vouchers (`chain/surplus.rs`).
+    pub unvouched: Unvouched,
 }
 
 /// How far a request is. `Find` asks which of these points is on the peer's chain, `Above` asks for the headers after one.
@@ -58,7 +58,7 @@ pub enum Asked {
 
 impl HeaderRequest {
     pub fn new(peer: PeerId, number: u32, sent: Monotonic, asked: Asked, promised: Tip) -> Self {
-        let (trail, unvouched) = (None, Vec::new());
+        let (trail, unvouched) = (None, Unvouched::default());
         HeaderRequest { peer, sent, took_ms: 0, number, asked, promised, trail, unvouched }
     }
 

@@ -1,10 +1,9 @@
 //! Jurors that sign many blocks for one slot, and offer them as the beginnings of ever new chains.
 
 use super::*;
-use crate::machine::chain::{ChainTip, HeaderVerdict, INCOMPLETE_MAX};
+use crate::machine::chain::{ChainTip, HeaderVerdict, INCOMPLETE_MAX, Unvouched};
 use crate::machine::tables::Table;
 use crate::rules::refusal::Refusal;
-use crate::types::address::Address;
 
 /// How often the attacker tries.
 const TRIES: u8 = 12;
@@ -41,17 +40,13 @@ impl Fixture {
         }
     }
 
-    /// The slots of one juror, from the first slot of `round` on.
-    fn slots_of(&self, juror: Address, round: u64) -> impl Iterator<Item = (Round, Slot)> + '_ {
+    /// The first `count` slots of one juror.
+    fn slots_of_one_juror(&self, count: usize) -> Vec<(Round, Slot)> {
+        let juror = |(round, slot): &(Round, Slot)| self.builder.plan(*round).juror(*slot).copied();
         let slots = self.builder.network.clock.slots;
-        let all = (round..).flat_map(move |it| (0..slots).map(move |slot| (Round(it), Slot(slot))));
-        all.filter(move |(round, slot)| self.builder.plan(*round).juror(*slot) == Some(&juror))
-    }
-
-    /// The juror of the first slot, who attacks, and the first `count` of its slots.
-    fn attacker(&self, count: usize) -> (Address, Vec<(Round, Slot)>) {
-        let juror = *self.builder.plan(Round(0)).juror(Slot(0)).expect("a forging slot");
-        (juror, self.slots_of(juror, 0).take(count).collect())
+        let all = (0..).flat_map(|round| (0..slots).map(move |slot| (Round(round), Slot(slot))));
+        let first = juror(&(Round(0), Slot(0)));
+        all.filter(|at| juror(at) == first).take(count).collect()
     }
 
     /// A chain of empty blocks from genesis through these slots. Chains with different `after_ms` have no block in common.
@@ -68,7 +63,7 @@ impl Fixture {
 
     /// Hands the headers of a chain over as sync does. Returns the verdict on the last one.
     fn fetch(&mut self, blocks: &[Block]) -> Option<HeaderVerdict> {
-        let (mut unvouched, mut verdict) = (Vec::new(), None);
+        let (mut unvouched, mut verdict) = (Unvouched::default(), None);
         self.event(|test, ctx| {
             for header in blocks.iter().map(|block| Rc::new(block.header.clone())) {
                 verdict = test.chain.add_fetched(ctx.now, header, &mut unvouched, &ctx.db);
@@ -117,61 +112,48 @@ fn chains_that_end_in_an_invalid_block_do_not_fill_the_disk() {
 }
 
 /// After an outage a juror has many slots to play with. Each chain is one block longer than the one before, so its last block is the
-/// first of its slot, and could vouch for all below it.
+/// first of its slot, and is a voucher. The first two chains are taken as they are, and use up ten slots. Only the chains of 13 and
+/// 14 blocks have enough vouchers.
 #[test]
 fn juror_cannot_vouch_for_a_new_chain_with_each_of_its_old_slots() {
     let mut test = Fixture::new();
-    let (_, slots) = test.attacker(20);
-    let chains = (10..=20).map(|length| test.chain_through(&slots[..length], length as u64));
+    let slots = test.slots_of_one_juror(16);
+    let chains = (10..=16).map(|length| test.chain_through(&slots[..length], length as u64));
     let chains = chains.collect();
-    assert_eq!(test.bodies_after(chains), 10 + 11 + 12, "two chains, and one that it vouches for");
+    assert_eq!(test.bodies_after(chains), 10 + 11 + 13 + 14);
 }
 
-/// A member has built on one chain of the attacker, and then goes over to another one.
 #[test]
-fn member_vouches_for_the_same_slots_again_only_with_a_block_that_is_forged_later() {
-    let mut test = Fixture::new();
-    let (juror, slots) = test.attacker(4);
-    let ending_in = |test: &Fixture, last, ms| test.chain_through(&[slots[0], last], ms);
-    for (last, ms) in [(slots[1], 1), (slots[1], 2), (slots[2], 3)] {
-        assert_eq!(test.fetch(&ending_in(&test, last, ms)), Some(HeaderVerdict::Added));
+fn old_voucher_lets_in_four_surplus_headers() {
+    for (surplus, vouchers) in [(1, 1), (4, 1), (5, 2), (12, 3)] {
+        let mut test = Fixture::new();
+        let (blocks, genesis) = (test.line(0, 1, surplus + vouchers), *test.chain.tip());
+        blocks[..surplus].iter().for_each(|real| test.add_decoys(&genesis, real));
+        assert_eq!(test.fetch(&blocks[..blocks.len() - 1]), None);
+        assert_eq!(test.fetch(&blocks), Some(HeaderVerdict::Added));
+        assert_eq!(test.fetch(&blocks[..surplus]), Some(HeaderVerdict::Known), "vouched for once");
     }
-    let later = test.slots_of(juror, 1_001).next().expect("it is drawn again");
-    test.ms = (later.0.0 * 20 + u64::from(later.1.0)) * SLOT_MS + 100;
-    assert_eq!(test.fetch(&ending_in(&test, slots[3], 4)), None, "it waits for another voucher");
-    assert_eq!(test.fetch(&ending_in(&test, later, 5)), Some(HeaderVerdict::Added));
-    assert_eq!(test.fetch(&ending_in(&test, later, 6)), None, "one new slot gives one new chain");
-}
-
-/// Each second block is surplus, so the nine members have to vouch many times.
-#[test]
-fn honest_chain_is_followed_although_its_members_have_vouched_before() {
-    let mut test = Fixture::new();
-    let (blocks, genesis) = (test.line(0, 1, 60), *test.chain.tip());
-    blocks.iter().step_by(2).for_each(|real| test.add_decoys(&genesis, real));
-    let mut left = test.chain_through(&[(Round(0), Slot(0))], 7);
-    left.push(test.block_on(&left[0], 0, 1));
-    assert_eq!(test.fetch(&left), Some(HeaderVerdict::Added), "the second juror vouches for it");
-    test.join(2, 2, tip_of(&blocks), Nature::Honest(blocks.clone()));
-    assert!(test.run(&blocks, ANSWER_MS).is_some());
 }
 
 #[test]
-fn only_so_many_headers_wait_for_a_voucher() {
+fn voucher_that_is_less_than_a_round_old_lets_in_any_number() {
     let mut test = Fixture::new();
-    let (blocks, genesis) = (test.line(0, 1, 2), *test.chain.tip());
+    let (blocks, genesis) = (test.line(0, 1, 31), *test.chain.tip());
+    blocks[..30].iter().for_each(|real| test.add_decoys(&genesis, real));
+    let (voucher, clock) = (&blocks[30].header.header, test.builder.network.clock);
+    test.ms = clock.start_of(voucher.round, voucher.slot).since(clock.origin) + 20 * SLOT_MS;
+    assert_eq!(test.fetch(&blocks), None, "it is a round old");
+    test.ms -= 1;
+    assert_eq!(test.fetch(&blocks), Some(HeaderVerdict::Added));
+}
+
+#[test]
+fn only_so_many_headers_wait_for_vouchers() {
+    let (mut test, most) = (Fixture::new(), INCOMPLETE_MAX / 2);
+    let (blocks, genesis) = (test.line(0, 1, most + 1), *test.chain.tip());
     blocks.iter().for_each(|real| test.add_decoys(&genesis, real));
-    let [first, second] = [0, 1].map(|index| Rc::new(blocks[index].header.clone()));
-    test.event(|test, ctx| {
-        let most = INCOMPLETE_MAX / 2;
-        for (waiting, verdict) in [(most - 1, None), (most, Some(HeaderVerdict::Surplus))] {
-            let unvouched = &mut vec![first.clone(); waiting];
-            assert_eq!(
-                test.chain.add_fetched(ctx.now, second.clone(), unvouched, &ctx.db),
-                verdict
-            );
-        }
-    });
+    assert_eq!(test.fetch(&blocks[..most]), None);
+    assert_eq!(test.fetch(&blocks), Some(HeaderVerdict::Surplus));
 }
 
 /// After an outage of all others, a chain can begin with a long run of one juror's blocks. The first run here is longer than what one
@@ -180,7 +162,7 @@ fn only_so_many_headers_wait_for_a_voucher() {
 fn honest_chain_is_followed_through_many_surplus_blocks_in_a_row() {
     for run in [0..100, HEADERS_MAX - 2..HEADERS_MAX + 2] {
         let mut test = Fixture::new();
-        let blocks = test.line(0, 1, run.end + 1);
+        let blocks = test.line(0, 1, run.end + run.len() / 4);
         let genesis = *test.chain.tip();
         blocks[run].iter().for_each(|real| test.add_decoys(&genesis, real));
         test.join(2, 2, tip_of(&blocks), Nature::Honest(blocks.clone()));
@@ -210,7 +192,7 @@ fn surplus_headers_wait_for_a_voucher_only_if_they_are_signed_and_their_slots_ri
     let mut unsigned = blocks[1].header.clone();
     unsigned.signature.0[0] ^= 1;
     test.event(|test, ctx| {
-        let mut unvouched = Vec::new();
+        let mut unvouched = Unvouched::default();
         let mut add = |it| test.chain.add_fetched(ctx.now, Rc::new(it), &mut unvouched, &ctx.db);
         assert_eq!(add(blocks[0].header.clone()), None);
         assert_eq!(add(same_slot), Some(HeaderVerdict::Refused(Refusal::Slot)));
