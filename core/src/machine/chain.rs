@@ -150,6 +150,8 @@ pub struct Chain {
     last_ancestor: Option<BlockHash>,
     /// The header that `add_fetched` tried to add last. It is kept, because a better chain is light while only its first headers are here.
     last_fetched: Option<BlockHash>,
+    /// See `set_member_tips`.
+    member_tips: BTreeSet<BlockHash>,
     /// Bodies to be deleted from the database: they came before the blocks below them, and then their headers, which were in
     /// memory only, left the tree.
     orphan_bodies: BTreeSet<Point>,
@@ -225,12 +227,14 @@ impl Chain {
         self.tree.best_incomplete(self.tip.chain_weight())
     }
 
-    /// How many blocks up to this one are still to be fetched or applied.
+    /// How many blocks up to this one are still to be fetched or applied. Full blocks count only while we are going over to a better
+    /// chain: those of a lighter one may never be applied.
     pub fn ahead(&self, point: &Point) -> usize {
-        let height = self.tip.point.height;
+        let is_to_apply =
+            |entry: &Entry| self.target.is_some() && entry.point.height > self.tip.point.height;
         let mut count = 0;
         let mut at = self.tree.get(&point.hash);
-        while let Some(entry) = at.filter(|entry| !entry.full || entry.point.height > height) {
+        while let Some(entry) = at.filter(|entry| !entry.full || is_to_apply(entry)) {
             count += 1;
             at = self.tree.get(&entry.header.header.previous);
         }
@@ -331,11 +335,17 @@ impl Chain {
         self.trim();
     }
 
+    /// Notes which tips the connected members show. These are the last to leave a tree that is too full. A hostile juror can make many
+    /// heavy forks, but it can show only one at a time.
+    pub fn set_member_tips(&mut self, tips: BTreeSet<BlockHash>) {
+        self.member_tips = tips;
+    }
+
     /// Drops headers when the tree holds too many. The wanted block and the chains that are being fetched stay, however light they are.
     pub(in crate::machine::chain) fn trim(&mut self) {
         let wanted = self.wanted.map(|point| point.hash);
         let kept = [Some(self.tip.point.hash), wanted, self.last_ancestor, self.last_fetched];
-        let gone = self.tree.trim(&kept);
+        let gone = self.tree.trim(&kept, &self.member_tips);
         self.left_memory(gone);
     }
 

@@ -9,9 +9,10 @@
 //! 2. Then the headers up to the next sealed block that we lack, which its hash proves (`segments.rs`).
 //! 3. When no sealed block is missing, a peer that shows a better tip is asked where its chain leaves ours, and for the
 //!    headers from there on (`headers.rs`). Each is checked, and their weight shows whether the chain really is better.
-//! 4. Bodies towards the best of these chains come from several peers at once (`bodies.rs`).
+//! 4. Bodies towards the best of these chains come from several peers at once (`bodies.rs`). Nobody may have them, so members that
+//!    are on another chain are asked for that one meanwhile (`other_chains.rs`).
 //!
-//! Headers are asked from one peer at a time, and each body from one peer, so nothing is fetched twice unless somebody is
+//! Headers are asked from one peer at a time, and each body from one peer, so little is fetched twice unless somebody is
 //! late. A peer that promised a chain and does not have it, or sends what is provably wrong, is banned. One that is late
 //! is not asked for a while, and less likely to be asked later: `peers/reliability.rs` draws whom to ask.
 //!
@@ -20,6 +21,7 @@
 mod ancestors;
 mod bodies;
 mod headers;
+mod other_chains;
 mod segments;
 #[cfg(test)]
 mod tests;
@@ -33,6 +35,7 @@ use super::note::Note;
 use super::peers::{Peers, answer_ms};
 use super::relay::Relay;
 use super::status::SyncStatus;
+use crate::rules::chain::ChainWeight;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::hash::BlockHash;
 use crate::types::header::SignedHeader;
@@ -173,7 +176,7 @@ impl Sync {
     pub fn gone(&mut self, now: Now, (from, number): (PeerId, u32), peers: &mut Peers) {
         self.headers_gone(now, from, number);
         self.ancestors_gone(now.mono, from, number);
-        self.bodies_gone(peers, from, number);
+        self.bodies_gone(now.mono, peers, from, number);
     }
 
     /// A peer is gone: what it owed is asked from others. Returns whether it owed an answer.
@@ -246,13 +249,9 @@ impl Sync {
         if tip.seal.index > inputs.chain.certified_index() {
             return false;
         }
-        let mut best = inputs.chain.tip().chain_weight();
-        // While we fetch the bodies of a better chain, only a tip that is better still is worth a look.
-        if let Some(target) = self.target.filter(|_| self.stalled.is_empty()) {
-            best = inputs.chain.entry(&target).map_or(best, |entry| best.max(entry.chain_weight()));
-        }
-        let theirs = crate::rules::chain::ChainWeight::new(tip.weight, &tip.point);
-        if theirs < best || inputs.chain.knows(&tip.point, &ctx.db) {
+        // We compare with our own chain, and not with the target: the bodies of that one may never come.
+        let theirs = ChainWeight::new(tip.weight, &tip.point);
+        if theirs < inputs.chain.tip().chain_weight() || inputs.chain.knows(&tip.point, &ctx.db) {
             self.unknown_since.remove(&peer);
             return false;
         }

@@ -67,6 +67,7 @@ impl Chain {
             wanted: None,
             last_ancestor: None,
             last_fetched: None,
+            member_tips: BTreeSet::new(),
             first_headers: FirstHeaders::default(),
             orphan_bodies: BTreeSet::new(),
             early: None,

@@ -133,6 +133,11 @@ impl Chain {
         false
     }
 
+    /// Whether the chain that ends in this block is better than ours.
+    pub fn is_better_than_ours(&self, entry: &Entry, db: &dyn Reader) -> bool {
+        self.is_better(&entry.as_tip(), &self.tip, db)
+    }
+
     /// The sync target, towards which bodies are fetched: the tip of the best chain that would be better than ours and lacks
     /// bodies.
     ///

@@ -25,7 +25,7 @@
 //!   chain through all earlier ones, and we would store the square of their number. Old vouchers must count for something, though:
 //!   the recent end of the honest chain may be thousands of blocks away, and that many headers cannot wait.
 //!
-//! If voters agree on a block before it has its vouchers, it comes in another way (`sync/ancestors.rs`).
+//! If enough other voters agree on a block before it has its vouchers, it comes in another way (`sync/ancestors.rs`).
 
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -42,10 +42,11 @@ use crate::types::key::PublicKey;
 const EVIDENCE_BLOCKS: usize = 2;
 /// Surplus headers that one old voucher lets in. So old vouchers bring at most eight blocks for each slot, beside its first two.
 const SURPLUS_PER_OLD_VOUCHER: usize = 4;
-/// Headers that may wait, the vouchers among them included. They enter the tree together, so they must fit beside those that are there.
-/// A hostile third of the members needs over a week of the main network's slots to go beyond that. Such a chain is followed only once
-/// voters agree on it.
-const UNVOUCHED_MAX: usize = INCOMPLETE_MAX / 2;
+/// Surplus headers in a row through which we follow a chain. They wait in memory, and then enter the tree together. A hostile third of
+/// the members gets 150 slots a day on the main network, so it needs two weeks without a seal to go beyond that.
+const SURPLUS_RUN_MAX: usize = INCOMPLETE_MAX / 2;
+/// Headers that may wait: such a run, and the old vouchers that it needs.
+const UNVOUCHED_MAX: usize = SURPLUS_RUN_MAX + SURPLUS_RUN_MAX / SURPLUS_PER_OLD_VOUCHER;
 
 /// A slot, and the juror who has forged in it. On different forks that may be different jurors.
 type ForgedSlot = (Round, Slot, PublicKey);

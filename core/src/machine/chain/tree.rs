@@ -211,9 +211,13 @@ impl Tree {
         Some(entry)
     }
 
-    /// Drops tips until there are no more tips and no more incomplete blocks than allowed. The lightest chains go first. Proven
-    /// blocks stay, and so do those in `kept`. Returns what was dropped.
-    pub fn trim(&mut self, kept: &[Option<BlockHash>]) -> Vec<Entry> {
+    /// Drops tips until there are no more tips and no more incomplete blocks than allowed. The lightest chains go first, but
+    /// those in `preferred` only after all others. Proven blocks stay, and so do those in `kept`. Returns what was dropped.
+    pub fn trim(
+        &mut self,
+        kept: &[Option<BlockHash>],
+        preferred: &BTreeSet<BlockHash>,
+    ) -> Vec<Entry> {
         let mut gone = Vec::new();
         while self.incomplete.len() > INCOMPLETE_MAX || self.tips.len() > TIPS_MAX {
             let surplus = self.incomplete.len() > INCOMPLETE_MAX;
@@ -222,7 +226,10 @@ impl Tree {
                 .filter(|entry| !kept.contains(&Some(entry.point.hash)))
                 .filter(|entry| !entry.proven)
                 .filter(|entry| !surplus || !entry.full)
-                .min_by_key(|entry| (entry.chain_weight(), entry.point.hash))
+                .min_by_key(|entry| {
+                    let hash = entry.point.hash;
+                    (preferred.contains(&hash), entry.chain_weight(), hash)
+                })
                 .map(|entry| entry.point.hash);
             match worst {
                 Some(hash) => gone.extend(self.remove(&hash)),

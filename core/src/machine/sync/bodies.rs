@@ -12,7 +12,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::{PATIENCE_MS, Sync, SyncInputs};
-use crate::machine::chain::Chain;
+use crate::machine::chain::{Chain, Entry};
 use crate::machine::event::PeerId;
 use crate::machine::event_context::EventContext;
 use crate::machine::note::Note;
@@ -27,7 +27,7 @@ use crate::types::point::Point;
 use crate::types::tx::Tx;
 
 /// Bodies asked from one peer at once: few enough that a slow peer holds up little.
-const RANGE_MAX: usize = 64;
+pub const RANGE_MAX: usize = 64;
 /// How long a stalled chain comes after all others.
 const STALLED_MS: u64 = 120_000;
 /// Stalled chains that are remembered: as many as the tree may have tips.
@@ -39,11 +39,23 @@ pub struct BodyRequest {
     pub sent: Monotonic,
     number: u32,
     points: Vec<Point>,
-    /// The target when they were asked for. It may be another one by now.
-    target: Option<BlockHash>,
+    purpose: Purpose,
+}
+
+/// What bodies are asked for.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Purpose {
+    /// They lead to this target. We may have another one by now.
+    Target(Option<BlockHash>),
+    /// They are on the peer's own chain, which is not that of the target (`other_chains.rs`).
+    OtherChain,
 }
 
 impl BodyRequest {
+    pub fn purpose(&self) -> Purpose {
+        self.purpose
+    }
+
     #[cfg(test)]
     pub fn number(&self) -> u32 {
         self.number
@@ -59,8 +71,8 @@ impl Sync {
         peers: &mut Peers,
     ) {
         self.plan_queue(ctx, inputs);
+        self.ask_for_other_chain(ctx, inputs, peers);
         let Some(lowest) = self.queue.front().copied() else { return };
-        let now = ctx.now.mono;
         for (peer, height) in self.peers_in_asking_order(&lowest, peers) {
             if self.bodies.len() >= self.asked_max {
                 break;
@@ -74,12 +86,27 @@ impl Sync {
             if count == 0 {
                 continue;
             }
-            let points: Vec<Point> = self.queue.drain(..count).collect();
-            let number = self.request_number();
-            ctx.out.send(peer, Message::WantBodies { request: number, points: points.clone() });
-            let target = self.target;
-            self.bodies.insert(peer, BodyRequest { sent: now, number, points, target });
+            let points = self.queue.drain(..count).collect();
+            self.request_bodies(ctx, peer, points, Purpose::Target(self.target));
         }
+    }
+
+    /// Sends a request to an idle peer, and notes it.
+    pub(super) fn request_bodies(
+        &mut self,
+        ctx: &mut EventContext,
+        peer: PeerId,
+        points: Vec<Point>,
+        purpose: Purpose,
+    ) {
+        let number = self.request_number();
+        ctx.out.send(peer, Message::WantBodies { request: number, points: points.clone() });
+        self.bodies.insert(peer, BodyRequest { sent: ctx.now.mono, number, points, purpose });
+    }
+
+    /// Whether a peer can be asked for bodies now: it owes us none, and has not just failed us.
+    pub(super) fn is_idle(&self, peer: &Peer) -> bool {
+        !self.bodies.contains_key(&peer.id) && !self.passed_over.contains_key(&peer.id)
     }
 
     /// Lists the peers that we can ask for bodies now, in the order in which to ask them, each with the height of its tip. `lowest`
@@ -93,8 +120,7 @@ impl Sync {
     fn peers_in_asking_order(&self, lowest: &Point, peers: &mut Peers) -> Vec<(PeerId, u64)> {
         let mut idle: Vec<(&Peer, u64)> = peers
             .ready()
-            .filter(|peer| !self.bodies.contains_key(&peer.id))
-            .filter(|peer| !self.passed_over.contains_key(&peer.id))
+            .filter(|peer| self.is_idle(peer))
             .filter(|peer| self.lacks.get(&peer.id) != Some(&self.target))
             .filter_map(|peer| Some((peer, peer.tip?.point.height.0)))
             .filter(|(_, height)| *height >= lowest.height.0)
@@ -127,7 +153,9 @@ impl Sync {
         }
         let Some(mut request) = self.bodies.remove(&from) else { return Ok(false) };
         self.wake();
-        self.progress_at = ctx.now.mono;
+        if request.purpose != Purpose::OtherChain {
+            self.progress_at = ctx.now.mono;
+        }
         let took_ms = ctx.now.mono.since(request.sent);
         for (point, messages) in request.points.iter().zip(bodies) {
             let lacking = chain.entry(&point.hash).filter(|entry| !entry.stored);
@@ -144,7 +172,7 @@ impl Sync {
             || codec::encode(&bodies).len() >= ANSWER_BYTES_MAX / 2;
         if !whole {
             // There was room for more in the answer, so the peer does not have the rest.
-            self.lacks.insert(from, self.target);
+            self.note_lack(ctx.now.mono, from, request.purpose);
         }
         peers.rate(from, whole, took_ms, self.answer_ms);
         request.points.drain(..bodies.len().min(request.points.len()));
@@ -155,11 +183,16 @@ impl Sync {
     /// The peer answers that it does not have these bodies, or not any more. That may be no fault. But a peer that always
     /// says so, and shows a new tip each time, would be asked again and again for the lowest bodies, for which all others
     /// wait. So it counts as a failure.
-    pub(super) fn bodies_gone(&mut self, peers: &mut Peers, from: PeerId, number: u32) {
+    pub(super) fn bodies_gone(
+        &mut self,
+        now: Monotonic,
+        peers: &mut Peers,
+        from: PeerId,
+        number: u32,
+    ) {
         if self.bodies.get(&from).is_some_and(|request| request.number == number) {
             if let Some(request) = self.bodies.remove(&from) {
-                // Only towards this target: the peer may be on another fork, and have all bodies there.
-                self.lacks.insert(from, request.target);
+                self.note_lack(now, from, request.purpose);
                 peers.failed(from);
                 self.requeue(request);
             }
@@ -167,9 +200,18 @@ impl Sync {
         }
     }
 
+    /// Notes that a peer does not have what we asked for, so that it is not asked for the same again at once.
+    fn note_lack(&mut self, now: Monotonic, peer: PeerId, purpose: Purpose) {
+        match purpose {
+            // Only towards this target: the peer may be on another fork, and have all bodies there.
+            Purpose::Target(target) => _ = self.lacks.insert(peer, target),
+            Purpose::OtherChain => self.pass_over(peer, now),
+        }
+    }
+
     /// Puts what a peer has not delivered back into the queue.
     pub(super) fn requeue(&mut self, request: BodyRequest) {
-        if request.target != self.target {
+        if request.purpose != Purpose::Target(self.target) {
             // The queue leads elsewhere now. If these are needed there, too, `plan_queue` finds them.
             return;
         }
@@ -191,17 +233,7 @@ impl Sync {
         if self.target == Some(tip.point.hash) && !self.queue.is_empty() {
             return;
         }
-        let age = now.since(tip.seen);
-        let mut lacking = inputs.chain.lacking(tip);
-        // The messages of a single new block are mostly in the mempool, and the relay completes it from there. We fetch its
-        // body only when that takes too long.
-        if lacking.len() == 1
-            && !tip.proven
-            && (inputs.relay.is_pending(&tip.point.hash) || age < PATIENCE_MS)
-        {
-            self.due = self.due.min(now.plus(PATIENCE_MS));
-            lacking.clear();
-        }
+        let lacking = self.bodies_to_fetch(now, tip, inputs);
         let asked: BTreeSet<Point> =
             self.bodies.values().flat_map(|request| request.points.iter().copied()).collect();
         self.queue = lacking.into_iter().filter(|point| !asked.contains(point)).collect();
@@ -213,6 +245,26 @@ impl Sync {
                 self.progress_at = now;
             }
         }
+    }
+
+    /// The blocks up to `tip` whose bodies sync has to fetch now, lowest first.
+    pub(super) fn bodies_to_fetch(
+        &mut self,
+        now: Monotonic,
+        tip: &Entry,
+        inputs: &SyncInputs,
+    ) -> Vec<Point> {
+        let mut lacking = inputs.chain.lacking(tip);
+        // The messages of a single new block are mostly in the mempool, and the relay completes it from there. We fetch its
+        // body only when that takes too long.
+        if lacking.len() == 1
+            && !tip.proven
+            && (inputs.relay.is_pending(&tip.point.hash) || now.since(tip.seen) < PATIENCE_MS)
+        {
+            self.due = self.due.min(now.plus(PATIENCE_MS));
+            lacking.clear();
+        }
+        lacking
     }
 
     /// The lowest block on the way to the target whose body is missing.

@@ -62,6 +62,14 @@ impl HeaderRequest {
         HeaderRequest { peer, sent, took_ms: 0, number, asked, promised, trail, unvouched }
     }
 
+    /// The last header that has come, if we wait for bodies before we ask for more.
+    pub fn paused_at(&self) -> Option<Point> {
+        match self.asked {
+            Asked::Later { above, .. } => Some(above),
+            Asked::Find(_) | Asked::Above(_) | Asked::Checking { .. } => None,
+        }
+    }
+
     /// Whether the peer owes an answer.
     pub fn is_open(&self) -> bool {
         matches!(self.asked, Asked::Find(_) | Asked::Above(_))
@@ -197,6 +205,8 @@ impl Sync {
         if request.trail.is_some() {
             return self.check_segment(ctx, peers, chain, request);
         }
+        let member_tips = peers.ready().filter(|peer| peer.masternode).filter_map(|peer| peer.tip);
+        chain.set_member_tips(member_tips.map(|tip| tip.point.hash).collect());
         let from = request.peer;
         let Asked::Checking { above, left, full } = &mut request.asked else { return None };
         let empty = left.is_empty();

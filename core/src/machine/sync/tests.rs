@@ -1,5 +1,6 @@
 //! Fetching blocks from peers that are honest, lack them, lie, stall, or leave in between.
 
+mod other_chains;
 mod surplus;
 mod without_bodies;
 

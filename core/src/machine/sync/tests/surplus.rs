@@ -1,7 +1,7 @@
 //! Jurors that sign many blocks for one slot, and offer them as the beginnings of ever new chains.
 
 use super::*;
-use crate::machine::chain::{ChainTip, HeaderVerdict, INCOMPLETE_MAX, Unvouched};
+use crate::machine::chain::{ChainTip, HeaderVerdict, Unvouched};
 use crate::machine::tables::Table;
 use crate::rules::refusal::Refusal;
 
@@ -41,7 +41,7 @@ impl Fixture {
     }
 
     /// The first `count` slots of one juror.
-    fn slots_of_one_juror(&self, count: usize) -> Vec<(Round, Slot)> {
+    pub(super) fn slots_of_one_juror(&self, count: usize) -> Vec<(Round, Slot)> {
         let juror = |(round, slot): &(Round, Slot)| self.builder.plan(*round).juror(*slot).copied();
         let slots = self.builder.network.clock.slots;
         let all = (0..).flat_map(|round| (0..slots).map(move |slot| (Round(round), Slot(slot))));
@@ -50,7 +50,7 @@ impl Fixture {
     }
 
     /// A chain of empty blocks from genesis through these slots. Chains with different `after_ms` have no block in common.
-    fn chain_through(&self, slots: &[(Round, Slot)], after_ms: u64) -> Vec<Block> {
+    pub(super) fn chain_through(&self, slots: &[(Round, Slot)], after_ms: u64) -> Vec<Block> {
         let (mut parent, state) =
             (*self.builder.chain(&Disk::default()).tip(), self.builder.state());
         let next = |at: &(Round, Slot)| {
@@ -149,7 +149,7 @@ fn voucher_that_is_less_than_a_round_old_lets_in_any_number() {
 
 #[test]
 fn only_so_many_headers_wait_for_vouchers() {
-    let (mut test, most) = (Fixture::new(), INCOMPLETE_MAX / 2);
+    let (mut test, most) = (Fixture::new(), 2_560);
     let (blocks, genesis) = (test.line(0, 1, most + 1), *test.chain.tip());
     blocks.iter().for_each(|real| test.add_decoys(&genesis, real));
     assert_eq!(test.fetch(&blocks[..most]), None);

@@ -1,0 +1,67 @@
+//! The honest chain is better than ours, but it never becomes the target.
+
+use super::*;
+use crate::types::message::Tip;
+
+impl Fixture {
+    /// `count` chains of headers without bodies, each heavier than the one before and than 20 blocks in a row. They begin with
+    /// different blocks, and share no slot with the first 20.
+    fn heavy_chains(&self, count: usize) -> Vec<Rc<Vec<Block>>> {
+        (0..count).map(|index| self.line(20 + index as u64, 100, 25 + index)).collect()
+    }
+
+    /// The hostile member 3 shows this chain, and delivers its headers only.
+    fn show_hollow(&mut self, chain: &Rc<Vec<Block>>) {
+        self.natures.insert(PeerId(3), Nature::Hollow(chain.clone()));
+        self.event(|test, _| test.show(3, Tip { weight: 99_999, ..tip_of(chain) }));
+    }
+}
+
+/// Each new chain becomes the target before the one before it has stalled.
+#[test]
+fn honest_chain_is_fetched_although_ever_heavier_ones_without_bodies_are_shown() {
+    let mut test = Fixture::new();
+    let (honest, hollow) = (test.line(0, 1, 20), test.heavy_chains(12));
+    test.join(3, 3, tip_of(&hollow[0]), Nature::Hollow(hollow[0].clone()));
+    test.run(&[], ANSWER_MS / 2);
+    test.join(2, 2, tip_of(&honest), Nature::Honest(honest.clone()));
+    for chain in &hollow[1..] {
+        test.show_hollow(chain);
+        test.run(&[], ANSWER_MS / 2);
+        assert_eq!(test.sync.target, Some(tip_of(chain).point.hash));
+    }
+    assert_eq!(test.chain.tip().point, tip_of(&honest).point);
+}
+
+/// The honest member is slow, so more hostile headers come while we wait for its bodies.
+#[test]
+fn chain_that_a_member_shows_stays_when_heavier_forks_fill_the_tree() {
+    let mut test = Fixture::new();
+    let (honest, hollow) = (test.line(0, 1, 20), test.heavy_chains(66));
+    test.join(2, 2, tip_of(&honest), Nature::Hollow(honest.clone()));
+    test.join(3, 3, tip_at(genesis(&test.builder.network), 0), Nature::Gone);
+    test.run(&[], ANSWER_MS / 4);
+    for chain in &hollow {
+        test.show_hollow(chain);
+        test.run(&[], ANSWER_MS / 4);
+        assert!(test.chain.entry(&tip_of(chain).point.hash).is_some());
+        assert!(test.chain.entry(&tip_of(&honest).point.hash).is_some());
+    }
+    assert_eq!(test.chain.tip_count(), 64);
+}
+
+/// A round adds to the weight only once for each forger. So one juror's blocks in all its slots weigh less than ours in every round.
+#[test]
+fn better_chain_is_followed_although_its_first_window_is_lighter_than_ours() {
+    let mut test = Fixture::new();
+    let mut theirs = test.chain_through(&test.slots_of_one_juror(WINDOW_MAX + HEADERS_MAX), 2);
+    let end = fixture::end_of(&theirs[theirs.len() - 1]);
+    let rounds = end.at.expect("a block").0.0 + 1;
+    test.ms = (rounds + 10) * 20 * SLOT_MS;
+    let ours = test.line(1, 19, rounds as usize + 5);
+    theirs.extend(test.builder.line(&end, rounds * 19, 1, 60));
+    test.join(2, 2, tip_of(&ours), Nature::Honest(ours.clone()));
+    assert!(test.run(&ours, 10 * ANSWER_MS).is_some());
+    test.join(3, 3, tip_of(&theirs), Nature::Honest(Rc::new(theirs.clone())));
+    assert!(test.run(&theirs, 10 * ANSWER_MS).is_some());
+}
