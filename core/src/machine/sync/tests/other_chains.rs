@@ -58,7 +58,7 @@ fn better_chain_is_followed_although_its_first_window_is_lighter_than_ours() {
     let end = fixture::end_of(&theirs[theirs.len() - 1]);
     let rounds = end.at.expect("a block").0.0 + 1;
     test.ms = (rounds + 10) * 20 * SLOT_MS;
-    let ours = test.line(1, 19, rounds as usize + 5);
+    let ours = test.line(1, 19, usize::try_from(rounds).expect("few") + 5);
     theirs.extend(test.builder.line(&end, rounds * 19, 1, 60));
     test.join(2, 2, tip_of(&ours), Nature::Honest(ours.clone()));
     assert!(test.run(&ours, 10 * ANSWER_MS).is_some());
