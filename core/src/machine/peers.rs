@@ -47,7 +47,7 @@ pub use eviction::{MemberAddresses, before_identity};
 pub use peer::Peer;
 use probes::Probes;
 use reliability::Reliability;
-pub use reliability::{ClosedPeer, answer_ms};
+pub use reliability::{ClosedPeer, Lottery, answer_ms};
 
 /// A connection says who it is within this time.
 const GREETING_MS: u64 = 10_000;

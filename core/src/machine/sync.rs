@@ -32,7 +32,7 @@ use super::chain::{Chain, INCOMPLETE_MAX};
 use super::event::PeerId;
 use super::event_context::EventContext;
 use super::note::Note;
-use super::peers::{Peers, answer_ms};
+use super::peers::{Lottery, Peers, answer_ms};
 use super::relay::Relay;
 use super::status::SyncStatus;
 use crate::rules::chain::ChainWeight;
@@ -48,9 +48,9 @@ use headers::HeaderRequest;
 
 /// Headers may be this far ahead of our chain. Then no more are asked for until their bodies have come.
 pub const WINDOW_MAX: usize = INCOMPLETE_MAX / 2;
-/// If a full window of headers does not shrink for so many answer times, nobody has the bodies, and we stop waiting for
-/// them.
-const STILL_MAX: u64 = 4;
+/// Answer times for which a header request waits for the bodies of a full window. Then it ends, even if bodies are still coming: nobody
+/// else is asked for headers meanwhile, and the peer could send them one by one. The bodies that have come are kept.
+const PAUSE_MAX: u64 = 4;
 /// A single new block usually comes by itself, with header and messages. Sync waits this long before it fetches one.
 const PATIENCE_MS: u64 = 1_000;
 /// Answer times after which a peer is asked again about a tip that it still shows. The headers that it sent may have left our tree
@@ -70,6 +70,8 @@ pub(crate) struct Sync {
     asked_max: usize,
     next_request: u32,
     headers: Option<HeaderRequest>,
+    /// Draws whom to ask for headers.
+    lottery: Lottery,
     ancestors: AncestorSearch,
     bodies: BTreeMap<PeerId, BodyRequest>,
     /// Bodies to ask for, lowest first. They lead to `target`.
@@ -115,6 +117,7 @@ impl Sync {
             asked_max,
             next_request: 0,
             headers: None,
+            lottery: Lottery::new(answer_ms(slot_ms)),
             ancestors: AncestorSearch::default(),
             bodies: BTreeMap::new(),
             queue: VecDeque::new(),
@@ -203,7 +206,6 @@ impl Sync {
         }
         (self.ticked_at, self.due) = (now, now.plus(60_000));
         self.passed_over.retain(|_, until| *until > now);
-        self.look_at_window(now, inputs);
         self.pass_over_late(now, peers);
         // Before the headers: once the target is stalled, lighter chains are worth a question again.
         self.check_stall(now, inputs);

@@ -19,7 +19,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::{Certificates, Conflict, SealClass, SealVerdict};
 use crate::machine::event::PeerId;
 use crate::machine::event_context::{Consumer, EventContext};
-use crate::machine::peers::{Peers, answer_ms};
+use crate::machine::peers::{Lottery, Peers, answer_ms};
 use crate::machine::tables::{self, Table};
 use crate::types::clock::Monotonic;
 use crate::types::codec;
@@ -39,6 +39,7 @@ pub struct Fetch {
     next_request: u32,
     request: Option<Request>,
     page: Option<Page>,
+    lottery: Lottery,
     /// Peers that are not asked until then.
     passed_over: BTreeMap<PeerId, Monotonic>,
     /// Members whom we need not ask for the certificate of a listed checkpoint: we have asked them, or lacked none when they came.
@@ -95,6 +96,7 @@ impl Fetch {
             next_request: 0,
             request: None,
             page: None,
+            lottery: Lottery::new(answer_ms(slot_ms)),
             passed_over: BTreeMap::new(),
             asked_for_listed: BTreeSet::new(),
             overlaps: BTreeMap::new(),
@@ -203,7 +205,7 @@ impl Certificates {
             willing.then_some(peer.id)
         });
         let useful: Vec<PeerId> = useful.collect();
-        let Some(peer) = peers.draw(&useful) else { return false };
+        let Some(peer) = fetch.lottery.draw(ctx.now.mono, &useful, peers) else { return false };
         let promised = peers.get(peer).and_then(|peer| peer.tip).map_or(0, |tip| tip.seal.index);
         let overlap = fetch.overlaps.get(&peer).copied().unwrap_or(1);
         // If our newest seal is a listed one without a certificate, peers do not have one either, and cannot send it again.

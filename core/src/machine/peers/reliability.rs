@@ -17,6 +17,10 @@
 //!
 //! Nobody is left out for good: where only strangers or only unreliable peers have the answer, they are asked.
 //!
+//! Scores can be manipulated in both directions. A hostile member clears its own with answers that cost it nothing, such as headers
+//! that we know already. And it raises those of honest members by making us ask them for bodies that only it has. So now and then a
+//! draw ignores the scores ([`Lottery`]). Scores make catching up fast, but it must not depend on them.
+//!
 //! Bodies come from several peers at once, in an order that uses the scores, too (`Sync::peers_in_asking_order`).
 
 use std::collections::BTreeMap;
@@ -24,6 +28,7 @@ use std::collections::BTreeMap;
 use super::{Peer, Peers};
 use crate::machine::event::PeerId;
 use crate::types::checkpoint::REGISTRY_MAX;
+use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
 
 /// What one failure adds, beside doubling what there was.
@@ -37,6 +42,8 @@ const SLOW_PART: u64 = 4;
 /// An answer comes within two slots, between these bounds: one with the largest blocks or seals over a slow line.
 const ANSWER_MIN_MS: u64 = 4_000;
 const ANSWER_MAX_MS: u64 = 15_000;
+/// Once in so many answer times, a draw ignores the scores. It may hit a peer that never answers, which costs one answer time.
+const EVEN_DRAW_EVERY: u64 = 4;
 /// Keys remembered. Only registered ones are, so this is never reached but by HNs that have left the registry.
 const KEYS_MAX: usize = REGISTRY_MAX;
 
@@ -127,8 +134,8 @@ impl Peers {
         self.reliability.left(&closed.peer, owes && !closed.is_rotated);
     }
 
-    /// Draws whom to ask among those that may have the answer.
-    pub fn draw(&mut self, from: &[PeerId]) -> Option<PeerId> {
+    /// Draws one of these peers. The higher its failure score, the smaller its chance.
+    fn draw(&mut self, from: &[PeerId]) -> Option<PeerId> {
         let weight = |id: &PeerId| {
             let score = self.peers.get(id).map_or(SCORE_MAX, |peer| self.failure_score(peer));
             // A multiple of all smaller numbers would be exact; this is near enough.
@@ -150,6 +157,33 @@ impl Peers {
     /// Draws a number below `count`, which must not be zero. All have the same chance.
     pub fn draw_evenly(&mut self, count: usize) -> usize {
         self.rng.index(count)
+    }
+}
+
+/// Draws whom to ask, for one kind of question. Each kind has its own, so that questions of one kind cannot use up the even draws of another.
+#[derive(Debug)]
+pub struct Lottery {
+    answer_ms: u64,
+    /// From then on, the next draw gives all members the same chance.
+    even_at: Monotonic,
+}
+
+impl Lottery {
+    /// `answer_ms` is how long a peer may take to answer.
+    pub fn new(answer_ms: u64) -> Lottery {
+        Lottery { answer_ms, even_at: Monotonic(0) }
+    }
+
+    /// Draws one of the peers that may have the answer: usually by their failure scores, but now and then evenly among the members.
+    pub fn draw(&mut self, now: Monotonic, from: &[PeerId], peers: &mut Peers) -> Option<PeerId> {
+        let is_member = |id: &&PeerId| peers.get(**id).is_some_and(|peer| peer.masternode);
+        let members: Vec<&PeerId> = from.iter().filter(is_member).collect();
+        // With a single member there is nothing to be fair about, and the even draw is kept for when a second one has the answer.
+        if now < self.even_at || members.len() < 2 {
+            return peers.draw(from);
+        }
+        self.even_at = now.plus(EVEN_DRAW_EVERY * self.answer_ms);
+        Some(*members[peers.draw_evenly(members.len())])
     }
 }
 

@@ -3,14 +3,14 @@
 //! One peer is asked at a time, and the request goes through these states ([`Asked`]): `Find`, where does your chain leave
 //! ours? `Above`, which headers follow from there? `Checking`, the answer is here, and some of it is checked in each event.
 //! Then `Above` again for the next headers, until the peer has no more. When too many headers are ahead of our chain, the
-//! request is `Later`: it waits until their bodies have come.
+//! request is `Later`: it waits until their bodies have come, but only for a while.
 //!
 //! Headers up to a certified block are fetched with the same request, but checked in another way (`segments.rs`).
 
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use super::{STILL_MAX, Sync, SyncInputs, WINDOW_MAX};
+use super::{PAUSE_MAX, Sync, SyncInputs, WINDOW_MAX};
 use crate::machine::chain::{Chain, HeaderVerdict, Unvouched};
 use crate::machine::event::PeerId;
 use crate::machine::event_context::{Consumer, EventContext};
@@ -24,7 +24,7 @@ use crate::types::point::Point;
 #[derive(Debug)]
 pub struct HeaderRequest {
     pub peer: PeerId,
-    /// When the last question was sent. In state `Later`, when bodies came last.
+    /// When the last question was sent. In state `Later`, when the pause began.
     pub sent: Monotonic,
     /// How long the answer took that is being checked.
     pub took_ms: u64,
@@ -50,10 +50,7 @@ pub enum Asked {
         full: bool,
     },
     /// So many headers are ahead of our chain that we wait for their bodies before we ask for the next ones.
-    Later {
-        above: Point,
-        ahead: usize,
-    },
+    Later(Point),
 }
 
 impl HeaderRequest {
@@ -65,7 +62,7 @@ impl HeaderRequest {
     /// The last header that has come, if we wait for bodies before we ask for more.
     pub fn paused_at(&self) -> Option<Point> {
         match self.asked {
-            Asked::Later { above, .. } => Some(above),
+            Asked::Later(above) => Some(above),
             Asked::Find(_) | Asked::Above(_) | Asked::Checking { .. } => None,
         }
     }
@@ -85,10 +82,9 @@ impl Sync {
         peers: &mut Peers,
     ) {
         if let Some(request) = &self.headers {
-            if let Asked::Later { above, ahead } = request.asked {
-                if ahead <= WINDOW_MAX / 2 {
-                    self.ask_above(ctx, above);
-                }
+            let has_room = |above: &Point| inputs.chain.ahead(above) <= WINDOW_MAX / 2;
+            if let Some(above) = request.paused_at().filter(has_room) {
+                self.ask_above(ctx, above);
             }
             return;
         }
@@ -113,7 +109,7 @@ impl Sync {
                 better.push(peer.id);
             }
         }
-        let drawn = peers.draw(&better);
+        let drawn = self.lottery.draw(ctx.now.mono, &better, peers);
         if let Some((peer, promised)) = drawn.and_then(|id| Some((id, peers.get(id)?.tip?))) {
             let locator = inputs.chain.locator(&ctx.db);
             let number = self.request_number();
@@ -122,18 +118,6 @@ impl Sync {
             let asked = Asked::Find(locator);
             let sent = ctx.now.mono;
             self.headers = Some(HeaderRequest::new(peer, number, sent, asked, promised));
-        }
-    }
-
-    /// Counts the headers ahead of our chain again, when the request waits for them to become fewer.
-    pub(super) fn look_at_window(&mut self, now: Monotonic, inputs: &SyncInputs) {
-        let Some(request) = &mut self.headers else { return };
-        if let Asked::Later { above, ahead } = &mut request.asked {
-            let left = inputs.chain.ahead(above);
-            if left < *ahead {
-                *ahead = left;
-                request.sent = now;
-            }
         }
     }
 
@@ -276,7 +260,7 @@ impl Sync {
             self.ask_above(ctx, above);
         } else if let Some(request) = &mut self.headers {
             request.sent = ctx.now.mono;
-            request.asked = Asked::Later { above, ahead };
+            request.asked = Asked::Later(above);
         }
     }
 
@@ -297,7 +281,7 @@ impl Sync {
         let request = self.headers.as_ref()?;
         match request.asked {
             Asked::Find(_) | Asked::Above(_) => Some(request.sent.plus(self.answer_ms)),
-            Asked::Later { .. } => Some(request.sent.plus(STILL_MAX * self.answer_ms)),
+            Asked::Later(_) => Some(request.sent.plus(PAUSE_MAX * self.answer_ms)),
             Asked::Checking { .. } => None,
         }
     }

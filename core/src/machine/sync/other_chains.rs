@@ -6,6 +6,7 @@
 //!
 //! But an honest member has all the bodies of the chain that it shows. So beside the target we ask one member at a time for its own
 //! chain, if that is better than ours. The member is drawn at random, because weights and failure scores can both be made to look good.
+//! We need the headers of its chain first. `headers.rs` fetches them, and `Lottery` sees to it that each member gets a turn there.
 
 use super::bodies::{Purpose, RANGE_MAX};
 use super::{Sync, SyncInputs};
@@ -38,6 +39,7 @@ impl Sync {
         let mut others = Vec::new();
         for (peer, end) in offers {
             let lacking = self.bodies_to_fetch(ctx.now.mono, end, inputs);
+            // If the highest of them is on the way to the target, all are, and `bodies.rs` fetches them.
             if lacking.last().is_some_and(|highest| !towards_target.contains(highest)) {
                 others.push((peer, lacking));
             }
@@ -52,6 +54,7 @@ impl Sync {
     /// The last header that we have of a peer's chain, if that chain lacks bodies, is worth fetching, and is not the target.
     fn offer_of<'a>(&self, ctx: &EventContext, peer: &Peer, chain: &'a Chain) -> Option<&'a Entry> {
         let request = self.headers.as_ref().filter(|request| request.peer == peer.id);
+        // If we have stopped fetching its headers until their bodies have come, we do not have its tip yet.
         let paused_at = request.and_then(|request| request.paused_at());
         let end = paused_at.or(peer.tip.map(|tip| tip.point))?;
         let end = chain.entry(&end.hash).filter(|it| !it.full && Some(end.hash) != self.target)?;

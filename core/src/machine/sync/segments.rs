@@ -57,7 +57,7 @@ impl Sync {
             shown && !self.passed_over.contains_key(&peer.id)
         };
         let holders: Vec<PeerId> = peers.ready().filter(holds).map(|peer| peer.id).collect();
-        let Some(peer) = peers.draw(&holders) else { return };
+        let Some(peer) = self.lottery.draw(ctx.now.mono, &holders, peers) else { return };
         let Some(promised) = peers.get(peer).and_then(|peer| peer.tip) else { return };
         let number = self.request_number();
         ctx.out.send(peer, Message::WantHeaders { request: number, above });

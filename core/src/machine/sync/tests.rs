@@ -26,8 +26,6 @@ const SLOT_MS: u64 = 2_000;
 const ANSWER_MS: u64 = 4_000;
 /// Round 1,000: later than all blocks.
 const START: u64 = 1_000 * 20 * SLOT_MS;
-/// From asking to the answer.
-const TRIP_MS: u64 = 50;
 
 /// How a peer answers.
 #[derive(Clone)]
@@ -53,6 +51,8 @@ struct Fixture {
     sync: Sync,
     natures: BTreeMap<PeerId, Nature>,
     ms: u64,
+    /// From asking to the answer.
+    trip_ms: u64,
     blamed: Vec<(u64, ByeReason)>,
     /// How many blocks were refused for their messages.
     refused: usize,
@@ -86,6 +86,7 @@ impl Fixture {
             sync: Sync::new(SLOT_MS, Limits::default().asked),
             natures: BTreeMap::new(),
             ms: START,
+            trip_ms: 50,
             blamed: Vec::new(),
             refused: 0,
             offers_invalid_blocks: false,
@@ -142,7 +143,7 @@ impl Fixture {
         let nature = self.natures.get(&peer).cloned().unwrap_or(Nature::Stalls);
         let late = matches!(nature, Nature::Drips(_));
         if let Some(answer) = answer(&self.builder, &nature, message) {
-            let trip = if late { ANSWER_MS - 100 } else { TRIP_MS };
+            let trip = if late { ANSWER_MS - 100 } else { self.trip_ms };
             self.under_way.push((self.ms + trip, peer, answer));
         }
     }

@@ -58,10 +58,51 @@ fn better_chain_is_followed_although_its_first_window_is_lighter_than_ours() {
     let end = fixture::end_of(&theirs[theirs.len() - 1]);
     let rounds = end.at.expect("a block").0.0 + 1;
     test.ms = (rounds + 10) * 20 * SLOT_MS;
-    let ours = test.line(1, 19, usize::try_from(rounds).expect("few") + 5);
+    // Ours is only just heavier than their first window, so more than half of that window is above our tip.
+    let window: BTreeSet<_> =
+        theirs[..WINDOW_MAX].iter().map(|it| it.header.header.round).collect();
+    let ours = test.line(1, 19, window.len() + 5);
+    assert!(ours.len() < WINDOW_MAX / 2);
     theirs.extend(test.builder.line(&end, rounds * 19, 1, 60));
     test.join(2, 2, tip_of(&ours), Nature::Honest(ours.clone()));
     assert!(test.run(&ours, 10 * ANSWER_MS).is_some());
     test.join(3, 3, tip_of(&theirs), Nature::Honest(Rc::new(theirs.clone())));
     assert!(test.run(&theirs, 10 * ANSWER_MS).is_some());
+}
+
+/// The hostile member shows one invented tip after another, and answers with headers that we know. That keeps its failure score at zero.
+#[test]
+fn honest_member_with_the_worst_score_is_asked_for_headers_although_a_hostile_one_always_wants_to_be()
+ {
+    let mut test = Fixture::new();
+    let (honest, known) = (test.line(0, 1, 20), test.line(20, 100, 5));
+    test.join(3, 3, tip_of(&known), Nature::Hollow(known.clone()));
+    test.join(2, 2, tip_at(genesis(&test.builder.network), 0), Nature::Honest(honest.clone()));
+    (0..9).for_each(|_| test.peers.failed(PeerId(2)));
+    // Each request takes two trips. He answers in a quarter of the time that he may take, which still counts as fast.
+    test.trip_ms = ANSWER_MS / 4;
+    for step in 0..80 {
+        let point = Point { height: Height(5), hash: BlockHash(Hash([step; 32])) };
+        test.event(|test, _| {
+            test.show(3, tip_at(point, 99));
+            test.show(2, tip_of(&honest));
+        });
+        test.run(&[], ANSWER_MS / 4);
+    }
+    assert_eq!(test.chain.tip().point, tip_of(&honest).point);
+}
+
+#[test]
+fn member_that_drips_the_bodies_of_a_full_window_does_not_keep_us_from_asking_others() {
+    let mut test = Fixture::new();
+    let (honest, long) = (test.line(0, 1, 20), test.line(20, 1, WINDOW_MAX + HEADERS_MAX));
+    test.join(3, 3, tip_of(&long), Nature::Hollow(long.clone()));
+    test.run(&[], ANSWER_MS / 2);
+    assert!(test.sync.headers.as_ref().is_some_and(|request| request.paused_at().is_some()));
+    test.natures.insert(PeerId(3), Nature::Drips(long.clone()));
+    test.join(2, 2, Tip { weight: 99_999, ..tip_of(&honest) }, Nature::Honest(honest.clone()));
+    test.event(|test, _| test.show(3, tip_of(&long)));
+    test.run(&[], 6 * ANSWER_MS);
+    assert!(test.chain.tip().point.height.0 > 0, "bodies did come");
+    assert!(test.chain.entry(&tip_of(&honest).point.hash).is_some());
 }
