@@ -38,6 +38,17 @@ impl Held {
         }
     }
 
+    /// A block is held, and so is all below it. Bodies come in any order, so we may not have been told of its parent yet.
+    fn insert_chain(&mut self, tip: &Point, oracle: &Oracle) {
+        let is_new = |block: &&Judged| {
+            block.point.height >= self.base.height && !self.through.contains(&block.point.hash)
+        };
+        let new: Vec<&Judged> = oracle.down(&tip.hash).take_while(is_new).collect();
+        for block in new.into_iter().rev().take_while(|block| block.fault.is_none()) {
+            self.insert(block);
+        }
+    }
+
     /// A block is held; what is below it was before.
     fn insert(&mut self, block: &Judged) {
         let closed = block.previous == self.base.hash && self.is_closed_to(block);
@@ -100,9 +111,7 @@ impl Checks {
         if self.learn(&host.disk, point).is_err() {
             return false;
         }
-        if let Some(judged) = self.oracle.get(&point.hash).filter(|it| it.fault.is_none()) {
-            self.held[index].insert(judged);
-        }
+        self.held[index].insert_chain(point, &self.oracle);
         true
     }
 
@@ -208,6 +217,18 @@ mod tests {
 
     use super::*;
     use crate::scenario::honest_network::{honest_network, small};
+
+    /// Without this the checks were blind for that host, and the campaign raised false alarms with seeds 86783 and 95062.
+    #[test]
+    fn block_counts_as_held_although_its_parent_is_reported_after_it() {
+        let mut world = honest_network("order", &small(4));
+        world.run_until(world.end_of_forging(0));
+        let (oracle, tip) = (&world.checks.oracle, world.checks.tips[0]);
+        assert!(tip.height.0 > 2);
+        let mut held = Held::new(oracle.genesis());
+        oracle.down(&tip.hash).for_each(|block| held.insert_chain(&block.point, oracle));
+        assert!(held.through.contains(&tip.hash));
+    }
 
     #[test]
     fn tip_below_the_seal_conflicts_unless_the_sealed_block_stands_on_it() {
