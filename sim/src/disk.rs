@@ -96,6 +96,12 @@ impl Disk {
         }
     }
 
+    /// Puts back a copy from before the seal with this index came. Nothing else has been written since.
+    pub fn restore_to_before_seal(&mut self, index: u64) {
+        self.tables[Table::Seals as usize].retain(|key, _| key[..] < tables::index_key(index)[..]);
+        self.restores += 1;
+    }
+
     /// A new database; the sign state stays, since it lives elsewhere.
     pub fn wipe(&mut self) {
         (self.tables, self.seen) = Default::default();

@@ -39,6 +39,7 @@ impl World {
                 return self.queue.add(until, Task::Operate);
             }
         }
+        self.get_rid_of_lost_seal();
         if let Some(listed) = self.replacement() {
             self.checks.oracle.list(&listed);
             self.all_restarted_at = Some(self.now);
@@ -48,6 +49,23 @@ impl World {
             }
         }
         self.queue.add(self.now + self.participants.network.clock.slot_ms, Task::Operate);
+    }
+
+    /// A node that has been sent the lost seal waits for its block, and forges nothing. If its old copy has no block above its own last
+    /// seal, there is nothing to list. So the copy is put back once more, and all others are kept away until the node has forged.
+    fn get_rid_of_lost_seal(&mut self) {
+        let mut honest = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
+        let (Some(founder), None) = (honest.next(), honest.next()) else { return };
+        let host = &self.hosts[founder];
+        let adopted = self.checks.seals.adopted(founder);
+        let (index, height) = adopted.map_or((0, 0), |seal| (seal.index, seal.height.0));
+        let is_waiting = host.disk.get(Table::Seals, &tables::index_key(index + 1)).is_some();
+        let has_block_to_list = host.disk.get(Table::Main, &(height + 1).to_be_bytes()).is_some();
+        if is_waiting && !has_block_to_list {
+            (0..self.hosts.len()).for_each(|host| self.switch_off(host));
+            self.hosts[founder].disk.restore_to_before_seal(index + 1);
+            self.start_at(founder, self.now + 3_000);
+        }
     }
 
     /// Whether the key of an honest host has voted on a later seal than the one of this index.
@@ -180,6 +198,12 @@ mod tests {
         assert_eq!(listed, [3, 4]);
         world.check_seals(Round(8));
         assert_eq!(world.checks.violations, []);
+    }
+
+    #[test]
+    fn lone_founder_seals_again_when_a_stranger_has_the_lost_seal_and_there_is_no_block_to_list() {
+        let report = crate::run(&crate::Options::drawn("95619".to_owned()));
+        assert_eq!(report.violations, []);
     }
 
     #[test]
