@@ -67,22 +67,25 @@ fn better_chain_is_followed_although_its_first_window_is_lighter_than_ours() {
     test.join(2, 2, tip_of(&ours), Nature::Honest(ours.clone()));
     assert!(test.run(&ours, 10 * ANSWER_MS).is_some());
     test.join(3, 3, tip_of(&theirs), Nature::Honest(Rc::new(theirs.clone())));
-    assert!(test.run(&theirs, 10 * ANSWER_MS).is_some());
+    assert!(test.run(&theirs, 3 * ANSWER_MS).is_some(), "the pause ends before its time is up");
 }
 
-/// The hostile member shows one invented tip after another, and answers with headers that we know. That keeps its failure score at zero.
+/// The hostile member shows one invented tip after another, and answers with the same headers of a lighter chain. That keeps its
+/// failure score at zero.
 #[test]
-fn honest_member_with_the_worst_score_is_asked_for_headers_although_a_hostile_one_always_wants_to_be()
- {
+fn honest_member_with_the_worst_score_gets_its_turn_for_headers() {
     let mut test = Fixture::new();
-    let (honest, known) = (test.line(0, 1, 20), test.line(20, 100, 5));
-    test.join(3, 3, tip_of(&known), Nature::Hollow(known.clone()));
-    test.join(2, 2, tip_at(genesis(&test.builder.network), 0), Nature::Honest(honest.clone()));
+    let honest = test.line(0, 19, 30);
+    let lighter = Rc::new(test.chain_through(&test.slots_of_one_juror(25), 2));
+    test.join(2, 2, tip_of(&honest[..20]), Nature::Honest(Rc::new(honest[..20].to_vec())));
+    assert!(test.run(&honest[..20], ANSWER_MS).is_some());
+    test.natures.insert(PeerId(2), Nature::Honest(honest.clone()));
+    test.join(3, 3, tip_of(&lighter), Nature::Hollow(lighter.clone()));
     (0..9).for_each(|_| test.peers.failed(PeerId(2)));
     // Each request takes two trips. He answers in a quarter of the time that he may take, which still counts as fast.
     test.trip_ms = ANSWER_MS / 4;
     for step in 0..80 {
-        let point = Point { height: Height(5), hash: BlockHash(Hash([step; 32])) };
+        let point = Point { height: Height(25), hash: BlockHash(Hash([step; 32])) };
         test.event(|test, _| {
             test.show(3, tip_at(point, 99));
             test.show(2, tip_of(&honest));
@@ -101,8 +104,11 @@ fn member_that_drips_the_bodies_of_a_full_window_does_not_keep_us_from_asking_ot
     assert!(test.sync.headers.as_ref().is_some_and(|request| request.paused_at().is_some()));
     test.natures.insert(PeerId(3), Nature::Drips(long.clone()));
     test.join(2, 2, Tip { weight: 99_999, ..tip_of(&honest) }, Nature::Honest(honest.clone()));
-    test.event(|test, _| test.show(3, tip_of(&long)));
-    test.run(&[], 6 * ANSWER_MS);
-    assert!(test.chain.tip().point.height.0 > 0, "bodies did come");
+    for _ in 0..6 {
+        // A peer that has sent too few bodies is asked again only when it shows its tip anew.
+        test.event(|test, _| test.show(3, tip_of(&long)));
+        test.run(&[], ANSWER_MS);
+    }
+    assert!(test.chain.tip().point.height.0 > 3, "bodies kept coming");
     assert!(test.chain.entry(&tip_of(&honest).point.hash).is_some());
 }
