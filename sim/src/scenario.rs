@@ -140,6 +140,8 @@ pub fn sync(seed: &str) -> Sync {
         // The chain has blocks of theirs, which nobody has signed here.
         host.disk.signed.protection = ProtectionState::Waiting;
     }
+    // The jurors of the fork have signed two blocks for their slots, and the newcomer may find that out.
+    participants.keys.iter().for_each(|key| world.checks.distrust(&key.public()));
     world.hosts[DROPPER].drops_after_bodies = true;
     // The peers know of nobody but the newcomer: each keeps the chain that it has.
     for one in STALLER..=FULL {
