@@ -76,6 +76,8 @@ pub(crate) struct Sync {
     bodies: BTreeMap<PeerId, BodyRequest>,
     /// Bodies to ask for, lowest first. They lead to `target`.
     queue: VecDeque<Point>,
+    /// Whether a peer has left bodies undelivered since we last drew at random whom to ask first.
+    was_let_down: bool,
     /// The sync target: the tip of the chain whose bodies are being fetched.
     target: Option<BlockHash>,
     /// When a body came, or we turned to a chain that lacks another one.
@@ -121,6 +123,7 @@ impl Sync {
             ancestors: AncestorSearch::default(),
             bodies: BTreeMap::new(),
             queue: VecDeque::new(),
+            was_let_down: false,
             target: None,
             progress_at: Monotonic(0),
             stalled: BTreeMap::new(),

@@ -1,19 +1,18 @@
 //! How reliable peers have been when we asked them for something, and whom to ask next (`docs/protocol.md` §12).
 //!
-//! A node that is late depends on answers, and some peers may want it to stay late. They never answer; they hang up just
-//! before they count as late, and come back; they answer one question in twenty, or with a single item just before the
-//! deadline; they claim the highest tip so that they are asked first. Whoever always asks the peer that looks best is
-//! helpless against them, since they only have to look best.
+//! A node that is catching up depends on answers, and some peers may want it to stay behind. They never answer; they hang up just
+//! before the deadline, and come back; they answer one question in twenty, or with a single item just before the deadline; they
+//! claim the highest tip so that they are asked first. A node that always asks the peer that looks best is helpless against them,
+//! since they only have to look best.
 //!
-//! So a question goes to a peer *drawn by lot* among all that may have the answer, and each key has a **failure score** that
-//! makes it less likely to be drawn: a key with score `s` is drawn `1 + s` times less often than one without.
+//! So a question goes to a peer *drawn by lot* among all that may have the answer. Each key has a **failure score** that makes it
+//! less likely to be drawn: a key with score `s` is drawn `1 + s` times less often than a key with score 0.
 //!
-//! 1. An answer that is late, slow or next to nothing, and a connection that ends while a question is open, more than double
-//!    the score. A useful answer takes an eighth of it away, at least 1. So a peer that fails once must give some ten
-//!    useful answers before it is drawn as often as the others again.
-//! 2. The score belongs to the key of a registered HN and outlives its connection: to come back wins nothing.
-//! 3. Strangers have as many keys as they like, so each begins with the greatest score that there is, and nothing is
-//!    remembered of it when it leaves.
+//! 1. A failure doubles the score and adds 15. It is a failure when an answer is slow, missing or nearly empty, or when the connection
+//!    ends while a question is open. A useful answer takes an eighth of the score away, and 1 more. So a peer that fails once must give
+//!    some ten useful answers before it is drawn as often as the others again.
+//! 2. The score of a member (a registered masternode) belongs to its key and outlives its connection, so reconnecting wins nothing.
+//! 3. Strangers have as many keys as they like. So each begins with the highest score, and is forgotten when it leaves.
 //!
 //! Nobody is left out for good: where only strangers or only unreliable peers have the answer, they are asked.
 //!
@@ -33,18 +32,18 @@ use crate::types::key::PublicKey;
 
 /// What one failure adds, beside doubling what there was.
 const FAILURE: u16 = 15;
-/// The score of a stranger, and the most that a registered HN can get: after an outage of our own line it must not be
+/// The score of a stranger, and the most that a member can get: after an outage of our own line it must not be
 /// worse to be registered than to be a stranger.
 const SCORE_MAX: u16 = 255;
-/// An answer is slow after this part of the time that it may take. That is no fault, since a line may be slow; but the others
-/// are asked first.
+/// An answer is slow after a quarter of the time that it may take. The peer may just have a slow line, so it is not banned; but its
+/// score rises, and others are asked first.
 const SLOW_PART: u64 = 4;
-/// An answer comes within two slots, between these bounds: one with the largest blocks or seals over a slow line.
+/// An answer may take two slots, but not less or more than these bounds. They leave time for the largest answer over a slow line.
 const ANSWER_MIN_MS: u64 = 4_000;
 const ANSWER_MAX_MS: u64 = 15_000;
 /// Once in so many answer times, a draw ignores the scores. It may hit a peer that never answers, which costs one answer time.
 const EVEN_DRAW_EVERY: u64 = 4;
-/// Keys remembered. Only registered ones are, so this is never reached but by HNs that have left the registry.
+/// How many scores are kept. Only those of members outlive a connection, so the table fills up only after members have left the registry.
 const KEYS_MAX: usize = REGISTRY_MAX;
 
 /// How long a peer may take to answer when we catch up.
@@ -67,7 +66,7 @@ impl Reliability {
 
     fn set(&mut self, key: PublicKey, score: u16) {
         if self.scores.len() >= KEYS_MAX && !self.scores.contains_key(&key) {
-            // The one that loses least by it.
+            // Forgetting the lowest score changes the draws least.
             let least = self.scores.iter().min_by_key(|(_, score)| **score).map(|(key, _)| *key);
             if let Some(key) = least {
                 self.scores.remove(&key);
@@ -138,7 +137,7 @@ impl Peers {
     fn draw(&mut self, from: &[PeerId]) -> Option<PeerId> {
         let weight = |id: &PeerId| {
             let score = self.peers.get(id).map_or(SCORE_MAX, |peer| self.failure_score(peer));
-            // A multiple of all smaller numbers would be exact; this is near enough.
+            // The division rounds down, which hardly matters with so large a number.
             u64::from(u32::MAX) / (1 + u64::from(score))
         };
         let weights: Vec<u64> = from.iter().map(weight).collect();
@@ -164,7 +163,7 @@ impl Peers {
 #[derive(Debug)]
 pub struct Lottery {
     answer_ms: u64,
-    /// From then on, the next draw gives all members the same chance.
+    /// The first draw after this time gives all members the same chance.
     even_at: Monotonic,
 }
 

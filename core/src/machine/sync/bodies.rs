@@ -116,8 +116,9 @@ impl Sync {
     /// before strangers. After that, a lower failure score comes first, and then a higher tip.
     ///
     /// A hostile member can get to the front of that list: it can claim any height, and lower its score by answering easy questions.
-    /// So if we have already waited in vain for `lowest` (`check_stall`), a member drawn at random goes first.
-    fn peers_in_asking_order(&self, lowest: &Point, peers: &mut Peers) -> Vec<(PeerId, u64)> {
+    /// Two of them could then pass the lowest range to and fro, and deliver one body each time. So after a peer has left bodies
+    /// undelivered, a member drawn at random goes first.
+    fn peers_in_asking_order(&mut self, lowest: &Point, peers: &mut Peers) -> Vec<(PeerId, u64)> {
         let mut idle: Vec<(&Peer, u64)> = peers
             .ready()
             .filter(|peer| self.is_idle(peer))
@@ -130,7 +131,7 @@ impl Sync {
         });
         let members = idle.iter().filter(|(peer, _)| peer.masternode).count();
         let mut idle: Vec<_> = idle.into_iter().map(|(peer, height)| (peer.id, height)).collect();
-        if members > 1 && self.stalled.contains_key(&lowest.hash) {
+        if members > 1 && std::mem::take(&mut self.was_let_down) {
             idle.swap(0, peers.draw_evenly(members));
         }
         idle
@@ -211,6 +212,7 @@ impl Sync {
 
     /// Puts what a peer has not delivered back into the queue.
     pub(super) fn requeue(&mut self, request: BodyRequest) {
+        self.was_let_down |= !request.points.is_empty();
         if request.purpose != Purpose::Target(self.target) {
             // The queue leads elsewhere now. If these are needed there, too, `plan_queue` finds them.
             return;

@@ -123,19 +123,24 @@ fn block_that_voters_agree_on_comes_before_a_better_chain_that_arrives_slowly() 
     assert!(test.chain.entry(&agreed.hash).is_some_and(|entry| entry.full));
 }
 
-/// Keeps a node waiting for bodies while four peers with these keys claim the highest tip and never answer. Between the questions they
-/// clear their failure scores, as they can with cheap answers to other questions. Returns whether the honest member was asked in time.
-fn fetches_despite_peers_with_clean_scores(hostile: [u8; 4], answer_times: u64) -> bool {
+/// Keeps a node waiting for bodies while four peers with these keys claim the highest tip, and answer as `nature` says. Between the questions
+/// they clear their failure scores, as they can with cheap answers to other questions. Returns whether all bodies came in time.
+fn fetches_despite_peers_with_clean_scores(
+    hostile: [u8; 4],
+    nature: fn(Rc<Vec<Block>>) -> Nature,
+    answer_times: u64,
+) -> bool {
     let mut test = Fixture::new();
-    let blocks = test.line(0, 1, 9);
+    let blocks = test.line(0, 1, 60);
     for number in hostile {
         let tip = tip_at(Point { height: Height(9_999), ..tip_of(&blocks).point }, 0);
-        test.join(number.into(), number, tip, Nature::Stalls);
+        test.join(number.into(), number, tip, nature(blocks.clone()));
     }
     test.join(2, 2, tip_at(tip_of(&blocks).point, 0), Nature::Honest(blocks.clone()));
     let clear_scores = |test: &mut Fixture| {
         for number in hostile.repeat(40) {
             test.peers.rate(PeerId(number.into()), true, 0, ANSWER_MS);
+            test.sync.tip_moved(PeerId(number.into()));
         }
     };
     clear_scores(&mut test);
@@ -153,10 +158,16 @@ fn fetches_despite_peers_with_clean_scores(hostile: [u8; 4], answer_times: u64) 
 
 #[test]
 fn strangers_with_clean_scores_are_not_asked_for_bodies_before_a_member() {
-    assert!(fetches_despite_peers_with_clean_scores([21, 22, 23, 24], 1));
+    assert!(fetches_despite_peers_with_clean_scores([21, 22, 23, 24], |_| Nature::Stalls, 1));
 }
 
 #[test]
 fn members_with_clean_scores_cannot_keep_the_lowest_bodies_back_for_ever() {
-    assert!(fetches_despite_peers_with_clean_scores([3, 4, 5, 6], 20));
+    assert!(fetches_despite_peers_with_clean_scores([3, 4, 5, 6], |_| Nature::Stalls, 20));
+}
+
+/// A body comes in each answer time, so the chain never counts as stalled.
+#[test]
+fn members_with_clean_scores_cannot_take_turns_at_delivering_one_body() {
+    assert!(fetches_despite_peers_with_clean_scores([3, 4, 5, 6], Nature::Drips, 20));
 }
