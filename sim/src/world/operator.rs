@@ -39,7 +39,7 @@ impl World {
                 return self.queue.add(until, Task::Operate);
             }
         }
-        self.get_rid_of_lost_seal();
+        self.make_founder_forget_lost_seal();
         if let Some(listed) = self.replacement() {
             self.checks.oracle.list(&listed);
             self.all_restarted_at = Some(self.now);
@@ -53,7 +53,7 @@ impl World {
 
     /// A node that has been sent the lost seal waits for its block, and forges nothing. If its old copy has no block above its own last
     /// seal, there is nothing to list. So the copy is put back once more, and all others are kept away until the node has forged.
-    fn get_rid_of_lost_seal(&mut self) {
+    fn make_founder_forget_lost_seal(&mut self) {
         let mut honest = (0..self.hosts.len()).filter(|index| self.hosts[*index].honest);
         let (Some(founder), None) = (honest.next(), honest.next()) else { return };
         let host = &self.hosts[founder];
