@@ -152,6 +152,8 @@ pub struct Chain {
     last_fetched: Option<BlockHash>,
     /// See `set_member_tips`.
     member_tips: BTreeSet<BlockHash>,
+    /// The index of our newest certificate when `trim` last had to drop one of these.
+    overfull_at: Option<u64>,
     /// Bodies to be deleted from the database: they came before the blocks below them, and then their headers, which were in
     /// memory only, left the tree.
     orphan_bodies: BTreeSet<Point>,
@@ -346,7 +348,16 @@ impl Chain {
         let wanted = self.wanted.map(|point| point.hash);
         let kept = [Some(self.tip.point.hash), wanted, self.last_ancestor, self.last_fetched];
         let gone = self.tree.trim(&kept, &self.member_tips);
+        if gone.iter().any(|entry| self.member_tips.contains(&entry.point.hash)) {
+            self.overfull_at = Some(self.certified_index());
+        }
         self.left_memory(gone);
+    }
+
+    /// Whether the chains that members show have not all fitted into the tree, at some time since our newest certificate came. It stays
+    /// so when there is room again, because a hostile juror can fill the tree again within seconds.
+    pub fn was_overfull(&self) -> bool {
+        self.overfull_at == Some(self.certified_index())
     }
 
     /// Drops a block and all its descendants from memory.

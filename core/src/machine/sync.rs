@@ -48,7 +48,7 @@ use headers::HeaderRequest;
 
 /// Headers may be this far ahead of our chain. Then no more are asked for until their bodies have come.
 pub const WINDOW_MAX: usize = INCOMPLETE_MAX / 2;
-/// Answer times for which a header request waits for the bodies of a full window. Then it ends, even if bodies are still coming: nobody
+/// Answer times for which a header request waits for the bodies of its headers. Then it ends, even if bodies are still coming: nobody
 /// else is asked for headers meanwhile, and the peer could send them one by one. The bodies that have come are kept.
 const PAUSE_MAX: u64 = 4;
 /// A single new block usually comes by itself, with header and messages. Sync waits this long before it fetches one.

@@ -68,6 +68,7 @@ impl Chain {
             last_ancestor: None,
             last_fetched: None,
             member_tips: BTreeSet::new(),
+            overfull_at: None,
             first_headers: FirstHeaders::default(),
             orphan_bodies: BTreeSet::new(),
             early: None,

@@ -5,6 +5,10 @@
 //! Then `Above` again for the next headers, until the peer has no more. When too many headers are ahead of our chain, the
 //! request is `Later`: it waits until their bodies have come, but only for a while.
 //!
+//! Usually the request ends with the peer's last header. But hostile members can fill the tree with heavy chains. The headers of the
+//! next peer would then push out the honest ones that we have just fetched, each time before we have asked for their bodies. So once
+//! the tree was overfull, a member's request is `Ended` first: it waits for the bodies, too, and nobody else is asked for headers.
+//!
 //! Headers up to a certified block are fetched with the same request, but checked in another way (`segments.rs`).
 
 use std::collections::VecDeque;
@@ -24,7 +28,7 @@ use crate::types::point::Point;
 #[derive(Debug)]
 pub struct HeaderRequest {
     pub peer: PeerId,
-    /// When the last question was sent. In state `Later`, when the pause began.
+    /// When the last question was sent. In the states `Later` and `Ended`, when the pause began.
     pub sent: Monotonic,
     /// How long the answer took that is being checked.
     pub took_ms: u64,
@@ -51,6 +55,8 @@ pub enum Asked {
     },
     /// So many headers are ahead of our chain that we wait for their bodies before we ask for the next ones.
     Later(Point),
+    /// The peer's chain ends here. We wait for its bodies, because the headers of another peer could push it out of the tree.
+    Ended(Point),
 }
 
 impl HeaderRequest {
@@ -62,7 +68,7 @@ impl HeaderRequest {
     /// The last header that has come, if we wait for bodies before we ask for more.
     pub fn paused_at(&self) -> Option<Point> {
         match self.asked {
-            Asked::Later(above) => Some(above),
+            Asked::Later(last) | Asked::Ended(last) => Some(last),
             Asked::Find(_) | Asked::Above(_) | Asked::Checking { .. } => None,
         }
     }
@@ -81,12 +87,13 @@ impl Sync {
         inputs: &SyncInputs,
         peers: &mut Peers,
     ) {
-        if let Some(request) = &self.headers {
-            let has_room = |above: &Point| inputs.chain.ahead(above) <= WINDOW_MAX / 2;
-            if let Some(above) = request.paused_at().filter(has_room) {
-                self.ask_above(ctx, above);
+        match self.headers.as_ref().map(|request| &request.asked) {
+            Some(&Asked::Later(above)) if inputs.chain.ahead(&above) <= WINDOW_MAX / 2 => {
+                return self.ask_above(ctx, above);
             }
-            return;
+            Some(Asked::Ended(end)) if !is_at_risk(end, inputs.chain) => self.headers = None,
+            Some(_) => return,
+            None => {}
         }
         if inputs.chain.awaits_seal() {
             self.ask_segment(ctx, inputs, peers);
@@ -237,7 +244,12 @@ impl Sync {
             return None;
         }
         // The answer was not full, so these were the last headers of the peer's chain.
-        self.headers = None;
+        let is_member = peers.get(from).is_some_and(|peer| peer.masternode);
+        if is_member && !empty && is_at_risk(&above, chain) {
+            self.pause(ctx.now.mono, Asked::Ended(above));
+        } else {
+            self.headers = None;
+        }
         if empty {
             // Otherwise a peer that shows a new tip each time, and never a header, would keep us from asking the others.
             self.pass_over(from, ctx.now.mono);
@@ -258,9 +270,16 @@ impl Sync {
     pub(super) fn go_on(&mut self, ctx: &mut EventContext, above: Point, ahead: usize) {
         if ahead < WINDOW_MAX {
             self.ask_above(ctx, above);
-        } else if let Some(request) = &mut self.headers {
-            request.sent = ctx.now.mono;
-            request.asked = Asked::Later(above);
+        } else {
+            self.pause(ctx.now.mono, Asked::Later(above));
+        }
+    }
+
+    /// Lets the request wait for bodies from now on. `state` says why.
+    fn pause(&mut self, now: Monotonic, state: Asked) {
+        if let Some(request) = &mut self.headers {
+            request.sent = now;
+            request.asked = state;
         }
     }
 
@@ -281,8 +300,15 @@ impl Sync {
         let request = self.headers.as_ref()?;
         match request.asked {
             Asked::Find(_) | Asked::Above(_) => Some(request.sent.plus(self.answer_ms)),
-            Asked::Later(_) => Some(request.sent.plus(PAUSE_MAX * self.answer_ms)),
+            Asked::Later(_) | Asked::Ended(_) => {
+                Some(request.sent.plus(PAUSE_MAX * self.answer_ms))
+            }
             Asked::Checking { .. } => None,
         }
     }
+}
+
+/// Whether the chain that ends here lacks bodies, and other headers are likely to push it out of the tree.
+fn is_at_risk(end: &Point, chain: &Chain) -> bool {
+    chain.was_overfull() && chain.entry(&end.hash).is_some_and(|entry| !entry.full)
 }

@@ -112,3 +112,37 @@ fn member_that_drips_the_bodies_of_a_full_window_does_not_keep_us_from_asking_ot
     assert!(test.chain.tip().point.height.0 > 3, "bodies kept coming");
     assert!(test.chain.entry(&tip_of(&honest).point.hash).is_some());
 }
+
+/// Two hostile members fill the tree with headers. The honest headers push some of them out, and are pushed out in turn when these are
+/// fetched again. Both chains are shown by members, so only their weight would decide.
+#[test]
+fn honest_headers_stay_in_an_overfull_tree_until_their_bodies_have_come() {
+    let mut test = Fixture::new();
+    let honest = test.line(0, 1, 20);
+    let lighter = test.line(20, 1, WINDOW_MAX - 2);
+    let heavier = test.line(20 + WINDOW_MAX as u64, 4, WINDOW_MAX - 1);
+    let has_tip = |test: &Fixture, chain| test.chain.entry(&tip_of(chain).point.hash).is_some();
+    test.join(3, 3, tip_of(&heavier), Nature::Hollow(heavier.clone()));
+    test.join(4, 4, tip_of(&lighter), Nature::Hollow(lighter.clone()));
+    test.run(&[], ANSWER_MS / 2);
+    assert!(has_tip(&test, &heavier) && has_tip(&test, &lighter));
+
+    // Its bodies do not come at first, as if a hostile member held the request for them.
+    test.join(2, 2, tip_of(&honest), Nature::Hollow(honest.clone()));
+    test.run(&[], ANSWER_MS / 4);
+    assert_eq!([&honest, &lighter].map(|chain| has_tip(&test, chain)), [true, false]);
+    test.join(5, 5, tip_of(&lighter), Nature::Hollow(lighter.clone()));
+    test.run(&[], ANSWER_MS / 4);
+    assert!(has_tip(&test, &honest), "it was pushed out");
+
+    test.natures.insert(PeerId(2), Nature::Honest(honest.clone()));
+    assert!(test.run(&honest, 2 * ANSWER_MS).is_some());
+    test.run(&[], ANSWER_MS / 4);
+    assert!(has_tip(&test, &lighter), "the others are asked as soon as the bodies are here");
+
+    // Nobody has the bodies of that chain, and still the wait for them ends.
+    let longer = test.line(0, 1, 25);
+    test.natures.insert(PeerId(2), Nature::Honest(longer.clone()));
+    test.event(|test, _| test.show(2, tip_of(&longer)));
+    assert!(test.run(&longer, 5 * ANSWER_MS).is_some());
+}
