@@ -6,8 +6,9 @@
 //! request is `Later`: it waits until their bodies have come, but only for a while.
 //!
 //! Usually the request ends with the peer's last header. But hostile members can fill the tree with heavy chains. The headers of the
-//! next peer would then push out the honest ones that we have just fetched, each time before we have asked for their bodies. So once
-//! the tree was overfull, a member's request is `Ended` first: it waits for the bodies, too, and nobody else is asked for headers.
+//! next peer would then push out the honest ones that we have just fetched, each time before we have asked for their bodies. So if a
+//! tip that a member shows had to leave the tree since the last certificate (`Chain::was_overfull`), a member's request is `Ended` after
+//! its last header: it waits a while for their bodies, too, and nobody else is asked for headers meanwhile.
 //!
 //! Headers up to a certified block are fetched with the same request, but checked in another way (`segments.rs`).
 
@@ -245,7 +246,7 @@ impl Sync {
         }
         // The answer was not full, so these were the last headers of the peer's chain.
         let is_member = peers.get(from).is_some_and(|peer| peer.masternode);
-        if is_member && !empty && is_at_risk(&above, chain) {
+        if is_member && is_at_risk(&above, chain) {
             self.pause(ctx.now.mono, Asked::Ended(above));
         } else {
             self.headers = None;

@@ -54,7 +54,7 @@ impl Sync {
     /// The last header that we have of a peer's chain, if that chain lacks bodies, is worth fetching, and is not the target.
     fn offer_of<'a>(&self, ctx: &EventContext, peer: &Peer, chain: &'a Chain) -> Option<&'a Entry> {
         let request = self.headers.as_ref().filter(|request| request.peer == peer.id);
-        // While its request for headers waits for bodies, we may not have its tip yet.
+        // If its request for headers waits for bodies, those are the ones that we need. We may not have its tip yet.
         let paused_at = request.and_then(|request| request.paused_at());
         let end = paused_at.or(peer.tip.map(|tip| tip.point))?;
         let end = chain.entry(&end.hash).filter(|it| !it.full && Some(end.hash) != self.target)?;

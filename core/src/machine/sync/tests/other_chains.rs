@@ -117,10 +117,16 @@ fn member_that_drips_the_bodies_of_a_full_window_does_not_keep_us_from_asking_ot
 /// fetched again. Both chains are shown by members, so only their weight would decide.
 #[test]
 fn honest_headers_stay_in_an_overfull_tree_until_their_bodies_have_come() {
+    fetch_into_an_overfull_tree(20);
+    // These fill an answer exactly, so the last answer is empty.
+    fetch_into_an_overfull_tree(HEADERS_MAX);
+}
+
+fn fetch_into_an_overfull_tree(honest_blocks: usize) {
     let mut test = Fixture::new();
-    let honest = test.line(0, 1, 20);
-    let lighter = test.line(20, 1, WINDOW_MAX - 2);
-    let heavier = test.line(20 + WINDOW_MAX as u64, 4, WINDOW_MAX - 1);
+    let honest = test.line(0, 1, honest_blocks);
+    let lighter = test.line(1_000, 1, WINDOW_MAX - 2);
+    let heavier = test.line(4_000, 4, WINDOW_MAX - 1);
     let has_tip = |test: &Fixture, chain| test.chain.entry(&tip_of(chain).point.hash).is_some();
     test.join(3, 3, tip_of(&heavier), Nature::Hollow(heavier.clone()));
     test.join(4, 4, tip_of(&lighter), Nature::Hollow(lighter.clone()));
@@ -141,7 +147,7 @@ fn honest_headers_stay_in_an_overfull_tree_until_their_bodies_have_come() {
     assert!(has_tip(&test, &lighter), "the others are asked as soon as the bodies are here");
 
     // Nobody has the bodies of that chain, and still the wait for them ends.
-    let longer = test.line(0, 1, 25);
+    let longer = test.line(0, 1, honest_blocks + 5);
     test.natures.insert(PeerId(2), Nature::Honest(longer.clone()));
     test.event(|test, _| test.show(2, tip_of(&longer)));
     assert!(test.run(&longer, 5 * ANSWER_MS).is_some());
