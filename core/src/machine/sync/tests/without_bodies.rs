@@ -114,7 +114,8 @@ fn block_that_voters_agree_on_comes_before_a_better_chain_that_arrives_slowly() 
         test.sync.wake();
     });
     test.join(2, 2, tip_at(tip_of(&slow).point, 0), Nature::Drips(slow.clone()));
-    test.join(3, 3, tip_at(tip_of(&fork).point, 0), Nature::Honest(fork.clone()));
+    // This member has left the fork. If it still showed it, `other_chains.rs` would fetch the fork whatever the target is.
+    test.join(3, 3, tip_at(tip_of(&slow).point, 0), Nature::Honest(fork.clone()));
     for _ in 0..12 {
         // A peer that gives too few bodies is asked again only after it has shown its tip anew.
         test.event(|test, _| test.show(2, tip_at(tip_of(&slow).point, 0)));
