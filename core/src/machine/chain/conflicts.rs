@@ -36,9 +36,10 @@ impl Chain {
         if let Some(path) = &path {
             self.finality.show(seal);
             let has_left = self.tree.get(&seal.block).is_none() && path.fork != seal.point();
-            if self.tree.take_trimmed() || has_left {
-                // The sealed block, or blocks above it, may have left the memory while other chains were better. They are in
-                // the database only, and are candidates for the best chain now.
+            let is_cut_short = is_followed && self.is_rolling_back();
+            if self.tree.take_trimmed() || has_left || is_cut_short {
+                // The sealed block, or blocks above it, may be in the database only: they left the memory while other chains were
+                // better, or were too old to be read at the last start. They are candidates for the best chain now.
                 self.load_tree(path.fork.height.next(), db);
             }
         }

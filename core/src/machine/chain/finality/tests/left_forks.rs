@@ -121,3 +121,25 @@ fn block_above_a_certified_seal_is_followed_after_a_restart_with_many_heavier_fo
     assert_eq!(node.chain.sealed().checkpoint, seal.certificate.checkpoint);
     assert_eq!(node.chain.tip().point, good.header.point());
 }
+
+/// A start reads only the forks of the last two rounds into memory. The simulator found this with seed 106696.
+#[test]
+fn old_fork_is_followed_after_a_restart_when_a_seal_cuts_the_best_chain_short() {
+    let (mut one, mut other) = two();
+    for block in one.round(4, &[0, 1], &[]) {
+        assert_eq!(other.take(&block), HeaderVerdict::Added);
+    }
+    let seal = one.seal_of(&one.chain.tip().point);
+    let good = one.round(5, &[0], &[]).remove(0);
+    // The seal will close round 4, and so rule out this block and all above it.
+    other.round(4, &[2], &[]);
+    for round in 5..=9 {
+        other.round(round, &[0, 1, 2], &[]);
+    }
+    assert_eq!(other.take(&good), HeaderVerdict::Added);
+    other.restart();
+    assert!(other.chain.entry(&good.header.hash()).is_none(), "it is only in the database");
+
+    assert_eq!(other.certify(&seal), SealVerdict::Added);
+    assert_eq!(other.chain.tip().point, good.header.point());
+}
