@@ -346,7 +346,11 @@ impl Chain {
     /// Drops headers when the tree holds too many. The wanted block and the chains that are being fetched stay, however light they are.
     pub(in crate::machine::chain) fn trim(&mut self) {
         let wanted = self.wanted.map(|point| point.hash);
-        let kept = [Some(self.tip.point.hash), wanted, self.last_ancestor, self.last_fetched];
+        let tip = self.tip.point.hash;
+        // A new block on our tip, even our own, comes as a header first. If heavier headers could push it out before its body is
+        // stored, the best chain would never grow again.
+        let next = self.tree.newest_child(&tip);
+        let kept = [Some(tip), next, wanted, self.last_ancestor, self.last_fetched];
         let gone = self.tree.trim(&kept, &self.member_tips);
         if gone.iter().any(|entry| self.member_tips.contains(&entry.point.hash)) {
             self.overfull_at = Some(self.certified_index());

@@ -3,8 +3,9 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use super::{Chain, ChainTip, Change, HeaderVerdict};
+use super::{Chain, ChainTip, Change, HeaderVerdict, INCOMPLETE_MAX};
 use crate::machine::event_context::SignatureBudget;
+use crate::machine::fixture::single_node::SingleNode;
 use crate::machine::fixture::{self, ChainBuilder, Disk};
 use crate::machine::tables::{Overlay, Table, main_record, parse_point_key, point_key};
 use crate::rules::refusal::Refusal;
@@ -333,4 +334,31 @@ fn body_of_a_block_that_is_dropped_for_want_of_room_is_deleted() {
     let bodies = bodies(&disk);
     assert!((30..50).contains(&bodies.len()), "{}", bodies.len());
     assert!(bodies.iter().all(is_known));
+}
+
+/// After a long outage hostile jurors can fill all places for headers with heavy chains whose bodies never come.
+#[test]
+fn best_chain_grows_although_heavier_headers_fill_the_tree() {
+    let mut node = SingleNode::new(Fixture::new().builder.network);
+    for block in node.builder.line(node.chain.tip(), 0, 1, INCOMPLETE_MAX) {
+        assert_eq!(node.header(&block), HeaderVerdict::Added);
+    }
+    let next = node.forge((Round(2_000), Slot(0)), Vec::new(), 1);
+    assert_eq!(node.take(&next), HeaderVerdict::Added);
+    assert_eq!(node.chain.tip().point, next.header.point());
+}
+
+/// The same with the places for forks, for which a much shorter outage is enough.
+#[test]
+fn best_chain_grows_although_heavier_forks_take_all_places() {
+    let mut node = SingleNode::new(Fixture::new().builder.network);
+    let trunk = node.builder.line(node.chain.tip(), 0, 1, 1).remove(0);
+    assert_eq!(node.header(&trunk), HeaderVerdict::Added);
+    for slot in 1..=70 {
+        let fork = node.builder.line(&fixture::end_of(&trunk), slot, 1, 1).remove(0);
+        assert_eq!(node.header(&fork), HeaderVerdict::Added);
+    }
+    let next = node.forge((Round(30), Slot(0)), Vec::new(), 1);
+    assert_eq!(node.take(&next), HeaderVerdict::Added);
+    assert_eq!(node.chain.tip().point, next.header.point());
 }

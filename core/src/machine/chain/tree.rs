@@ -106,6 +106,11 @@ impl Tree {
         self.entries.values()
     }
 
+    /// The child of a block that was inserted last.
+    pub fn newest_child(&self, parent: &BlockHash) -> Option<BlockHash> {
+        self.children.get(parent)?.last().copied()
+    }
+
     pub fn insert(&mut self, entry: Entry) {
         let hash = entry.point.hash;
         let header = &entry.header.header;
