@@ -54,7 +54,7 @@ pub struct Shape {
 }
 
 impl Shape {
-    /// 19 + 1 slots of 180 s and values like those of the main network, except that empty blocks are allowed.
+    /// 19 + 1 slots of 180 s and values like those of the main network.
     pub fn new(nodes: usize) -> Shape {
         Shape {
             nodes,

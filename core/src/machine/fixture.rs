@@ -102,15 +102,13 @@ pub fn endpoint(number: u8) -> Endpoint {
     Endpoint { ip: [10, 0, 0, number].into(), port: 1 }
 }
 
-/// The main network with these founders, empty blocks and any clock; each edit replaces a text that must be there.
+/// The main network with these founders and any clock; each edit replaces a text that must be there.
 pub fn network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
     let mut text = include_str!("../../../config/main.toml").to_owned();
     let usual = [
         ("source = \"ledger\"", "source = \"members\""),
         ("\"synchronised\"", "\"local\""),
         ("forge_peers_min = 4", "forge_peers_min = 0"),
-        ("messages_min = 1", "messages_min = 0"),
-        ("senders_min = 1", "senders_min = 0"),
     ];
     for (from, to) in usual.iter().chain(edits) {
         assert!(text.contains(from), "{from:?} is not in the network file");

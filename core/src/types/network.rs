@@ -86,9 +86,9 @@ pub struct Constants {
     /// First byte of addresses.
     pub prefix: u8,
     pub clock: ClockSource,
-    /// The fewest messages that a block may hold.
+    /// The fewest messages that a block may hold. Only 0 is safe against hostile jurors (ADR 35).
     pub messages_min: u32,
-    /// The fewest different senders of these messages.
+    /// The fewest different senders of these messages. Only 0 is safe here, too.
     pub senders_min: u32,
     pub test_kinds: Vec<TestKind>,
     /// A juror forges only if so many of the connected members on its dial list have the same tip (§8).

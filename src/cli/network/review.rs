@@ -76,6 +76,16 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
         let why = format!("nobody can forge: there are {founders} founders");
         warn("constants.senders_min", None, why);
     }
+    for (key, least) in [
+        ("constants.messages_min", constants.messages_min),
+        ("constants.senders_min", constants.senders_min),
+    ] {
+        if least > 0 {
+            let why = "set it to 0: if honest jurors may not forge empty blocks, \
+                two hostile members can take the others' votes";
+            warn(key, None, why.to_owned());
+        }
+    }
     let is_apart = network.founders.iter().any(|founder| is_loopback(founder) == Some(false));
     if constants.clock == ClockSource::Local && is_apart {
         let why = "machines differ: \"synchronised\" is advised".to_owned();
@@ -158,6 +168,20 @@ mod tests {
         assert_eq!(errors, Vec::new());
         let nowhere = warnings.iter().find(|finding| finding.message.contains("cannot be dialled"));
         assert_eq!(nowhere.and_then(|finding| finding.line), Some(base + 5 + 5));
+    }
+
+    #[test]
+    fn network_that_forbids_empty_blocks_is_worth_a_warning() {
+        let warns_of = |text: &str, key: &str| {
+            review(text).1.iter().any(|it| it.key == Some(format!("constants.{key}")))
+        };
+        for shipped in [FILE, include_str!("../../../config/test.toml")] {
+            for key in ["messages_min", "senders_min"] {
+                assert!(!warns_of(shipped, key));
+                let edited = shipped.replace(&format!("{key} = 0"), &format!("{key} = 1"));
+                assert!(warns_of(&edited, key));
+            }
+        }
     }
 
     #[test]

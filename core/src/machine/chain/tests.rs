@@ -362,3 +362,23 @@ fn best_chain_grows_although_heavier_forks_take_all_places() {
     assert_eq!(node.take(&next), HeaderVerdict::Added);
     assert_eq!(node.chain.tip().point, next.header.point());
 }
+
+/// In a quiet round the first block takes all heartbeats. If the other jurors could not forge without messages, the honest chain
+/// would have one forger, and two hostile jurors could replace it with a fork that leaves heartbeats out (ADR 35).
+#[test]
+fn fork_of_two_jurors_loses_against_a_quiet_round_of_the_main_network() {
+    let network = fixture::network(7, &[]);
+    let [mut honest, mut hostile] = [(); 2].map(|()| SingleNode::new(network.clone()));
+    let ring = [1, 2].map(|number| honest.builder.address(&fixture::key(number)));
+    let jurors = honest.builder.plan(Round(0)).jurors.clone();
+    let (hostile_slots, honest_slots): (Vec<u32>, Vec<u32>) =
+        (0..network.clock.slots).partition(|slot| ring.contains(&jurors[*slot as usize]));
+
+    honest.round(0, &honest_slots, &[1, 2, 3, 4, 5, 6, 7]);
+    let honest_tip = honest.chain.tip().point;
+    for block in hostile.round(0, &hostile_slots, &[1, 2, 3, 4, 5]) {
+        assert_eq!(honest.take(&block), HeaderVerdict::Added);
+    }
+    assert_eq!(hostile.chain.tip().weight, 2);
+    assert_eq!(honest.chain.tip().point, honest_tip);
+}
