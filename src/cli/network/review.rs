@@ -81,8 +81,8 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
         ("constants.senders_min", constants.senders_min),
     ] {
         if least > 0 {
-            let why = "set it to 0: if honest jurors may not forge empty blocks, \
-                two hostile members can take the others' votes";
+            let why = "without empty blocks, two hostile members can make others lose their votes; \
+                set it to 0 (that makes a new network, so a running one has to be founded again)";
             warn(key, None, why.to_owned());
         }
     }
