@@ -16,15 +16,13 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::discovery::Mapping;
 use super::note::ClockDistrust;
-use super::status::{OpenSeal, PortStatus, Status, WrongName};
+use super::status::{OpenSeal, Status};
 use crate::types::clock::words;
-use crate::types::endpoint::is_public;
 use crate::types::name::title;
-use crate::types::peer_record::PortState;
 use crate::types::sign::UnprovenReason;
 
+mod hints;
 #[cfg(test)]
 mod tests;
 
@@ -130,7 +128,7 @@ pub fn judge(status: &Status) -> Verdict {
         let ahead = sealed_ahead(status).or_else(|| prepared_ahead(status));
         reasons.extend(ahead.or_else(|| progress(status)));
     }
-    reasons.extend(hints(status));
+    reasons.extend(hints::hints(status));
     for reason in &mut reasons {
         if status.uptime_ms < SETTLE_MS && reason.health == Health::Degraded {
             reason.health = Health::Starting;
@@ -426,73 +424,4 @@ fn silent(open: &OpenSeal, own: &str) -> String {
     let silent: Vec<String> =
         open.missing_members().map(|(name, address)| title(name, address)).collect();
     format!("not heard: {}{more}; tell their operators", silent.join(", "))
-}
-
-/// Reasons that inform the operator and leave the node healthy.
-fn hints(status: &Status) -> Vec<Reason> {
-    let mut hints = Vec::new();
-    if !status.masternode {
-        let text = match status.ledger {
-            Some(_) => {
-                "this key is no masternode: the node follows the chain and signs nothing; to register it, see \
-                        `hypernode registry register`"
-            }
-            None => {
-                "this node is no member: it follows the chain and signs nothing until the members admit it \
-                     (`hypernode members admit` on one of their nodes)"
-            }
-        };
-        hints.push(Reason::new("observer", Health::Healthy, text));
-    }
-    if let [first, others @ ..] = &status.applicants[..] {
-        let more =
-            if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
-        let text = format!("{first}{more} would like to join: see `hypernode members`");
-        hints.push(Reason::new("applicants", Health::Healthy, text));
-    }
-    hints.extend(status.ports.iter().filter_map(closed_port));
-    hints.extend(status.ports.iter().filter_map(disputed_address));
-    hints.extend(status.wrong_name.as_ref().map(wrong_name));
-    hints
-}
-
-fn disputed_address(port: &PortStatus) -> Option<Reason> {
-    let (ip, other) = (port.endpoint.ip, port.also_seen_at?);
-    let text = format!(
-        "members disagree on whether this node is at {ip} or at {other}; if that lasts, write its name or address into `public`"
-    );
-    Some(Reason::new("address_disputed", Health::Healthy, text))
-}
-
-fn wrong_name(WrongName { name, leads_to }: &WrongName) -> Reason {
-    let fault = match leads_to {
-        Some(ip) => format!("leads to {ip}, and not to this node"),
-        None => "has no address".to_owned(),
-    };
-    let text = format!(
-        "the name {name} {fault}: check its spelling in `public`, your dynamic DNS and your internet connection"
-    );
-    Reason::new("wrong_name", Health::Healthy, text)
-}
-
-/// A node behind a closed port dials the others and does its work. But two such nodes cannot reach each other.
-fn closed_port(port: &PortStatus) -> Option<Reason> {
-    let PortStatus { endpoint, local, mapping, .. } = port;
-    let action = match (port.state?, mapping) {
-        (PortState::Open, _) => return None,
-        (PortState::OtherNode, _) => {
-            "another node answers there; give this one another port in `listen`, and forward that in the router".to_owned()
-        }
-        (PortState::Closed, Mapping::Granted(outer)) if !is_public(outer.ip) => {
-            "there is a second router in front of yours; forward the port there, or ask your provider for a public address".to_owned()
-        }
-        (PortState::Closed, _) if local.ip == endpoint.ip || matches!(mapping, Mapping::Granted(_)) => {
-            format!("allow TCP port {} in the firewalls of this machine and of the router", local.port)
-        }
-        (PortState::Closed, _) => format!("forward TCP port {} to {local} in the router", endpoint.port),
-    };
-    let text = format!(
-        "other members cannot connect to {endpoint}: {action}. Until then the node takes part through members that it can dial"
-    );
-    Some(Reason::new("port_closed", Health::Healthy, text))
 }
