@@ -120,8 +120,12 @@ pub fn judge(status: &Status) -> Verdict {
     if is_outdated(status) {
         // The node cannot judge blocks any more, so it knows nothing of the network. To wait for blocks does not help.
     } else if is_fetching(status) {
-        // How old our tip and seal are says nothing about the network while newer ones are being fetched.
+        // An old tip and an old seal say nothing about the network while newer ones are being fetched. But a hostile member can
+        // keep us fetching blocks that never come, and that must not hide that sealing has stopped.
         reasons.push(syncing(status));
+        if !is_clock_wrong && grows_without_seals(status) {
+            reasons.extend(progress(status));
+        }
     } else if !is_clock_wrong {
         // By a wrong clock others seem to be late, or silent.
         reasons.extend(tip(status));
@@ -170,6 +174,17 @@ fn is_fetching(status: &Status) -> bool {
     let sync = &status.sync;
     let next = status.tip.point.height.0 + 1;
     sync.behind && (sync.target.is_some_and(|to| to > next) || sync.still_ms >= status.slot_ms)
+}
+
+/// Whether our newest block is recent, and our newest seal is several rounds older than that block.
+fn grows_without_seals(status: &Status) -> bool {
+    let ages = tip_age(status).zip(status.seal.age_rounds);
+    ages.is_some_and(|(tip, seal)| tip < SEAL_AGE_MAX && seal >= tip + SEAL_AGE_MAX)
+}
+
+/// How many rounds ago our newest block was forged. Nothing before the first block.
+fn tip_age(status: &Status) -> Option<u64> {
+    Some(status.round?.0.saturating_sub(status.tip.round?.0))
 }
 
 fn halted(status: &Status) -> Option<Reason> {
@@ -371,8 +386,8 @@ fn prepared_ahead(status: &Status) -> Option<Reason> {
 
 /// Whether rounds are sealed. A node whose network stands still is degraded even if it does everything right itself.
 fn progress(status: &Status) -> Option<Reason> {
-    let (round, seal) = (status.round?, &status.seal);
-    let age = seal.age_rounds?;
+    let seal = &status.seal;
+    let age = status.round.and(seal.age_rounds)?;
     // Votes go to masternodes only, so an observer cannot say who is missing.
     let open = seal.open.as_ref().filter(|open| status.masternode && open.late);
     if let Some(open) = open.filter(|open| open.voted_percent < open.needed_percent) {
@@ -394,7 +409,7 @@ fn progress(status: &Status) -> Option<Reason> {
     if age < SEAL_AGE_MAX {
         return None;
     }
-    let tip_age = status.tip.round.map_or(age, |tip| round.0.saturating_sub(tip.0));
+    let tip_age = tip_age(status).unwrap_or(age);
     if tip_age >= SEAL_AGE_MAX {
         let text = format!(
             "no block for {tip_age} rounds: the network stands still, or this node is cut off from it; ask other operators, \

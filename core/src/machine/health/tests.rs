@@ -66,7 +66,7 @@ type Change = fn(&mut Status);
 
 /// Each case: its name, the change that is made to the status of a healthy node, the health expected, and the codes of the
 /// reasons.
-const CASES: [(&str, Change, Health, &[&str]); 38] = [
+const CASES: [(&str, Change, Health, &[&str]); 40] = [
     ("all is well", |_| (), Healthy, &[]),
     (
         "somebody wants to join",
@@ -209,6 +209,24 @@ const CASES: [(&str, Change, Health, &[&str]); 38] = [
         },
         Degraded,
         &["sync_stuck"],
+    ),
+    (
+        "a node that was away for two rounds fetches them",
+        |it| {
+            behind(it);
+            (it.seal.age_rounds, it.tip.round) = (Some(3), Some(Round(28)));
+        },
+        Syncing,
+        &["syncing"],
+    ),
+    (
+        "our chain grows without seals while a heavier one is promised",
+        |it| {
+            behind(it);
+            it.tip.round = Some(Round(30));
+        },
+        Degraded,
+        &["no_seal", "syncing"],
     ),
     // Signing.
     (
