@@ -7,6 +7,8 @@
 //!
 //! The same is needed when a voter has locked a checkpoint, and the only copy of the prepare quorum was in the database that it has lost.
 //! It prepares nothing else, and nobody can propose that checkpoint again. If the others are no quorum without it, each view fails.
+//! And it is needed when that database had the only copy of a certificate: a voter that has gone on to the next seal never votes on
+//! the one before again.
 
 use std::rc::Rc;
 
@@ -30,7 +32,8 @@ impl World {
     /// no block yet that they could list, or while a further seal is lost.
     pub fn operate(&mut self) {
         if !self.is_newest_seal_lost() && !self.is_lone_founder_bound() {
-            if !self.needs_one_of(|host| self.has_lost_its_quorum(host)) {
+            let is_stuck = |host| self.has_lost_its_quorum(host) || self.has_lost_certificate(host);
+            if !self.needs_one_of(is_stuck) {
                 return;
             }
             let patience = PATIENCE_SLOTS * self.participants.network.clock.slot_ms;
@@ -139,6 +142,14 @@ impl World {
         !self.hosts.iter().filter(|host| host.honest).any(can_help)
     }
 
+    /// Whether a host with an old database has voted on a seal, and no honest host has the certificate of the seal before.
+    fn has_lost_certificate(&self, host: usize) -> bool {
+        let disk = &self.hosts[host].disk;
+        let vote = disk.signed.vote.filter(|vote| disk.restores > 0 && vote.index > 1);
+        let Some(key) = vote.map(|vote| tables::index_key(vote.index - 1)) else { return false };
+        !self.hosts.iter().any(|host| host.honest && host.disk.get(Table::Seals, &key).is_some())
+    }
+
     /// What `hypernode network checkpoint` prints for the last round that is over. A node that waits for a lost block has forged nothing
     /// for long: then the rounds are counted from its last block.
     fn replacement(&self) -> Option<Listed> {
@@ -203,6 +214,12 @@ mod tests {
     #[test]
     fn lone_founder_seals_again_when_a_stranger_has_the_lost_seal_and_there_is_no_block_to_list() {
         let report = crate::run(&crate::Options::drawn("95619".to_owned()));
+        assert_eq!(report.violations, []);
+    }
+
+    #[test]
+    fn two_members_seal_again_after_the_only_certificate_was_lost() {
+        let report = crate::run(&crate::Options::drawn("112647".to_owned()));
         assert_eq!(report.violations, []);
     }
 
