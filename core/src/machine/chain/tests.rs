@@ -343,8 +343,7 @@ fn best_chain_grows_although_heavier_headers_fill_the_tree() {
     for block in node.builder.line(node.chain.tip(), 0, 1, INCOMPLETE_MAX) {
         assert_eq!(node.header(&block), HeaderVerdict::Added);
     }
-    let next = node.forge((Round(2_000), Slot(0)), Vec::new(), 1);
-    assert_eq!(node.take(&next), HeaderVerdict::Added);
+    let next = node.round(2_000, &[0], &[]).remove(0);
     assert_eq!(node.chain.tip().point, next.header.point());
 }
 
@@ -358,8 +357,7 @@ fn best_chain_grows_although_heavier_forks_take_all_places() {
         let fork = node.builder.line(&fixture::end_of(&trunk), slot, 1, 1).remove(0);
         assert_eq!(node.header(&fork), HeaderVerdict::Added);
     }
-    let next = node.forge((Round(30), Slot(0)), Vec::new(), 1);
-    assert_eq!(node.take(&next), HeaderVerdict::Added);
+    let next = node.round(30, &[0], &[]).remove(0);
     assert_eq!(node.chain.tip().point, next.header.point());
 }
 

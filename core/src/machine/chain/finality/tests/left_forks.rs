@@ -78,9 +78,9 @@ fn node_goes_to_a_sealed_block_that_memory_had_dropped_as_the_lightest_tip() {
     assert_eq!(one.chain.sealed().checkpoint, seal.certificate.checkpoint);
 }
 
-/// A node whose best chain ends in more forks than memory holds. Also returns a seal that conflicts with all these forks,
-/// because they go on from the sealed block in its own round; and a good block that may follow the seal.
-fn with_many_forks(is_good_block_stored: bool) -> (SingleNode, Seal, Block) {
+/// A node, a seal that it does not have yet, and a good block that may follow the seal. The seal conflicts with the node's tip,
+/// because that goes on from the sealed block in its own round.
+fn before_a_late_seal() -> (SingleNode, Seal, Block) {
     let (mut one, mut other) = two();
     for block in one.round(4, &[0, 1], &[]) {
         assert_eq!(other.take(&block), HeaderVerdict::Added);
@@ -88,6 +88,12 @@ fn with_many_forks(is_good_block_stored: bool) -> (SingleNode, Seal, Block) {
     let seal = one.seal_of(&one.chain.tip().point);
     let good = one.round(5, &[0], &[]).remove(0);
     other.round(4, &[2], &[]);
+    (other, seal, good)
+}
+
+/// As `before_a_late_seal`, but the node's best chain ends in more forks than memory holds.
+fn with_many_forks(is_good_block_stored: bool) -> (SingleNode, Seal, Block) {
+    let (mut other, seal, good) = before_a_late_seal();
     other.round(5, &[0, 1], &[]);
     if is_good_block_stored {
         assert_eq!(other.take(&good), HeaderVerdict::Added);
@@ -125,14 +131,7 @@ fn block_above_a_certified_seal_is_followed_after_a_restart_with_many_heavier_fo
 /// A start reads only the forks of the last two rounds into memory. The simulator found this with seed 106696.
 #[test]
 fn old_fork_is_followed_after_a_restart_when_a_seal_cuts_the_best_chain_short() {
-    let (mut one, mut other) = two();
-    for block in one.round(4, &[0, 1], &[]) {
-        assert_eq!(other.take(&block), HeaderVerdict::Added);
-    }
-    let seal = one.seal_of(&one.chain.tip().point);
-    let good = one.round(5, &[0], &[]).remove(0);
-    // The seal will close round 4, and so rule out this block and all above it.
-    other.round(4, &[2], &[]);
+    let (mut other, seal, good) = before_a_late_seal();
     for round in 5..=9 {
         other.round(round, &[0, 1, 2], &[]);
     }
