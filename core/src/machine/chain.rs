@@ -243,17 +243,19 @@ impl Chain {
         count
     }
 
-    /// Whether a seal is not adopted yet, or there is a better chain that we have not gone over to. One whose bodies are
-    /// missing counts only while its header is younger than `within_ms`, because a juror can show a header and keep the body
-    /// back.
-    pub fn is_behind(&self, now: Monotonic, within_ms: u64) -> bool {
+    /// Whether a seal is not adopted yet, or we hold a better chain that we have not gone over to.
+    pub fn is_behind(&self) -> bool {
+        self.has_work() || self.awaits_seal()
+    }
+
+    /// Whether a header that came less than a slot ago promises a better chain, whose bodies are still missing.
+    ///
+    /// Never wait for this without a deadline. A juror can keep the bodies back, and show a new header in every slot.
+    pub fn expects_bodies(&self, now: Monotonic) -> bool {
         let weight = self.tip.chain_weight();
-        self.has_work()
-            || self.awaits_seal()
-            || self
-                .tree
-                .incomplete_tips()
-                .any(|entry| entry.chain_weight() > weight && now.since(entry.seen) < within_ms)
+        self.tree.incomplete_tips().any(|entry| {
+            entry.chain_weight() > weight && now.since(entry.seen) < self.network.clock.slot_ms
+        })
     }
 
     /// New evidence that jurors forged two blocks for one slot, since the last call.

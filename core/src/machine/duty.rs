@@ -372,12 +372,11 @@ fn may_forge(now: Now, inputs: &ForgeInputs, at: (Round, Slot)) -> Result<(), Mi
         return Err(MissReason::SlotTaken);
     }
     let clock = &inputs.network.clock;
-    // We wait for the bodies of a better chain in the first half of the slot only, and only if its header came less than a slot
-    // ago. With 0 no header is young enough to wait for. A seal that is not adopted yet holds us up in both halves.
+    // We wait for the bodies of a better chain in the first half of the slot only. A seal that is not adopted yet holds us up in
+    // both halves.
     let patient =
         now.wall < clock.start_of(at.0, at.1).plus(clock.slot_ms * PATIENCE_PERCENT / 100);
-    let within_ms = if patient { clock.slot_ms } else { 0 };
-    if inputs.chain.is_behind(now.mono, within_ms) {
+    if inputs.chain.is_behind() || (patient && inputs.chain.expects_bodies(now.mono)) {
         return Err(MissReason::Behind);
     }
     let (connected, sharing) = inputs.peers.dial_list_sharing(&best.point);

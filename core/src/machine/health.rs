@@ -114,7 +114,7 @@ pub fn judge(status: &Status) -> Verdict {
     reasons.extend(sign_state(status));
     let clock = clock(status);
     let is_clock_wrong = clock.is_some();
-    reasons.extend(clock);
+    reasons.extend(clock.or_else(|| late_clock(status)));
     reasons.extend(peers(status));
     reasons.extend(update(status));
     if is_outdated(status) {
@@ -235,7 +235,7 @@ fn sign_state(status: &Status) -> Option<Reason> {
     }
     let until = match state.ready_in {
         Some(round) => format!("until round {round}"),
-        None => "for two rounds, once it has peers and all blocks".to_owned(),
+        None => "for two rounds, once it has peers and the newest seal".to_owned(),
     };
     let text = format!(
         "nothing is signed yet: the node first listens for signatures of its key {until}; then it signs by itself"
@@ -281,6 +281,13 @@ fn behind_ms(status: &Status, why: ClockDistrust) -> Option<u64> {
     };
     let offset_ms = status.clock.peers_offset_ms.filter(|_| is_explained)?;
     u64::try_from(offset_ms).ok().filter(|ms| *ms > status.slot_ms)
+}
+
+/// A clock that is behind does not keep the node from signing. But the others have gone on by the time it forges.
+fn late_clock(status: &Status) -> Option<Reason> {
+    let text = "the clock is more than a slot behind most masternodes: the node takes blocks late, and misses any slots that it has; \
+                set the clock, or tell the other operators if theirs are wrong";
+    status.clock.behind.then(|| Reason::new("clock", Health::Degraded, text))
 }
 
 fn peers(status: &Status) -> Option<Reason> {

@@ -341,6 +341,8 @@ pub struct ClockStatus {
     /// By how much our peers' clocks are ahead of ours, in milliseconds: their median, below zero when ours is ahead. It only
     /// leads to a warning.
     pub peers_offset_ms: Option<i64>,
+    /// Whether it is behind more than half of the dial list by more than a slot. Unlike the median, strangers cannot change this.
+    pub behind: bool,
 }
 
 /// The sign state: the last things that our key has signed, and whether we can be sure that there is nothing else (ADR 9).

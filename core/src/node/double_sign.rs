@@ -94,7 +94,7 @@ impl Node {
             self.scan_database(ctx);
         }
         let is_listening = self.peers.is_listening();
-        let is_behind = self.chain.is_behind(ctx.now.mono, self.network.clock.slot_ms);
+        let is_behind = self.chain.is_behind();
         let (built, distrust) = (self.built, self.timekeeper.distrust());
         let inputs = ListeningInputs { built, distrust, is_listening, is_behind };
         self.double_sign.tick(ctx, &inputs, &mut self.signed);

@@ -103,6 +103,7 @@ impl Node {
                 distrust,
                 synchronised: now.synchronised,
                 peers_offset_ms: self.peers.clock_offset_ms(now),
+                behind: self.peers.is_clock_behind(now),
             },
             sign_state: self.double_sign.status(&self.signed),
             halt: self.halt.status(),
@@ -239,7 +240,7 @@ impl Node {
 
     /// Whether we lack blocks that others have.
     fn is_behind(&self, now: Monotonic) -> bool {
-        self.chain.is_behind(now, self.network.clock.slot_ms) || self.sync.is_running()
+        self.chain.is_behind() || self.chain.expects_bodies(now) || self.sync.is_running()
     }
 
     /// Keeps track of when our chain has last moved, and since when half of the others or more have been on another tip. Runs

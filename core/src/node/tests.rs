@@ -9,6 +9,7 @@ mod equivocations;
 mod health;
 mod prepared_fork;
 mod sealing;
+mod withheld_bodies;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;

@@ -77,9 +77,9 @@ impl Node {
         self.watchers.call(ctx, call, &self.presence, known)
     }
 
-    /// Looks who is missing. While blocks are missing here, we do not know whom to expect.
+    /// Looks who is missing. While we are catching up with the seals, we do not know whom to expect.
     pub(super) fn watch_members(&mut self, ctx: &mut EventContext) {
-        if !self.is_masternode() || self.chain.is_behind(ctx.now.mono, self.network.clock.slot_ms) {
+        if !self.is_masternode() || self.chain.is_behind() {
             return;
         }
         let sealed = self.chain.sealed().clone();

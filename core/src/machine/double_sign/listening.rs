@@ -18,7 +18,10 @@ pub struct ListeningInputs {
     pub distrust: Option<ClockDistrust>,
     /// Whether a masternode of our dial list is connected, or the list is empty.
     pub is_listening: bool,
-    /// Whether we still lack blocks that others have: blocks of ours may be among them.
+    /// Whether we are still catching up (`Chain::is_behind`): blocks and votes of ours may be among what is to come.
+    ///
+    /// Missing bodies of unsealed blocks do not count. A block's signature is in its header, which we have searched already, and a
+    /// juror that keeps bodies back could make us wait for ever.
     pub is_behind: bool,
 }
 

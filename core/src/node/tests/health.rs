@@ -1,8 +1,8 @@
 //! Whether a node that runs gives `machine/health.rs` the right facts.
 
-use super::World;
-use crate::machine::health::{Health, judge};
-use crate::types::clock::Height;
+use super::{SLOT_MS, World};
+use crate::machine::health::{Health, judge, why_unsigned};
+use crate::types::clock::{Height, Now, Timestamp};
 
 impl World {
     /// The health of a node, and the codes of its reasons.
@@ -45,4 +45,17 @@ fn member_that_reaches_nobody_is_degraded_though_it_forges() {
     let (health, codes) = world.health(0);
     assert_eq!(health, Health::Degraded);
     assert!(codes.contains(&"no_peers".to_owned()), "{codes:?}");
+}
+
+#[test]
+fn member_whose_clock_is_more_than_a_slot_behind_is_degraded() {
+    let mut world = World::new(2);
+    world.run_until(66_000);
+    let behind_by =
+        |ms: u64| world.nodes[0].status(Now { wall: Timestamp(world.now_ms - ms), ..world.now() });
+    assert_eq!(judge(&behind_by(SLOT_MS)).health, Health::Healthy);
+    let status = behind_by(SLOT_MS + 1);
+    let verdict = judge(&status);
+    assert_eq!((verdict.health, verdict.reasons[0].code.as_str()), (Health::Degraded, "clock"));
+    assert_eq!(why_unsigned(&status), None, "it goes on signing");
 }
