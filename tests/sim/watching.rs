@@ -93,6 +93,21 @@ fn hostile_member_cannot_have_a_member_called_away_that_is_there() {
     assert_eq!(friends.called_away(VICTIM, start), []);
 }
 
+/// The search is less than a minute ahead of the others' clocks, so they take it. But it is more than a minute ahead of the victim's.
+#[test]
+fn member_whose_clock_is_behind_answers_a_search_that_is_dated_ahead() {
+    let mut friends = Friends::new("searches", 25, &[]);
+    let (start, member) = (friends.now(), friends.key(VICTIM).public());
+    // In the end the clock is 25 s behind. Then the victim's first answers look older than the loss.
+    for step_ms in [-5_000, -20_000] {
+        friends.step_clock(VICTIM, step_ms);
+        let lost_at = friends.wall(HOSTILE).plus(58_000);
+        friends.say(HOSTILE, WatchMessage::Search { member, lost_at });
+        friends.pass(2 * 60);
+        assert_eq!(friends.called_away(VICTIM, start), [], "after a step of {step_ms} ms");
+    }
+}
+
 #[test]
 fn hostile_member_cannot_have_the_owner_told_three_times() {
     let mut friends = Friends::new("told", 5, &[1, 2, 4]);

@@ -293,13 +293,10 @@ impl Presence {
         if !self.may_search(ctx.now.mono, searcher) || lost_at > ctx.now.wall.plus(AHEAD_MS) {
             return;
         }
+        // An honest search begins `GRACE_MS` after the loss. A hostile one may name a time for which the member cannot have a life sign yet.
+        let lost_at = lost_at.min(Timestamp(ctx.now.wall.0.saturating_sub(GRACE_MS)));
         if sought == key.public() {
-            let mut sign = self.life_sign(ctx.now, identity);
-            if sign.at < lost_at {
-                // Our clock is behind that of the one who searches. A sign with our time would prove nothing to it.
-                sign = LifeSign::sign(identity, lost_at, false, self.can_tell);
-                self.signed = Some(sign);
-            }
+            let sign = self.life_sign(ctx.now, identity);
             return send(ctx, from, WatchMessage::LifeSign(sign));
         }
         if !is_member {
@@ -322,8 +319,9 @@ impl Presence {
         member.absence.get_or_insert(Absence {
             // A hostile member may send any time.
             since: lost_at.max(member.seen_at.unwrap_or_default()),
-            // The member that has begun the search repeats it.
-            search_at: ctx.now.mono.plus(ANSWER_MS),
+            // We repeat the search ourselves, because a hostile member would not. If the missing member's clock is behind ours, only a later
+            // life sign will count.
+            search_at: ctx.now.mono.plus(SEARCH_AGAIN_MS),
             ..Absence::new(ctx.now, 0)
         });
         self.due = Monotonic(0);

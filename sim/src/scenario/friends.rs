@@ -126,6 +126,12 @@ impl Friends {
         self.world.hosts[host].clock.now(self.world.now).wall
     }
 
+    /// Sets a host's clock ahead by so many milliseconds, or back if they are below zero.
+    pub fn step_clock(&mut self, host: usize, ms: i64) {
+        self.world.hosts[host].clock.step(ms);
+        self.world.hosts[host].clock_set(self.world.now, ms);
+    }
+
     /// A hostile host says something to everybody.
     pub fn say(&mut self, host: usize, message: WatchMessage) {
         let node = self.world.hosts[host].node();
