@@ -333,6 +333,7 @@ fn duties(duties: &Duties, now_ms: u64, style: Style) -> String {
 fn clock(clock: &ClockStatus, style: Style) -> String {
     let trust = match clock.distrust {
         Some(_) => style.bad("not trusted"),
+        None if clock.behind => style.bad("behind"),
         None => "trusted".to_owned(),
     };
     let synchronised = match (clock.synchronised, clock.distrust) {
@@ -371,6 +372,18 @@ mod tests {
         for (health, code) in all {
             assert_eq!(exit_of(health) as u8, code, "{health:?}");
         }
+    }
+
+    #[test]
+    fn clock_that_is_behind_is_not_called_trusted() {
+        let status = ClockStatus {
+            trusted: true,
+            distrust: None,
+            synchronised: true,
+            peers_offset_ms: None,
+            behind: true,
+        };
+        assert_eq!(clock(&status, Style::for_terminal(false)), "behind (synchronised)");
     }
 
     #[test]

@@ -243,12 +243,13 @@ impl Chain {
         count
     }
 
-    /// Whether a seal is not adopted yet, or we hold a better chain that we have not gone over to.
+    /// Whether a seal is not adopted yet, or we hold a better chain that we have not gone over to. Unsealed headers without
+    /// their bodies do not count: see `expects_bodies`.
     pub fn is_behind(&self) -> bool {
         self.has_work() || self.awaits_seal()
     }
 
-    /// Whether a header that came less than a slot ago promises a better chain, whose bodies are still missing.
+    /// Whether a header that entered the tree less than a slot ago promises a better chain, whose bodies are still missing.
     ///
     /// Never wait for this without a deadline. A juror can keep the bodies back, and show a new header in every slot.
     pub fn expects_bodies(&self, now: Monotonic) -> bool {

@@ -15,6 +15,7 @@ const HEAD_START: usize = 200;
 const ATTACK_SECONDS: usize = 90;
 
 /// Two members of three come back after an outage. Node 0 has a sign state of this kind, and gets a new header every second.
+/// For brevity the headers fill all old slots, each signed with the key of its juror.
 fn attacked(protection: ProtectionState) -> World {
     let mut world = World::of(network(3), 2);
     world.now_ms += OUTAGE_MS;
@@ -49,5 +50,6 @@ fn listening_ends_although_bodies_are_withheld() {
 fn absent_member_is_noticed_although_bodies_are_withheld() {
     let world = attacked(ProtectionState::Proven);
     let is_away = |number| world.nodes[0].presence().away(&fixture::key(number).public()).is_some();
-    assert_eq!([2, 3].map(is_away), [false, true]);
+    assert!(!is_away(2), "node 1 runs with this key");
+    assert!(is_away(3), "no node runs with this key");
 }
