@@ -1,6 +1,7 @@
 //! Thin IO around the core: disk, network, clock, people. No decision that a test would miss.
 
 pub mod api;
+mod bounds;
 pub mod client;
 pub mod clock;
 pub mod connection;
@@ -22,6 +23,7 @@ pub mod memory;
 pub mod mount;
 pub mod noise;
 pub mod nonblocking_writer;
+mod path;
 pub mod process;
 pub mod read_rate_limit;
 pub mod service_manager;

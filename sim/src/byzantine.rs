@@ -12,7 +12,7 @@ use std::rc::Rc;
 use hypernode_core::machine::event::{Effect, Event, PeerId};
 use hypernode_core::machine::tables::{self, Batch, Table};
 use hypernode_core::types::block::Block;
-use hypernode_core::types::clock::{Height, Now};
+use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::{BlockHash, Hash, TxId};
 use hypernode_core::types::header::SignedHeader;
 use hypernode_core::types::key::SecretKey;
@@ -22,12 +22,9 @@ use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::SignRecord;
 use hypernode_core::types::tx::Tx;
 
-use super::disk::Disk;
 use super::faults::FaultKind;
 use super::forgery::{self, Forgery};
-use super::network::Net;
-use super::oracle::Oracle;
-use super::participants::Participants;
+use super::host_view::HostView;
 
 pub use ring::Ring;
 use voting::{BadVoter, halves, is_about_seals};
@@ -61,17 +58,6 @@ enum Treatment {
     Hidden {
         until: Option<u64>,
     },
-}
-
-/// What a wrapper sees of its host.
-pub struct HostView<'a> {
-    pub participants: &'a Participants,
-    pub disk: &'a Disk,
-    pub oracle: &'a Oracle,
-    pub net: &'a Net,
-    pub now: Now,
-    /// Virtual milliseconds.
-    pub time: u64,
 }
 
 impl Byzantine {

@@ -39,8 +39,6 @@ use votes::Votes;
 
 /// Violations kept: the first ones tell what is wrong.
 pub const VIOLATIONS_MAX: usize = 20;
-/// A wall clock set by more than this must stop signatures (§3).
-pub const STEP_MS: u64 = 500;
 
 /// Ends of chains above the seal (§8), and the best one.
 const TIPS_MAX: u64 = 64 + 1;

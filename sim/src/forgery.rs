@@ -11,7 +11,7 @@ use hypernode_core::types::record::Record;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::tx::{Body, Tx};
 
-use super::byzantine::HostView;
+use super::host_view::HostView;
 use super::participants::Participants;
 
 /// What is wrong with a block.

@@ -18,10 +18,12 @@ use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::SignRecord;
 
 use super::byzantine::Byzantine;
-use super::checks::STEP_MS;
 use super::clock::HostClock;
 use super::disk::{Disk, DiskError};
 use super::script::Script;
+
+/// A wall clock set by more than this must stop signatures (§3).
+const STEP_MS: u64 = 500;
 
 /// A simulated machine.
 pub struct Host {

@@ -10,6 +10,7 @@ mod disk;
 mod faults;
 mod forgery;
 mod host;
+mod host_view;
 mod network;
 mod oracle;
 mod participants;

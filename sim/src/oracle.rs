@@ -10,6 +10,7 @@ mod figures;
 mod listed;
 mod records;
 mod seals;
+mod span;
 mod state;
 
 use std::cmp::Ordering;

@@ -6,7 +6,7 @@
 
 use hypernode_core::machine::event::{Effect, Event, PeerId};
 
-use super::byzantine::HostView;
+use super::host_view::HostView;
 
 /// What a villain does besides its node.
 pub trait Script {

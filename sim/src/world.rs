@@ -26,11 +26,12 @@ use hypernode_core::types::host_port::HostName;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::rng::Rng;
 
-use super::byzantine::{Byzantine, HostView, Ring};
+use super::byzantine::{Byzantine, Ring};
 use super::checks::Checks;
 use super::clock::HostClock;
 use super::faults::{Fault, FaultKind};
 use super::host::Host;
+use super::host_view::HostView;
 use super::network::{Frame, Net};
 use super::participants::Participants;
 use super::queue::{Next, Queue};

@@ -23,6 +23,7 @@ use raw::{Key, Raw, Source};
 
 pub mod command;
 mod fault;
+mod key;
 pub mod raw;
 
 /// The configuration file of an installed node.

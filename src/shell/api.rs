@@ -35,13 +35,15 @@ use super::connection_limits::Refused;
 use super::engine::Engine;
 use super::file_permissions;
 
+mod answer;
 mod error;
 mod figures;
+mod query;
 mod route;
 mod watch;
 
+use answer::Answered;
 pub use error::ApiError;
-use route::Answered;
 
 /// Connections served at once. When there are more, the oldest of the user who has most is closed. An answer takes milliseconds, so it
 /// is one whose client sends nothing or does not read, and no other user's program must keep the owner from asking how the node is.

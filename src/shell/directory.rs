@@ -10,6 +10,7 @@ use std::time::Duration;
 use rustix::fs::{FlockOperation, flock};
 
 use super::file_permissions;
+pub use super::path::folder_of;
 
 /// Makes a directory, and those above it, that only its owner may enter; their names are on disk when this returns. One
 /// that is there stays as it is.
@@ -45,11 +46,6 @@ pub fn replace(path: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) -> 
     file.sync_all()?;
     fs::rename(&draft, path)?;
     sync(folder_of(path))
-}
-
-/// Where a path lies: the current directory for a name alone.
-pub fn folder_of(path: &Path) -> &Path {
-    path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }
 
 /// What a file is called until it is whole.

@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 
 use rustix::fs::OFlags;
 
-use super::directory::folder_of;
+use super::path::folder_of;
 
 /// What to do when the user who runs something may not use a file of the node.
 pub const ACTION: &str = "run this as the user of the node, such as `sudo -u hypernode hypernode …`; if some of its files belong to \

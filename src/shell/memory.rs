@@ -8,6 +8,7 @@ use hypernode_core::rules::sealed::STATE_BYTES_MAX;
 use hypernode_core::types::message::SEALS_BYTES_MAX;
 use rustix::system::sysinfo;
 
+pub use super::bounds::Bounds;
 use super::{api, connection, connection_limits, ledger, store, tcp};
 
 const MIB: u64 = 1 << 20;
@@ -23,19 +24,6 @@ pub enum MemoryClass {
     Medium,
     /// 4 GB and more.
     Large,
-}
-
-/// What a node of a class may hold.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Bounds {
-    /// Those of the core.
-    pub limits: Limits,
-    /// Connections that we dialled. The core asks for fewer: its dial list, that of the round before, and other jurors.
-    pub dialled: u32,
-    /// Bytes that may wait for all peers together.
-    pub sending_bytes: usize,
-    /// Size of the database's map to begin with: each time it grows, the database is opened again.
-    pub map_bytes: u64,
 }
 
 impl MemoryClass {

@@ -16,9 +16,8 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use super::event::PeerId;
-use super::event_context::EventContext;
+use super::event_context::{EventContext, Identity};
 use super::peers::{Peer, Peers, Target};
-use super::presence::{AHEAD_MS, Identity};
 use super::tables::{self, Reader, Table};
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
@@ -31,6 +30,7 @@ use crate::types::key::{PublicKey, Verifier};
 use crate::types::message::Message;
 use crate::types::network::Network;
 use crate::types::peer_record::{AddressMessage, BUCKETS, PeerRecord, RECORDS_MAX};
+use crate::types::watch::AHEAD_MS;
 
 /// The least time between two records of one member. Others ignore one that comes sooner, so nobody can keep all members busy
 /// with records of itself.

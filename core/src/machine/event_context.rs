@@ -4,6 +4,8 @@
 use super::event::Outbox;
 use super::tables::Overlay;
 use crate::types::clock::Now;
+use crate::types::key::{SecretKey, Verifier};
+use crate::types::network::Network;
 
 /// The state machines of the node read and write this during one event. It is passed to them as `ctx`.
 pub struct EventContext<'a> {
@@ -16,6 +18,9 @@ pub struct EventContext<'a> {
     /// How many signatures may still be verified.
     pub budget: SignatureBudget,
 }
+
+/// Our secret key, our network, and the verifier of signatures.
+pub type Identity<'a> = (&'a SecretKey, &'a Network, &'a Verifier);
 
 /// Signatures that one event verifies at most (`docs/protocol.md` §11). Verifying them takes a small board about 3 ms.
 pub const SIGNATURES_PER_EVENT_MAX: usize = 64;

@@ -22,13 +22,15 @@ use std::collections::BTreeMap;
 
 use super::event::PeerId;
 use super::event_context::EventContext;
+pub use super::event_context::Identity;
 use super::note::Note;
 use super::peers::Peers;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
-use crate::types::key::{PublicKey, SecretKey, Verifier};
+use crate::types::key::PublicKey;
 use crate::types::message::Message;
 use crate::types::network::Network;
+pub use crate::types::watch::AHEAD_MS;
 use crate::types::watch::{LifeSign, WatchMessage};
 
 /// How long a member may be without a connection until it is searched for.
@@ -48,8 +50,6 @@ const CHANGE_MS: u64 = 1_000;
 const CUT_OFF_MS: u64 = 2 * 60_000;
 /// If `tick` was not called for this long, the machine was suspended, or our process was stopped: normally events are much more frequent.
 const FROZEN_MS: u64 = 40_000;
-/// Whatever members say about each other is ignored if it is dated further than this ahead of our clock.
-pub const AHEAD_MS: u64 = 60_000;
 /// How many searches we take from one member in a minute, counting those that it passes on. Otherwise a hostile member could keep all
 /// others busy with life signs.
 const SEARCHES_MAX: u32 = 256;
@@ -57,9 +57,6 @@ const SEARCHES_MAX: u32 = 256;
 /// are no limit: a member can sign millions for the past.
 const NEWS_MAX: u32 = 12;
 const MINUTE_MS: u64 = 60_000;
-
-/// Our secret key, our network, and the verifier of signatures.
-pub type Identity<'a> = (&'a SecretKey, &'a Network, &'a Verifier);
 
 /// Which members are online. At the start nobody is missing yet.
 #[derive(Debug, Default)]

@@ -7,6 +7,9 @@ use super::contact::Contact;
 use super::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
 use super::network::Network;
 
+/// Whatever members say about each other is ignored if it is dated further than this ahead of our clock.
+pub const AHEAD_MS: u64 = 60_000;
+
 /// How many members a member can ask to write to its owner.
 pub const WATCHERS_MAX: usize = 3;
 

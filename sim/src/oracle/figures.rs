@@ -9,7 +9,7 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::member_test::Outcome;
 use hypernode_core::types::network::{Network, TestKind};
 
-use super::state::span;
+use super::span::span;
 use super::{Judged, Sealed};
 
 /// What everybody did on a chain. `seals` are those below its end, from genesis on; `after` are the members after it.

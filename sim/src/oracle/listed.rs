@@ -8,9 +8,8 @@ use hypernode_core::types::header::Header;
 use hypernode_core::types::network::Listed;
 use hypernode_core::types::point::SealRef;
 
-use super::seals::{Sealed, checkpoint_of};
-use super::state::state_after;
-use super::{Judged, Oracle};
+use super::state::{checkpoint_of, state_after};
+use super::{Judged, Oracle, Sealed};
 
 /// The listed checkpoint that brings voters.
 #[derive(Debug, Clone)]

@@ -6,16 +6,14 @@ use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::checkpoint::{Checkpoint, Registered, Voter};
 use hypernode_core::types::clock::Round;
-use hypernode_core::types::codec;
-use hypernode_core::types::hash::{BlockHash, Hash, hash};
-use hypernode_core::types::merkle;
+use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::network::Network;
-use hypernode_core::types::point::{Point, SealRef};
+use hypernode_core::types::point::SealRef;
 use hypernode_core::types::seal::{Quorum, Step};
 
 use super::Oracle;
 use super::listed::Listing;
-use super::state::{genesis_state, state_after};
+use super::state::{checkpoint_of, genesis_state, state_after};
 
 /// A seal that holds.
 #[derive(Debug, Clone)]
@@ -49,21 +47,6 @@ pub(super) fn genesis_seal(network: &Network) -> Sealed {
     let point = genesis(network);
     let checkpoint = checkpoint_of(&state, 0, point);
     Sealed { before: checkpoint.id(), checkpoint, state }
-}
-
-/// The checkpoint of a state after a block.
-pub(super) fn checkpoint_of(state: &SealedState, index: u64, point: Point) -> Checkpoint {
-    Checkpoint {
-        index,
-        round: state.round,
-        height: point.height,
-        block: point.hash,
-        history: state.history.root(),
-        state: hash("state", &[&codec::encode(state)]),
-        registry: merkle::root(state.registry.iter().map(Registered::leaf)),
-        signers: state.signers,
-        voters: hash("voters", &[&codec::encode(&state.voters)]),
-    }
 }
 
 impl Oracle {

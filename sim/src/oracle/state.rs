@@ -5,20 +5,22 @@ use std::net::Ipv4Addr;
 
 use hypernode_core::rules::sealed::{Commitment, Heard, Penalty, SealedState};
 use hypernode_core::types::address::Address;
-use hypernode_core::types::checkpoint::{Registered, Voter};
+use hypernode_core::types::checkpoint::{Checkpoint, Registered, Voter};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::codec;
 use hypernode_core::types::evidence::{Offence, OffenceKind};
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::merkle::GrowingTree;
+use hypernode_core::types::merkle::{self, GrowingTree};
 use hypernode_core::types::network::{Founder, Network, Source};
+use hypernode_core::types::point::Point;
 use hypernode_core::types::pow::PowAddress;
 use hypernode_core::types::tx::{Statement, TxKey};
 
 use super::decisions::{Decided, decided};
 use super::figures::figures;
 use super::records::writers;
+use super::span::span;
 use super::{Judged, Sealed};
 
 /// Rounds or seals for which evidence is good, and rounds that its penalty lasts.
@@ -159,16 +161,6 @@ fn is_in(blocks: &[&Judged], key: &PublicKey) -> bool {
     blocks.iter().any(|block| block.forger == *key || block.senders.contains(key))
 }
 
-/// The blocks after a seal, up to the next one.
-pub fn span<'a>(chain: &[&'a Judged], seals: &[&Sealed], at: usize) -> Vec<&'a Judged> {
-    let from = seals[at].checkpoint.height;
-    let to = seals.get(at + 1).map(|next| next.checkpoint.height);
-    let of = |block: &&&Judged| {
-        block.point.height > from && to.is_none_or(|to| block.point.height <= to)
-    };
-    chain.iter().filter(of).copied().collect()
-}
-
 /// Of each full seal, and of this one, the round of its first block; only of blocks after a round.
 fn full_seals(chain: &[&Judged], seals: &[&Sealed], after: Option<Round>) -> Vec<Round> {
     let mut full = Vec::new();
@@ -301,4 +293,19 @@ fn penalties(
     }
     last.retain(|_, last_round| *last_round > round);
     last.into_iter().map(|(address, last_round)| Penalty { address, last_round }).collect()
+}
+
+/// The checkpoint of a state after a block.
+pub(super) fn checkpoint_of(state: &SealedState, index: u64, point: Point) -> Checkpoint {
+    Checkpoint {
+        index,
+        round: state.round,
+        height: point.height,
+        block: point.hash,
+        history: state.history.root(),
+        state: hash("state", &[&codec::encode(state)]),
+        registry: merkle::root(state.registry.iter().map(Registered::leaf)),
+        signers: state.signers,
+        voters: hash("voters", &[&codec::encode(&state.voters)]),
+    }
 }

@@ -1,6 +1,6 @@
 //! What can be wrong with a configuration: where, which key, why, and what to do about it.
 
-use super::raw::{Key, Source};
+use super::key::{Key, Source};
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 

@@ -3,13 +3,13 @@
 
 use std::collections::BTreeMap;
 use std::ffi::OsString;
-use std::fmt;
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use toml::de::{DeTable, DeValue};
 
 use super::fault::Fault;
+pub use super::key::{Key, Source};
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::cli::file;
@@ -20,96 +20,6 @@ const FILE_MAX: u64 = 64 * 1024;
 const FILES_MAX: usize = 64;
 /// Before a key in the environment.
 pub const ENVIRONMENT: &str = "HYPERNODE_";
-
-/// A key of the configuration.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub enum Key {
-    Network,
-    Secret,
-    Listen,
-    Peers,
-    Public,
-    PortMapping,
-    LocalDiscovery,
-    Contact,
-    Line,
-    DataDir,
-    SignDir,
-    ApiSocket,
-    Ledger,
-    Memory,
-    MapSize,
-    Log,
-    LivesWith,
-}
-
-impl Key {
-    /// All of them, in the order of the documentation.
-    pub const ALL: [Key; 17] = [
-        Key::Network,
-        Key::Secret,
-        Key::Listen,
-        Key::Peers,
-        Key::Public,
-        Key::PortMapping,
-        Key::LocalDiscovery,
-        Key::Contact,
-        Key::Line,
-        Key::DataDir,
-        Key::SignDir,
-        Key::ApiSocket,
-        Key::Ledger,
-        Key::Memory,
-        Key::MapSize,
-        Key::Log,
-        Key::LivesWith,
-    ];
-
-    /// Its name in files; in the environment in capitals after `HYPERNODE_`.
-    pub fn name(self) -> &'static str {
-        match self {
-            Key::Network => "network",
-            Key::Secret => "key",
-            Key::Listen => "listen",
-            Key::Peers => "peers",
-            Key::Public => "public",
-            Key::PortMapping => "port_mapping",
-            Key::LocalDiscovery => "local_discovery",
-            Key::Contact => "contact",
-            Key::Line => "line",
-            Key::DataDir => "data_dir",
-            Key::SignDir => "sign_dir",
-            Key::ApiSocket => "api_socket",
-            Key::Ledger => "ledger",
-            Key::Memory => "memory",
-            Key::MapSize => "map_size",
-            Key::Log => "log",
-            Key::LivesWith => "lives_with",
-        }
-    }
-
-    fn of(name: &str) -> Option<Key> {
-        Key::ALL.into_iter().find(|key| key.name() == name)
-    }
-}
-
-/// Where a text was read.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Source {
-    Line(PathBuf, usize),
-    Environment(String),
-    Flag(&'static str),
-}
-
-impl fmt::Display for Source {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            Source::Line(file, line) => write!(f, "{}:{line}", file.display()),
-            Source::Environment(name) => f.write_str(name),
-            Source::Flag(name) => f.write_str(name),
-        }
-    }
-}
 
 /// A text and its source.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -123,7 +123,8 @@ impl DevnetFiles {
         write(&root.join(NETWORK_FILE), &text)?;
         let files = DevnetFiles::read(directory)?;
         if options.ledger {
-            mine::make(&root.join(LEDGER_FILE), &files.network, &files.nodes)?;
+            let nodes: Vec<_> = files.nodes.iter().map(|it| (it.endpoint, it.address)).collect();
+            mine::make(&root.join(LEDGER_FILE), &files.network, &nodes)?;
         }
         for (member, founder) in files.nodes.iter().zip(&files.network.founders) {
             sign_state::begin(&member.sign_dir(), &files.network, founder.public_key)?;

@@ -2,12 +2,13 @@
 
 use std::path::Path;
 
+use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{COIN, OrderKind, PowAddress};
 
-use super::files::Member;
 use crate::cli::failure::Failure;
 use crate::cli::output::note;
 use crate::cli::pow_ledger::{failure, order};
@@ -40,7 +41,7 @@ pub fn owner(network: &Network, number: usize) -> PowAddress {
 }
 
 /// Makes the ledger of a devnet: all its nodes are registered well before round 0.
-pub fn make(path: &Path, network: &Network, nodes: &[Member]) -> Result<(), Failure> {
+pub fn make(path: &Path, network: &Network, nodes: &[(Endpoint, Address)]) -> Result<(), Failure> {
     let begin = || -> Result<(), DummyError> {
         let mut at = Timestamp(network.clock.origin.0 - (BLOCKS_BEHIND + 4) * SPACING_MS);
         let mut ledger = DummyLedger::create(path, at)?;
@@ -59,8 +60,8 @@ pub fn make(path: &Path, network: &Network, nodes: &[Member]) -> Result<(), Fail
             })?;
         }
         mine(&mut ledger)?;
-        for (number, node) in nodes.iter().enumerate() {
-            let data = format!("{}:{}", node.endpoint, node.address);
+        for (number, (endpoint, address)) in nodes.iter().enumerate() {
+            let data = format!("{endpoint}:{address}");
             let sender = owner(network, number).to_string();
             ledger.send(&order(sender, OrderKind::Register, data))?;
         }

@@ -3,7 +3,8 @@
 use hypernode_core::types::clock::Round;
 
 use super::super::document::FiguresDocument;
-use super::route::{Answered, failed, numbers, ok, unreadable};
+use super::answer::{Answered, failed, ok, unreadable};
+use super::query::numbers;
 use super::{ApiContext, ApiError};
 
 /// The figures of some rounds: from the first sealed one to the last, if nothing else is asked for.

@@ -1,6 +1,5 @@
 //! What each path of the API answers.
 
-use std::collections::BTreeMap;
 use std::ops::Range;
 
 use hyper::StatusCode;
@@ -14,7 +13,6 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Parameter;
 use hypernode_core::types::record::is_topic;
 use hypernode_core::types::tx::Tx;
-use serde::Serialize;
 
 use super::super::document::{
     AccountDocument, BlockDocument, BlocksDocument, Document, FoundDocument, HaltDocument,
@@ -22,9 +20,9 @@ use super::super::document::{
     MempoolDocument, NewRecord, PeersDocument, ProofDocument, RecentDocument, RecordDocument,
     RecordsDocument, RoundDocument, SealDocument, StatusDocument, TxIdDocument, VoteOrder, verdict,
 };
-use super::super::engine::Failure;
-use super::super::store::StoreError;
-use super::{ApiContext, ApiError, Submission, figures, watch};
+use super::answer::{Answered, ask, failed, no_storage, ok, unreadable};
+use super::query::{count, no_query, number, numbers};
+use super::{ApiContext, ApiError, figures, watch};
 
 /// Headers in one answer, 300 KiB of them.
 const HEADERS_MAX: u64 = 512;
@@ -47,8 +45,6 @@ const LISTS: [&str; 7] = [
     "/v1/records",
     "/v1/proofs",
 ];
-
-pub(super) type Answered = Result<(StatusCode, Vec<u8>), ApiError>;
 
 /// The methods of a path, if there is such a path.
 pub fn method(path: &str) -> Option<&'static str> {
@@ -194,19 +190,6 @@ fn proof(context: &ApiContext, id: &str, query: &str) -> Answered {
         Some(proof) => ok("hypernode.proof/1", ProofDocument { proof: proof.to_text() }),
         None => Err(ApiError::not_found(format!("no sealed block {height} holds this message"))),
     }
-}
-
-/// Has the core do something, and waits until that is on disk.
-pub(super) async fn ask(context: &ApiContext, request: Request) -> Result<Answer, ApiError> {
-    let (sender, answer) = smol::channel::bounded(1);
-    // Both fail in the same way: nobody is there to take it, or to answer.
-    let sent = context.submissions.send(Submission { request, answer: sender }).await;
-    let answer = answer.recv().await;
-    answer.ok().filter(|_| sent.is_ok()).ok_or_else(no_storage)
-}
-
-pub(super) fn no_storage() -> ApiError {
-    ApiError::storage("the node lost its storage", "ask /v1/status, then try again")
 }
 
 fn members(context: &ApiContext) -> Answered {
@@ -431,58 +414,7 @@ fn heights(context: &ApiContext, query: &str, most: u64) -> Result<Range<u64>, A
     Ok(start..start.saturating_add(count))
 }
 
-pub(super) fn ok<T: Serialize>(schema: &'static str, body: T) -> Answered {
-    Ok((StatusCode::OK, Document::new(schema, body).to_json()))
-}
-
-pub(super) fn failed(failure: &Failure) -> ApiError {
-    ApiError::storage(failure.cause.clone(), failure.action)
-}
-
-pub(super) fn unreadable(error: StoreError) -> ApiError {
-    ApiError::storage(error.to_string(), error.action())
-}
-
-/// Digits only: `parse` alone takes a sign.
-fn number(text: &str) -> Option<u64> {
-    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
-}
-
 fn message_id(text: &str) -> Result<TxId, ApiError> {
     let bad = |_| ApiError::bad("bad_id", "the id of a message is 32 bytes in hex");
     hex::decode_array(text).map(|bytes| TxId(Hash(bytes))).map_err(bad)
-}
-
-fn no_query(query: &str) -> Result<(), ApiError> {
-    numbers(query, &[]).map(|_| ())
-}
-
-pub(super) fn numbers<'a>(
-    query: &'a str,
-    known: &[&'static str],
-) -> Result<BTreeMap<&'a str, u64>, ApiError> {
-    let mut found = BTreeMap::new();
-    for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        if !known.contains(&name) {
-            let known = match known {
-                [] => "there is none here".to_owned(),
-                known => format!("there are {}", known.join(", ")),
-            };
-            return Err(ApiError::bad("bad_query", format!("no parameter has this name: {known}")));
-        }
-        let value = number(value)
-            .ok_or_else(|| ApiError::bad("bad_query", format!("{name} is a whole number")))?;
-        if found.insert(name, value).is_some() {
-            return Err(ApiError::bad("bad_query", format!("{name} is there twice")));
-        }
-    }
-    Ok(found)
-}
-
-fn count(query: &BTreeMap<&str, u64>, name: &str, default: u64, max: u64) -> Result<u64, ApiError> {
-    match query.get(name).copied().unwrap_or(default) {
-        count if (1..=max).contains(&count) => Ok(count),
-        _ => Err(ApiError::bad("bad_query", format!("{name} is 1 to {max}"))),
-    }
 }

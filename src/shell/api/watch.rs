@@ -3,7 +3,7 @@
 use hypernode_core::machine::event::{Answer, Request};
 
 use super::super::document::{WatchDocument, WatchOrder};
-use super::route::{Answered, ask, failed, no_storage, ok};
+use super::answer::{Answered, ask, failed, no_storage, ok};
 use super::{ApiContext, ApiError};
 
 /// Who is away.

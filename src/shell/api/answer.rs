@@ -1,0 +1,37 @@
+//! What all routes answer with: a document, an error, or what the core says to a request.
+
+use hyper::StatusCode;
+use hypernode_core::machine::event::{Answer, Request};
+use serde::Serialize;
+
+use super::super::document::Document;
+use super::super::engine::Failure;
+use super::super::store::StoreError;
+use super::{ApiContext, ApiError, Submission};
+
+pub(super) type Answered = Result<(StatusCode, Vec<u8>), ApiError>;
+
+pub(super) fn ok<T: Serialize>(schema: &'static str, body: T) -> Answered {
+    Ok((StatusCode::OK, Document::new(schema, body).to_json()))
+}
+
+pub(super) fn failed(failure: &Failure) -> ApiError {
+    ApiError::storage(failure.cause.clone(), failure.action)
+}
+
+pub(super) fn unreadable(error: StoreError) -> ApiError {
+    ApiError::storage(error.to_string(), error.action())
+}
+
+/// Has the core do something, and waits until that is on disk.
+pub(super) async fn ask(context: &ApiContext, request: Request) -> Result<Answer, ApiError> {
+    let (sender, answer) = smol::channel::bounded(1);
+    // Both fail in the same way: nobody is there to take it, or to answer.
+    let sent = context.submissions.send(Submission { request, answer: sender }).await;
+    let answer = answer.recv().await;
+    answer.ok().filter(|_| sent.is_ok()).ok_or_else(no_storage)
+}
+
+pub(super) fn no_storage() -> ApiError {
+    ApiError::storage("the node lost its storage", "ask /v1/status, then try again")
+}
