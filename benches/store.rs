@@ -16,7 +16,7 @@ use std::time::Instant;
 use hypernode::shell::memory::MemoryClass;
 use hypernode::shell::sign_state_file::SignStateFile;
 use hypernode::shell::store::Store;
-use hypernode_core::machine::tables::{Batch, Table, height_key, point_key};
+use hypernode_core::contract::tables::{Batch, Table, height_key, point_key};
 use hypernode_core::types::clock::{Height, Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash, hash};
 use hypernode_core::types::key::PublicKey;

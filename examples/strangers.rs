@@ -13,7 +13,7 @@ use std::time::{Duration, Instant};
 use hypernode::shell::clock::SystemClock;
 use hypernode::shell::memory::MemoryClass;
 use hypernode::shell::tcp::Tcp;
-use hypernode_core::machine::event::{Event, PeerId};
+use hypernode_core::contract::event::{Event, PeerId};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::{SecretKey, Verifier};
 use hypernode_core::types::message::{Hello, Message};

@@ -15,8 +15,8 @@ use heed::EnvOpenOptions;
 use hypernode::shell::memory::MemoryClass;
 use hypernode::shell::sign_state_file::SignStateFile;
 use hypernode::shell::store::Store;
-use hypernode_core::machine::limits::Limits;
-use hypernode_core::machine::tables::{
+use hypernode_core::contract::limits::Limits;
+use hypernode_core::contract::tables::{
     Batch, MainRecord, StoredHeader, Table, height_key, point_key,
 };
 use hypernode_core::node::{Node, Setup};

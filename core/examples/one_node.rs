@@ -11,9 +11,9 @@ use std::collections::BTreeMap;
 use std::net::Ipv4Addr;
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Effect, Event};
-use hypernode_core::machine::limits::Limits;
-use hypernode_core::machine::tables::{Reader, Table};
+use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::limits::Limits;
+use hypernode_core::contract::tables::{Reader, Table};
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::{Monotonic, Now};
 use hypernode_core::types::endpoint::Endpoint;

@@ -11,6 +11,9 @@ pub mod types;
 /// The rules that every node computes alike.
 pub mod rules;
 
+/// The contract between the core and whoever drives it.
+pub mod contract;
+
 /// State machines: mempool, peers, relay, sync, and the contract with whoever drives them.
 pub mod machine;
 

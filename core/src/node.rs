@@ -37,6 +37,10 @@ mod writing;
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
+use crate::contract::event::{Answer, Effect, Event, Outbox, PeerId, Request};
+use crate::contract::event_context::{EventContext, SignatureBudget};
+use crate::contract::note::ClockDistrust;
+use crate::contract::tables::{Overlay, Reader};
 use crate::machine::address_book::AddressBook;
 use crate::machine::ballot::BallotKeeper;
 use crate::machine::certificates::Certificates;
@@ -45,15 +49,12 @@ use crate::machine::conflicting_certificates::ConflictKeeper;
 use crate::machine::consensus::Consensus;
 use crate::machine::double_sign::DoubleSignProtection;
 use crate::machine::duty::{self, DutyKeeper};
-use crate::machine::event::{Answer, Effect, Event, Outbox, PeerId, Request};
-use crate::machine::event_context::{EventContext, SignatureBudget};
 use crate::machine::evidence::EvidenceKeeper;
 use crate::machine::halt::Halt;
 use crate::machine::join_requests::JoinRequests;
 use crate::machine::ledger::LedgerFollower;
 use crate::machine::member_tests::MemberTests;
 use crate::machine::mempool::Mempool;
-use crate::machine::note::ClockDistrust;
 use crate::machine::own_records::OwnRecords;
 use crate::machine::peers::Peers;
 use crate::machine::presence::Presence;
@@ -61,7 +62,6 @@ use crate::machine::reachability::Reachability;
 use crate::machine::relay::Relay;
 use crate::machine::serve::RequestQueue;
 use crate::machine::sync::{self, Sync};
-use crate::machine::tables::{Overlay, Reader};
 use crate::machine::timekeeper::Timekeeper;
 use crate::machine::watchers::Watchers;
 use crate::rules::plan::Plans;
@@ -204,7 +204,7 @@ impl Node {
         Ok(node)
     }
 
-    /// Takes in one event. The caller carries out the effects in their order (`machine/event.rs`).
+    /// Takes in one event. The caller carries out the effects in their order (`contract/event.rs`).
     pub fn handle(&mut self, now: Now, event: Event, db: &dyn Reader) -> Vec<Effect> {
         let (db, out, budget) = (Overlay::new(db), Outbox::default(), SignatureBudget::default());
         let mut ctx = EventContext { now, db, out, budget };

@@ -13,7 +13,7 @@ use std::time::Duration;
 
 use hypernode::shell::ledger::LedgerFile;
 use hypernode_core::machine::ledger::LedgerFollower;
-use hypernode_core::machine::ledger_news::LedgerNews;
+use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::rules::registry::{Registry, Scope, Undo};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::network::Network;

@@ -9,8 +9,8 @@ mod voting;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Effect, Event, PeerId};
-use hypernode_core::machine::tables::{self, Batch, Table};
+use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::contract::tables::{self, Batch, Table};
 use hypernode_core::types::block::Block;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::{BlockHash, Hash, TxId};

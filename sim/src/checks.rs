@@ -12,11 +12,11 @@ mod votes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Answer, StopReason};
-use hypernode_core::machine::limits::Limits;
-use hypernode_core::machine::note::{MissReason, Note, Ruling};
-use hypernode_core::machine::status::Status;
-use hypernode_core::machine::tables::{self, Reader};
+use hypernode_core::contract::event::{Answer, StopReason};
+use hypernode_core::contract::limits::Limits;
+use hypernode_core::contract::note::{MissReason, Note, Ruling};
+use hypernode_core::contract::status::Status;
+use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::clock::{Round, Slot};

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
-use hypernode_core::machine::tables::{self, Batch, Reader, Table};
+use hypernode_core::contract::tables::{self, Batch, Reader, Table};
 use hypernode_core::types::seal::Quorum;
 use hypernode_core::types::sign::{ProtectionState, SignRecord, SignState};
 

@@ -1,6 +1,6 @@
 //! Blocks and messages that no honest host makes.
 
-use hypernode_core::machine::tables;
+use hypernode_core::contract::tables;
 use hypernode_core::types::block::{Block, messages_root};
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::hash::{Hash, TxId};

@@ -2,9 +2,9 @@
 
 use std::rc::Rc;
 
-use hypernode_core::machine::event::Effect;
-use hypernode_core::machine::note::Note;
-use hypernode_core::machine::tables::{self, Table};
+use hypernode_core::contract::event::Effect;
+use hypernode_core::contract::note::Note;
+use hypernode_core::contract::tables::{self, Table};
 use hypernode_core::node::Node;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::types::checkpoint::Checkpoint;

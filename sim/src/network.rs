@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use hypernode_core::machine::event::PeerId;
+use hypernode_core::contract::event::PeerId;
 use hypernode_core::types::message::Message;
 use hypernode_core::types::rng::Rng;
 

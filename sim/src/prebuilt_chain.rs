@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_core::machine::tables::{self, Batch, MainRecord, StoredHeader, Table};
+use hypernode_core::contract::tables::{self, Batch, MainRecord, StoredHeader, Table};
 use hypernode_core::rules::state::ChainState;
 use hypernode_core::rules::validity::{IdentifiedTx, Parent};
 use hypernode_core::types::block::{Block, genesis};

@@ -4,7 +4,7 @@
 //! thing, at the moment that the scenario is about. An event observer sees what every host receives and does, and changes
 //! nothing.
 
-use hypernode_core::machine::event::{Effect, Event, PeerId};
+use hypernode_core::contract::event::{Effect, Event, PeerId};
 
 use super::host_view::HostView;
 

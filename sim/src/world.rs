@@ -15,10 +15,10 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use hypernode_core::machine::discovery::{DialFailure, Discovery};
-use hypernode_core::machine::event::{Event, Fault as Breach, PeerId, RequestId};
-use hypernode_core::machine::limits::Limits;
-use hypernode_core::machine::status::Status;
+use hypernode_core::contract::discovery::{DialFailure, Discovery};
+use hypernode_core::contract::event::{Event, Fault as Breach, PeerId, RequestId};
+use hypernode_core::contract::limits::Limits;
+use hypernode_core::contract::status::Status;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;

@@ -2,7 +2,7 @@
 
 use std::path::{Path, PathBuf};
 
-use hypernode_core::machine::status::Status;
+use hypernode_core::contract::status::Status;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
 use serde::de::DeserializeOwned;

@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::machine::tables;
+use hypernode_core::contract::tables;
 use hypernode_core::types::hash::Hash;
 use serde::Serialize;
 

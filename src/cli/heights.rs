@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::machine::status::PeerStatus;
+use hypernode_core::contract::status::PeerStatus;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
 use serde::Serialize;

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::machine::status::{BannedPeer, EndedPeer, UnreachedMember};
+use hypernode_core::contract::status::{BannedPeer, EndedPeer, UnreachedMember};
 
 use super::api::Api;
 use super::duration::words;

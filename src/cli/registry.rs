@@ -3,7 +3,7 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::machine::ledger_news::LedgerFault;
+use hypernode_core::contract::ledger_news::LedgerFault;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::pow::PowAddress;

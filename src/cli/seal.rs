@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::machine::status::OpenSeal;
+use hypernode_core::contract::status::OpenSeal;
 use hypernode_core::types::name::{Name, title};
 
 use super::api::Api;

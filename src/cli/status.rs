@@ -3,12 +3,12 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::machine::health::{Health, Verdict};
-use hypernode_core::machine::note::Ruling;
-use hypernode_core::machine::status::{
+use hypernode_core::contract::note::Ruling;
+use hypernode_core::contract::status::{
     ClockStatus, ConflictStatus, Duties, EvidenceStatus, PeerCounts, SealStatus, Status as Report,
     SyncStatus,
 };
+use hypernode_core::machine::health::{Health, Verdict};
 use hypernode_core::types::name::title;
 
 use super::api::{self, Api};

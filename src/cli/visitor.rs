@@ -4,7 +4,7 @@ use std::net::ToSocketAddrs;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode_core::machine::event::{Event, PeerId};
+use hypernode_core::contract::event::{Event, PeerId};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostPort;

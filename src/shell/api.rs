@@ -20,7 +20,7 @@ use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
-use hypernode_core::machine::event::{self as core, Answer};
+use hypernode_core::contract::event::{self as core, Answer};
 use hypernode_core::types::clock::Monotonic;
 use rustix::fs::Mode;
 use rustix::net::{self, AddressFamily, SocketAddrUnix, SocketFlags, SocketType};

@@ -1,6 +1,6 @@
 //! How much a node may hold. `memory` chooses it by the machine, and adds it up.
 
-use hypernode_core::machine::limits::Limits;
+use hypernode_core::contract::limits::Limits;
 
 /// What a node of a class may hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_net::TcpStream;
-use hypernode_core::machine::event::{Fault, PeerId};
+use hypernode_core::contract::event::{Fault, PeerId};
 use hypernode_core::types::message::{Message, QUORUM_BYTES_MAX};
 use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;

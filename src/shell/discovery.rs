@@ -13,7 +13,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode_core::machine::discovery::{Discovery, Mapping, Uplink};
+use hypernode_core::contract::discovery::{Discovery, Mapping, Uplink};
 use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostName;

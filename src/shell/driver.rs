@@ -9,7 +9,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode_core::machine::event::{Answer, Event, RequestId, StopReason};
+use hypernode_core::contract::event::{Answer, Event, RequestId, StopReason};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;

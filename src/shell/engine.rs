@@ -8,11 +8,11 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Answer, Effect, Event, PeerId, RequestId, StopReason};
-use hypernode_core::machine::limits::Limits;
-use hypernode_core::machine::note::Note;
-use hypernode_core::machine::status::Status;
-use hypernode_core::machine::tables::Reader;
+use hypernode_core::contract::event::{Answer, Effect, Event, PeerId, RequestId, StopReason};
+use hypernode_core::contract::limits::Limits;
+use hypernode_core::contract::note::Note;
+use hypernode_core::contract::status::Status;
+use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, OpenError, Setup};
 use hypernode_core::rules::names::Names;

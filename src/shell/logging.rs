@@ -4,7 +4,7 @@
 use std::io::{self, Write};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
-use hypernode_core::machine::note::{Note, Ruling};
+use hypernode_core::contract::note::{Note, Ruling};
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::evidence::Offence;

@@ -1,4 +1,4 @@
-//! The database: LMDB behind [`Reader`](hypernode_core::machine::tables::Reader), one atomic write per event
+//! The database: LMDB behind [`Reader`](hypernode_core::contract::tables::Reader), one atomic write per event
 //! (`docs/protocol.md` §13).
 //!
 //! Invariants: [`Store::persist`] returns when the batch is on disk, whole; a failed one leaves nothing of it. LMDB runs
@@ -21,7 +21,7 @@ use std::path::{Path, PathBuf};
 
 use heed::types::Bytes;
 use heed::{Database, Env, EnvOpenOptions, MdbError, PutFlags, RwTxn, WithoutTls};
-use hypernode_core::machine::tables::Batch;
+use hypernode_core::contract::tables::Batch;
 use hypernode_core::types::hash::Hash;
 
 pub use self::error::StoreError;
@@ -341,7 +341,7 @@ impl OpenStore {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_core::machine::tables::Table;
+    use hypernode_core::contract::tables::Table;
 
     use super::*;
 

@@ -11,8 +11,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_net::{TcpListener, TcpStream};
-use hypernode_core::machine::discovery::DialFailure;
-use hypernode_core::machine::event::{Event, Fault, PeerId};
+use hypernode_core::contract::discovery::DialFailure;
+use hypernode_core::contract::event::{Event, Fault, PeerId};
 use hypernode_core::machine::peers::MemberAddresses;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;

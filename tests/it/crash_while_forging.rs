@@ -16,8 +16,8 @@ use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
 use hypernode::shell::sign_state_file::SignStateFile;
-use hypernode_core::machine::note::MissReason;
-use hypernode_core::machine::status::Status;
+use hypernode_core::contract::note::MissReason;
+use hypernode_core::contract::status::Status;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::sign::{BlockRecord, SignRecord};

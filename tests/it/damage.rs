@@ -12,8 +12,8 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::Path;
 
 use hypernode::shell::store::{Depth, Flaw, Store, inspect};
-use hypernode_core::machine::note::MissReason;
-use hypernode_core::machine::tables::{
+use hypernode_core::contract::note::MissReason;
+use hypernode_core::contract::tables::{
     Batch, DutyRecord, MainRecord, Overlay, Reader, StoredHeader, StoredSeal, Table, duty_key,
     evidence_key, height_key, index_key, point_key, pool_key,
 };
@@ -307,7 +307,7 @@ fn last_hash(dir: &Path, sample: &Sample) -> hypernode_core::types::hash::BlockH
     let store = Store::open(dir, sample.network.id(), MAP).unwrap();
     let reader = store.reader();
     let (_, value) = reader.last(Table::Main).unwrap();
-    let record: MainRecord = hypernode_core::machine::tables::parse(&value).unwrap();
+    let record: MainRecord = hypernode_core::contract::tables::parse(&value).unwrap();
     record.hash
 }
 

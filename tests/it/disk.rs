@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
-use hypernode_core::machine::tables::{Batch, Reader, Table};
+use hypernode_core::contract::tables::{Batch, Reader, Table};
 
 /// Records by table and key.
 pub type Content = BTreeMap<(Table, Vec<u8>), Vec<u8>>;

@@ -7,8 +7,8 @@ use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
 use hypernode::shell::store::Store;
+use hypernode_core::contract::tables::{Batch, Table};
 use hypernode_core::machine::halt::{HaltReason, HaltRecord};
-use hypernode_core::machine::tables::{Batch, Table};
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
 use hypernode_core::types::clock::{Height, Round, Timestamp};
 use hypernode_core::types::codec;
@@ -152,7 +152,7 @@ fn unreadable_halt_record_can_be_cleared() {
     assert!(good(dir.path(), &["clear"]).contains("nothing to clear"));
     let store = store(dir.path());
     let reader = store.reader();
-    let left = hypernode_core::machine::tables::Reader::get(&reader, Table::Halt, b"halt");
+    let left = hypernode_core::contract::tables::Reader::get(&reader, Table::Halt, b"halt");
     assert_eq!(left, None);
     reader.finish().unwrap();
 }

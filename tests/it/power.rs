@@ -13,7 +13,7 @@ use std::process::Command;
 
 use hypernode::shell::sign_state_file::{SignStateError, SignStateFile};
 use hypernode::shell::store::Store;
-use hypernode_core::machine::tables::{Batch, Table};
+use hypernode_core::contract::tables::{Batch, Table};
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::PublicKey;

@@ -8,7 +8,7 @@ use std::path::Path;
 
 use hypernode::shell::sign_state_file::SignStateFile;
 use hypernode::shell::store::{Depth, FORMAT, Store, StoreError, inspect};
-use hypernode_core::machine::tables::{Batch, Overlay, Reader, Table};
+use hypernode_core::contract::tables::{Batch, Overlay, Reader, Table};
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::PublicKey;

@@ -15,7 +15,7 @@ use hypernode::shell::crash;
 use hypernode::shell::document::{PeersDocument, RecentDocument, StatusDocument};
 use hypernode::shell::engine::RecentBlock;
 use hypernode::shell::sign_state_file::SignStateFile;
-use hypernode_core::machine::status::{Duty, Status};
+use hypernode_core::contract::status::{Duty, Status};
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::codec;
 use hypernode_core::types::hex;

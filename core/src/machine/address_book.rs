@@ -15,10 +15,10 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use super::event::PeerId;
-use super::event_context::{EventContext, Identity};
 use super::peers::{Peer, Peers, Target};
-use super::tables::{self, Reader, Table};
+use crate::contract::event::PeerId;
+use crate::contract::event_context::{EventContext, Identity};
+use crate::contract::tables::{self, Reader, Table};
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;

@@ -8,8 +8,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::event_context::EventContext;
-use super::tables::{self, Reader, Table};
+use crate::contract::event_context::EventContext;
+use crate::contract::tables::{self, Reader, Table};
 use crate::rules::decisions::{Choice, is_fresh};
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::{Anchor, SealedState};

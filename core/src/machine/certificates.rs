@@ -21,9 +21,9 @@ mod tests;
 use std::fmt;
 use std::rc::Rc;
 
-use super::event_context::EventContext;
-use super::note::Ruling;
-use super::tables::{self, Overlay, Reader, StoredSeal, Table};
+use crate::contract::event_context::EventContext;
+use crate::contract::note::Ruling;
+use crate::contract::tables::{self, Overlay, Reader, StoredSeal, Table};
 use crate::rules::quorum::{Electorate, QuorumError};
 use crate::rules::sealed::Anchor;
 use crate::types::block::genesis;

@@ -36,7 +36,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
-use super::tables::{self, Overlay, Reader, Table};
+use crate::contract::tables::{self, Overlay, Reader, Table};
 use crate::rules::chain::ChainWeight;
 use crate::rules::plan::Plans;
 use crate::rules::refusal::Refusal;

@@ -10,10 +10,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::event_context::EventContext;
-use super::note::Ruling;
-use super::status::ConflictStatus;
-use super::tables::{self, Reader, Table};
+use crate::contract::event_context::EventContext;
+use crate::contract::note::Ruling;
+use crate::contract::status::ConflictStatus;
+use crate::contract::tables::{self, Reader, Table};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Timestamp;
 use crate::types::seal::Quorum;

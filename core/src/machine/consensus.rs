@@ -39,12 +39,12 @@ use std::rc::Rc;
 
 use super::certificates::Certificates;
 use super::chain::Chain;
-use super::event::PeerId;
-use super::event_context::{Consumer, EventContext};
 use super::ledger::LedgerFollower;
 use super::peers::Peers;
-use super::status::{RegistryMismatch, SealStatus};
-use super::tables::{self, Reader, Table};
+use crate::contract::event::PeerId;
+use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::status::{RegistryMismatch, SealStatus};
+use crate::contract::tables::{self, Reader, Table};
 use crate::rules::names::Names;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{Monotonic, Now};

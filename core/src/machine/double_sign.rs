@@ -31,11 +31,11 @@ mod tests;
 
 use std::rc::Rc;
 
-use super::event::StopReason;
-use super::event_context::{Consumer, EventContext, SIGNATURES_PER_EVENT_MAX};
-use super::note::{ForeignSignature, Note};
-use super::status::{SignProtection, SignStatus};
-use super::tables::Reader;
+use crate::contract::event::StopReason;
+use crate::contract::event_context::{Consumer, EventContext, SIGNATURES_PER_EVENT_MAX};
+use crate::contract::note::{ForeignSignature, Note};
+use crate::contract::status::{SignProtection, SignStatus};
+use crate::contract::tables::Reader;
 use crate::rules::quorum::Electorate;
 use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::header::SignedHeader;

@@ -23,13 +23,13 @@ mod tests;
 use std::collections::VecDeque;
 
 use super::chain::Chain;
-use super::event_context::EventContext;
 use super::evidence::EvidenceKeeper;
 use super::mempool::Mempool;
-use super::note::{ClockDistrust, MissReason, Note};
 use super::peers::Peers;
-use super::status::{Duties, Duty, NextDuty};
-use super::tables::{self, DutyRecord, Reader, Table};
+use crate::contract::event_context::EventContext;
+use crate::contract::note::{ClockDistrust, MissReason, Note};
+use crate::contract::status::{Duties, Duty, NextDuty};
+use crate::contract::tables::{self, DutyRecord, Reader, Table};
 use crate::rules::quorum::is_two_thirds;
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::SealedState;

@@ -8,9 +8,9 @@
 
 use std::collections::BTreeMap;
 
-use super::event_context::EventContext;
-use super::status::EvidenceStatus;
-use super::tables::{self, Reader, Table};
+use crate::contract::event_context::EventContext;
+use crate::contract::status::EvidenceStatus;
+use crate::contract::tables::{self, Reader, Table};
 use crate::rules::names::Names;
 use crate::rules::state::{ChainState, may_be_proven};
 use crate::types::clock::Round;

@@ -11,10 +11,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::event_context::EventContext;
-use super::note::Note;
-use super::status::HaltStatus;
-use super::tables::{self, Batch, Reader, Table};
+use crate::contract::event_context::EventContext;
+use crate::contract::note::Note;
+use crate::contract::status::HaltStatus;
+use crate::contract::tables::{self, Batch, Reader, Table};
 use crate::rules::refusal::Refusal;
 use crate::types::checkpoint::{Checkpoint, Voter};
 use crate::types::clock::Timestamp;
@@ -162,7 +162,7 @@ impl fmt::Display for HaltReason {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::event::Effect;
+    use crate::contract::event::Effect;
     use crate::machine::fixture::{self, Disk};
     use crate::types::checkpoint::REGISTRY_MAX;
     use crate::types::clock::{Height, Round};

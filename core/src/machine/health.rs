@@ -16,8 +16,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::note::ClockDistrust;
-use super::status::{OpenSeal, Status};
+use crate::contract::note::ClockDistrust;
+use crate::contract::status::{OpenSeal, Status};
 use crate::types::clock::words;
 use crate::types::name::title;
 use crate::types::sign::UnprovenReason;

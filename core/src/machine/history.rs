@@ -4,7 +4,7 @@
 //! a million others, one needs the roots of the parts beside it. To hash a million blocks for that would hold up the node for seconds.
 //! So the roots of all full parts are stored as soon as their last block has joined the best chain: one for each block on average.
 
-use super::tables::{self, Overlay, Reader, Table};
+use crate::contract::tables::{self, Overlay, Reader, Table};
 use crate::types::clock::Height;
 use crate::types::hash::Hash;
 use crate::types::merkle::{Inclusion, join, left_part};

@@ -12,10 +12,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::event_context::EventContext;
-use super::note::Note;
 use super::peers::{Peer, Peers};
-use super::tables::{self, Overlay, Reader, Table};
+use crate::contract::event_context::EventContext;
+use crate::contract::note::Note;
+use crate::contract::tables::{self, Overlay, Reader, Table};
 use crate::rules::sealed::SealedState;
 use crate::types::clock::Timestamp;
 use crate::types::hash::Hash;

@@ -23,7 +23,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
-use super::ledger_news::{LedgerFault, LedgerNews};
+use crate::contract::ledger_news::{LedgerFault, LedgerNews};
 use crate::rules::registry::{Applied, Change, Registry, Scope, Undo, sealable};
 use crate::rules::registry_cutoff::RegistryCutoff;
 use crate::types::checkpoint::Registered;

@@ -16,8 +16,8 @@ mod waiting_records;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use crate::machine::limits::Limits;
-use crate::machine::status::{PoolEntry, PoolStatus};
+use crate::contract::limits::Limits;
+use crate::contract::status::{PoolEntry, PoolStatus};
 use crate::rules::names::Names;
 use crate::rules::refusal::Refusal;
 use crate::rules::state::ChainState;

@@ -15,9 +15,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::event::{WriteOrder, WriteRefusal};
-use super::event_context::EventContext;
-use super::tables::{self, Reader, Table};
+use crate::contract::event::{WriteOrder, WriteRefusal};
+use crate::contract::event_context::EventContext;
+use crate::contract::tables::{self, Reader, Table};
 use crate::types::clock::{DAY_MS, Height, Round, Timestamp};
 use crate::types::codec;
 use crate::types::hash::{Hash, hash};

@@ -22,11 +22,11 @@ mod tests;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use super::event::{Fault, PeerId};
-use super::event_context::EventContext;
-use super::limits::Limits;
-use super::note::Note;
-use super::status::BannedPeer;
+use crate::contract::event::{Fault, PeerId};
+use crate::contract::event_context::EventContext;
+use crate::contract::limits::Limits;
+use crate::contract::note::Note;
+use crate::contract::status::BannedPeer;
 use crate::rules::names::Names;
 use crate::rules::plan::Plan;
 use crate::rules::sealed::{Anchor, SealedState};

@@ -2,7 +2,7 @@
 
 use super::certificates::voters_after;
 use super::history;
-use super::tables::{self, Reader};
+use crate::contract::tables::{self, Reader};
 use crate::rules::proof::{Membership, Proof, Root, SignedSeal, Trusted};
 use crate::rules::sealed::Anchor;
 use crate::types::block::message_leaf;

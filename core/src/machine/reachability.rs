@@ -27,11 +27,11 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 
 use super::address_book::AddressBook;
-use super::discovery::{Mapping, Uplink};
-use super::event::PeerId;
-use super::event_context::EventContext;
 use super::peers::{Peer, Peers};
-use super::status::{PortStatus, WrongName};
+use crate::contract::discovery::{Mapping, Uplink};
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::status::{PortStatus, WrongName};
 use crate::types::clock::Timestamp;
 use crate::types::endpoint::{Endpoint, Family, is_public};
 use crate::types::host_port::{HostName, HostPort};

@@ -18,10 +18,10 @@ mod tests;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
-use super::event::PeerId;
-use super::event_context::EventContext;
 use super::mempool::Mempool;
 use super::peers::Peers;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
 use crate::rules::refusal::Refusal;
 use crate::types::block::BODY_BYTES_MAX;
 use crate::types::clock::Monotonic;

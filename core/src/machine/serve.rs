@@ -3,9 +3,9 @@
 mod queue;
 
 use super::chain::Chain;
-use super::event::PeerId;
-use super::event_context::EventContext;
-use super::tables::{self, Reader, StoredSeal, Table};
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::tables::{self, Reader, StoredSeal, Table};
 use crate::types::block::BODY_BYTES_MAX;
 use crate::types::codec;
 use crate::types::message::{ANCESTORS_MAX, Message, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES};

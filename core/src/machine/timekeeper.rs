@@ -9,7 +9,7 @@
 //! Peers can only forbid: when our clock is ahead of more than half of the dial list, nothing is signed. So a minority of
 //! liars cannot stop us, and no peer can make us sign.
 
-use crate::machine::note::{ClockDistrust, Note};
+use crate::contract::note::{ClockDistrust, Note};
 use crate::types::clock::{Monotonic, Now, Timestamp};
 use crate::types::network::{ClockSource, Network};
 use crate::types::sign::SignState;

@@ -9,11 +9,11 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::Node;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::note::Note;
 use crate::machine::chain::{Change, HeaderVerdict};
 use crate::machine::duty::Forged;
-use crate::machine::event::PeerId;
-use crate::machine::event_context::{Consumer, EventContext};
-use crate::machine::note::Note;
 use crate::machine::peers::Peer;
 use crate::rules::refusal::Refusal;
 use crate::rules::validity::FUTURE_MS;

@@ -6,14 +6,14 @@
 //! the node halts (`look_for_halt`).
 
 use super::Node;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::note::{Note, Ruling};
+use crate::contract::tables;
 use crate::machine::certificates::{Checked, Conflict};
 use crate::machine::chain::{Breach, Discarded};
 use crate::machine::conflicting_certificates::ConflictingCertificate;
-use crate::machine::event::PeerId;
-use crate::machine::event_context::EventContext;
 use crate::machine::halt::HaltReason;
-use crate::machine::note::{Note, Ruling};
-use crate::machine::tables;
 use crate::types::evidence::Evidence;
 use crate::types::message::ByeReason;
 use crate::types::seal::{Quorum, Seal, Step, Vote};

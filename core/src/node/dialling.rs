@@ -4,9 +4,9 @@
 use std::net::IpAddr;
 
 use super::Node;
-use crate::machine::discovery::Discovery;
-use crate::machine::event::PeerId;
-use crate::machine::event_context::EventContext;
+use crate::contract::discovery::Discovery;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
 use crate::machine::peers::{Peer, Target};
 use crate::rules::plan::dial_list;
 use crate::rules::sealed::SealedState;

@@ -4,12 +4,12 @@
 //! send, in certificates, and at the start in the database. It knows the voters, whom certificates name only by position.
 
 use super::Node;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::note::MissReason;
+use crate::contract::tables::{self, Reader, Table};
 use crate::machine::double_sign::{ListeningInputs, SignatureCheck};
-use crate::machine::event::PeerId;
-use crate::machine::event_context::EventContext;
 use crate::machine::halt::{HaltReason, HaltRecord};
-use crate::machine::note::MissReason;
-use crate::machine::tables::{self, Reader, Table};
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Voter;
 use crate::types::clock::Round;

@@ -4,12 +4,12 @@
 use std::rc::Rc;
 
 use super::{Node, Setup};
-use crate::machine::discovery::DialFailure;
-use crate::machine::event::{Effect, Event, Fault, PeerId, Request, RequestId};
-use crate::machine::event_context::SIGNATURES_PER_EVENT_MAX;
+use crate::contract::discovery::DialFailure;
+use crate::contract::event::{Effect, Event, Fault, PeerId, Request, RequestId};
+use crate::contract::event_context::SIGNATURES_PER_EVENT_MAX;
+use crate::contract::limits::Limits;
+use crate::contract::tables;
 use crate::machine::fixture::{self, ChainBuilder, Disk};
-use crate::machine::limits::Limits;
-use crate::machine::tables;
 use crate::types::block::{Block, messages_root};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};

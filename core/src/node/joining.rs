@@ -1,8 +1,8 @@
 //! Lets people in who are no members yet: makes invitations for our operator, and takes requests to join (`docs/protocol.md` §5).
 
 use super::Node;
-use crate::machine::event::PeerId;
-use crate::machine::event_context::EventContext;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
 use crate::machine::join_requests::Invited;
 use crate::types::clock::Now;
 use crate::types::decision::Decision;

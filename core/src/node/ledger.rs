@@ -1,10 +1,10 @@
 //! The PoW ledger on its way through the node.
 
 use super::Node;
-use crate::machine::event_context::EventContext;
+use crate::contract::event_context::EventContext;
+use crate::contract::ledger_news::LedgerNews;
+use crate::contract::note::Note;
 use crate::machine::ledger::LedgerFollower;
-use crate::machine::ledger_news::LedgerNews;
-use crate::machine::note::Note;
 
 impl Node {
     /// The reader of the ledger has found something.

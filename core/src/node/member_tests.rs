@@ -1,8 +1,8 @@
 //! Connects the tests between members (`machine/member_tests.rs`) with peers, chain and mempool.
 
 use super::Node;
-use crate::machine::event::PeerId;
-use crate::machine::event_context::EventContext;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
 use crate::machine::member_tests::LocalData;
 use crate::types::clock::Round;
 use crate::types::member_test::TestMessage;

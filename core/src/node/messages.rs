@@ -2,10 +2,10 @@
 //! heartbeat.
 
 use super::Node;
-use crate::machine::event::PeerId;
-use crate::machine::event_context::{Consumer, EventContext};
-use crate::machine::note::Note;
-use crate::machine::tables::{self, Reader, Table};
+use crate::contract::event::PeerId;
+use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::note::Note;
+use crate::contract::tables::{self, Reader, Table};
 use crate::rules::beacon::{COMMITMENT_ROUNDS, commitment_to};
 use crate::rules::refusal::Refusal;
 use crate::types::clock::{Now, Round};

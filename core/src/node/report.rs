@@ -3,15 +3,15 @@
 use std::rc::Rc;
 
 use super::Node;
-use crate::machine::duty;
-use crate::machine::event::PeerId;
-use crate::machine::peers::MemberAddresses;
-use crate::machine::proofs;
-use crate::machine::status::{
+use crate::contract::event::PeerId;
+use crate::contract::status::{
     BannedPeer, ClockStatus, EndedPeer, PeerCounts, PeerStatus, PoolEntry, Status, TipStatus,
     UnreachedMember, UpdateStatus,
 };
-use crate::machine::tables::Reader;
+use crate::contract::tables::Reader;
+use crate::machine::duty;
+use crate::machine::peers::MemberAddresses;
+use crate::machine::proofs;
 use crate::rules::decisions::{self, Ballots};
 use crate::rules::names::Names;
 use crate::rules::plan::Plan;

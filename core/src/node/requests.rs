@@ -2,8 +2,8 @@
 //! charged what the answer has cost.
 
 use super::Node;
-use crate::machine::event::PeerId;
-use crate::machine::event_context::EventContext;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
 use crate::machine::serve;
 use crate::types::message::Message;
 

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::rc::Rc;
 
-use crate::machine::limits::Limits;
+use crate::contract::limits::Limits;
 use crate::types::clock::Timestamp;
 use crate::types::contact::Contact;
 use crate::types::endpoint::Endpoint;

@@ -17,7 +17,7 @@
 use std::collections::VecDeque;
 
 use super::Node;
-use crate::machine::event::Effect;
+use crate::contract::event::Effect;
 use crate::types::clock::Monotonic;
 
 /// Pause before a node is opened again. It doubles with each failure, and begins anew when something was written to the database.
@@ -114,9 +114,9 @@ mod tests {
     use std::rc::Rc;
 
     use super::*;
+    use crate::contract::limits::Limits;
+    use crate::contract::tables::Batch;
     use crate::machine::fixture::{self, Disk};
-    use crate::machine::limits::Limits;
-    use crate::machine::tables::Batch;
     use crate::node::Setup;
     use crate::types::clock::{Now, Timestamp};
     use crate::types::hash::Hash;

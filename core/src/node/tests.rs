@@ -15,11 +15,11 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use super::{Node, Setup};
-use crate::machine::discovery::DialFailure;
-use crate::machine::event::{Effect, Event, PeerId};
+use crate::contract::discovery::DialFailure;
+use crate::contract::event::{Effect, Event, PeerId};
+use crate::contract::limits::Limits;
+use crate::contract::note::Note;
 use crate::machine::fixture::{self, Disk};
-use crate::machine::limits::Limits;
-use crate::machine::note::Note;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{BlockHash, Hash, hash};

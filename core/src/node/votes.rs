@@ -4,11 +4,11 @@
 use std::rc::Rc;
 
 use super::Node;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::note::Note;
 use crate::machine::certificates::SealVerdict;
 use crate::machine::consensus::{Outcome, VoterInputs};
-use crate::machine::event::PeerId;
-use crate::machine::event_context::EventContext;
-use crate::machine::note::Note;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::Monotonic;
 use crate::types::evidence::Evidence;

@@ -1,8 +1,8 @@
 //! Members watch each other: who is there, and who tells the owner of a member that is not (`docs/protocol.md` §15).
 
 use super::Node;
-use crate::machine::event::PeerId;
-use crate::machine::event_context::EventContext;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
 use crate::machine::presence::{Identity, Presence};
 use crate::machine::watchers::Watchers;
 use crate::types::clock::Now;

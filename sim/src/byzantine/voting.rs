@@ -5,8 +5,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Effect, PeerId};
-use hypernode_core::machine::tables::{self, MainRecord, Table};
+use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::contract::tables::{self, MainRecord, Table};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::SecretKey;

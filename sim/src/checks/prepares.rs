@@ -5,8 +5,8 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_core::machine::event::Effect;
-use hypernode_core::machine::tables::{Batch, Table};
+use hypernode_core::contract::event::Effect;
+use hypernode_core::contract::tables::{Batch, Table};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::point::Point;
@@ -93,7 +93,7 @@ impl Checks {
 mod tests {
     use std::slice::from_ref;
 
-    use hypernode_core::machine::tables::{self, Overlay};
+    use hypernode_core::contract::tables::{self, Overlay};
     use hypernode_core::types::sign::VoteRecord;
 
     use super::*;

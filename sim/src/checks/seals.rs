@@ -3,8 +3,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hypernode_core::contract::tables::{self, Batch, MainRecord, StoredSeal, Table};
 use hypernode_core::machine::halt::{HaltReason, HaltRecord};
-use hypernode_core::machine::tables::{self, Batch, MainRecord, StoredSeal, Table};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::evidence::Evidence;

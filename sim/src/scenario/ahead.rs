@@ -1,7 +1,7 @@
 //! A clock that is hours ahead for a while: the host may sign a block of a slot that is still to come, and has to go on
 //! signing in the present once the clock is right again, never twice for one slot.
 
-use hypernode_core::machine::tables::{DutyRecord, Table, parse, parse_duty_key};
+use hypernode_core::contract::tables::{DutyRecord, Table, parse, parse_duty_key};
 use hypernode_core::types::clock::Round;
 
 use super::honest_network::{honest_network, round_ms, small};

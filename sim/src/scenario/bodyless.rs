@@ -5,7 +5,7 @@ use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Effect, Event};
+use hypernode_core::contract::event::{Effect, Event};
 use hypernode_core::types::block::messages_root;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, TxId, hash};

@@ -7,7 +7,7 @@
 
 use std::rc::Rc;
 
-use hypernode_core::machine::ledger_news::LedgerNews;
+use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::rules::registry::{Registry, Scope, sealable};
 use hypernode_core::types::checkpoint::Voter;
 use hypernode_core::types::clock::{Round, Timestamp};

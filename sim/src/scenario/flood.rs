@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Effect, Event};
-use hypernode_core::machine::limits::Limits;
+use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::limits::Limits;
 use hypernode_core::types::block::messages_root;
 use hypernode_core::types::clock::{Height, Round, Slot};
 use hypernode_core::types::evidence::Evidence;

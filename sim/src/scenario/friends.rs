@@ -5,9 +5,9 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Answer, Effect, Event, PeerId, Request, RequestId};
-use hypernode_core::machine::note::Note;
-use hypernode_core::machine::tables::Table;
+use hypernode_core::contract::event::{Answer, Effect, Event, PeerId, Request, RequestId};
+use hypernode_core::contract::note::Note;
+use hypernode_core::contract::tables::Table;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::message::Message;

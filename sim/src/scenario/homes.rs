@@ -6,8 +6,8 @@ use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Effect, Event};
-use hypernode_core::machine::status::Status;
+use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::status::Status;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::message::Message;

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use hypernode_core::machine::tables::{self, Table};
+use hypernode_core::contract::tables::{self, Table};
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::Timestamp;

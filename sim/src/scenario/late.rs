@@ -4,9 +4,9 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Effect, Event};
-use hypernode_core::machine::note::Note;
-use hypernode_core::machine::tables;
+use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::note::Note;
+use hypernode_core::contract::tables;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::Message;

@@ -3,7 +3,7 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Effect, Event};
+use hypernode_core::contract::event::{Effect, Event};
 use hypernode_core::rules::figures::MemberFigures;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::member_test::{

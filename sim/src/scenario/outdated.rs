@@ -3,7 +3,7 @@
 
 use std::rc::Rc;
 
-use hypernode_core::machine::status::Status;
+use hypernode_core::contract::status::Status;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::network::{Network, Parameter, Setting};

@@ -4,8 +4,8 @@
 use std::cell::Cell;
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Effect, Event, PeerId};
-use hypernode_core::machine::tables::{self, StoredSeal, Table};
+use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::contract::tables::{self, StoredSeal, Table};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::{Height, Round};

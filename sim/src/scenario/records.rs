@@ -3,9 +3,9 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::machine::event::{Effect, Event};
-use hypernode_core::machine::limits::Limits;
-use hypernode_core::machine::tables;
+use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::limits::Limits;
+use hypernode_core::contract::tables;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::message::Message;
 use hypernode_core::types::tx::{Statement, TxKey};

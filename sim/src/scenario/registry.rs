@@ -4,7 +4,7 @@
 
 use std::rc::Rc;
 
-use hypernode_core::machine::ledger_news::LedgerNews;
+use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::rules::registry::sealable;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Timestamp;

@@ -5,8 +5,8 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Effect, Event};
-use hypernode_core::machine::note::{Note, Ruling};
+use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::note::{Note, Ruling};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::{Round, Timestamp};
 use hypernode_core::types::hash::{BlockHash, Hash};

@@ -1,7 +1,7 @@
 //! Voters just below a third that let every second seal fail as often as they can (`docs/protocol.md` §10): each view whose proposer
 //! is one of them is lost, and the seal has to come in a later one.
 
-use hypernode_core::machine::event::{Effect, Event};
+use hypernode_core::contract::event::{Effect, Event};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::Message;
 

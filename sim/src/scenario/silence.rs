@@ -8,8 +8,8 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Effect, Event, PeerId};
-use hypernode_core::machine::note::Note;
+use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::contract::note::Note;
 use hypernode_core::types::hash::{TxId, hash};
 use hypernode_core::types::message::{IDS_MAX, Message};
 

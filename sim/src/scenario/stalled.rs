@@ -5,8 +5,8 @@ use std::cell::RefCell;
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Effect, Event, PeerId};
-use hypernode_core::machine::tables;
+use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::contract::tables;
 use hypernode_core::types::block::messages_root;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::BlockHash;

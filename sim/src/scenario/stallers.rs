@@ -4,7 +4,7 @@
 
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Effect, Event, PeerId};
+use hypernode_core::contract::event::{Effect, Event, PeerId};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::message::{ByeReason, Message};

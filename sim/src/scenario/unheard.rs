@@ -7,7 +7,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use hypernode_core::machine::event::{Effect, Event};
+use hypernode_core::contract::event::{Effect, Event};
 use hypernode_core::types::message::Message;
 
 use super::honest_network::{adopted, honest_network, shares, small, state_of};

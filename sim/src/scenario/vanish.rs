@@ -4,8 +4,8 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
-use hypernode_core::machine::event::Effect;
-use hypernode_core::machine::note::Note;
+use hypernode_core::contract::event::Effect;
+use hypernode_core::contract::note::Note;
 
 use super::honest_network::{honest_network, small};
 use crate::checks::Violation;

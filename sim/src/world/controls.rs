@@ -3,8 +3,8 @@
 
 use std::net::IpAddr;
 
-use hypernode_core::machine::event::{Event, PeerId};
-use hypernode_core::machine::ledger_news::LedgerNews;
+use hypernode_core::contract::event::{Event, PeerId};
+use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::types::message::Message;
 use hypernode_core::types::seal::Step;
 

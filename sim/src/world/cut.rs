@@ -1,6 +1,6 @@
 //! Cuts that come just when a step of an instance begins: the worst moment to lose votes.
 
-use hypernode_core::machine::event::Fault;
+use hypernode_core::contract::event::Fault;
 use hypernode_core::types::message::Message;
 use hypernode_core::types::seal::Step;
 

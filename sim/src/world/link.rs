@@ -2,8 +2,8 @@
 
 use std::rc::Rc;
 
-use hypernode_core::machine::discovery::DialFailure;
-use hypernode_core::machine::event::{Effect, Event, Fault, PeerId};
+use hypernode_core::contract::discovery::DialFailure;
+use hypernode_core::contract::event::{Effect, Event, Fault, PeerId};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::message::{FRAME_HEAD, Message, body_max};

@@ -12,7 +12,7 @@
 
 use std::rc::Rc;
 
-use hypernode_core::machine::tables::{self, Reader, Table};
+use hypernode_core::contract::tables::{self, Reader, Table};
 use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::Round;

@@ -1,6 +1,6 @@
 //! Clients that submit reports of tests to the HNs that are in them, and that write; and operators who vote.
 
-use hypernode_core::machine::event::{Event, Request, RequestId, WriteOrder};
+use hypernode_core::contract::event::{Event, Request, RequestId, WriteOrder};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::member_test::{Outcome, TestReport, TestRole};

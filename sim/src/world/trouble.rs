@@ -1,6 +1,6 @@
 //! What goes wrong in the world, and how it is put right again.
 
-use hypernode_core::machine::event::{Fault as Breach, PeerId};
+use hypernode_core::contract::event::{Fault as Breach, PeerId};
 use hypernode_core::node::Node;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::rng::Rng;

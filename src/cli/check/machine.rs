@@ -7,8 +7,8 @@ use std::os::unix::fs::MetadataExt;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::machine::health::advice;
-use hypernode_core::machine::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::{ClockSource, Source};

@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use hypernode_core::machine::status::{Duty, OpenSeal, Status};
+use hypernode_core::contract::status::{Duty, OpenSeal, Status};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::hash::BlockHash;

@@ -4,7 +4,7 @@
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hypernode_core::machine::status::Status;
+use hypernode_core::contract::status::Status;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::point::Point;
 use serde::de::DeserializeOwned;

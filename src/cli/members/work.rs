@@ -1,6 +1,6 @@
 //! How well members do their work: four columns in the list of members, and the last 30 days of one of them.
 
-use hypernode_core::machine::status::Status;
+use hypernode_core::contract::status::Status;
 use hypernode_core::rules::figures::LATENCY_BOUNDS_MS;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::name::title;

@@ -1,7 +1,7 @@
 //! The lines of `status` about the PoW ledger.
 
-use hypernode_core::machine::status::RegistryMismatch;
-use hypernode_core::machine::status::{LedgerState, LedgerStatus};
+use hypernode_core::contract::status::RegistryMismatch;
+use hypernode_core::contract::status::{LedgerState, LedgerStatus};
 
 use crate::cli::number::count;
 use crate::cli::style::Style;

@@ -1,7 +1,7 @@
 //! The lines of `status`, `peers` and `check` that say whether this node can be reached, and why it cannot reach others.
 
-use hypernode_core::machine::discovery::{DialFailure, Mapping};
-use hypernode_core::machine::status::{PortStatus, TriedHost, UnreachedMember};
+use hypernode_core::contract::discovery::{DialFailure, Mapping};
+use hypernode_core::contract::status::{PortStatus, TriedHost, UnreachedMember};
 use hypernode_core::types::peer_record::PortState;
 
 /// One of our endpoints, and what members and router say about it.

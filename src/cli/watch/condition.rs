@@ -2,8 +2,8 @@
 
 use std::path::Path;
 
+use hypernode_core::contract::status::{Duty, Status};
 use hypernode_core::machine::health::{Health, Reason};
-use hypernode_core::machine::status::{Duty, Status};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
 use serde::{Deserialize, Serialize};

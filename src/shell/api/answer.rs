@@ -1,7 +1,7 @@
 //! What all routes answer with: a document, an error, or what the core says to a request.
 
 use hyper::StatusCode;
-use hypernode_core::machine::event::{Answer, Request};
+use hypernode_core::contract::event::{Answer, Request};
 use serde::Serialize;
 
 use super::super::document::Document;

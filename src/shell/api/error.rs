@@ -1,7 +1,7 @@
 //! Errors of the API: a status, a code that stays, a sentence, and what to do.
 
 use hyper::StatusCode;
-use hypernode_core::machine::event::WriteRefusal;
+use hypernode_core::contract::event::WriteRefusal;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::decision::BALLOT_MAX;
 use hypernode_core::types::record::{CONTENT_MAX, TOPIC_MAX, is_topic};

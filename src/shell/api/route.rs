@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use hyper::StatusCode;
-use hypernode_core::machine::event::{Answer, Request, WriteOrder};
+use hypernode_core::contract::event::{Answer, Request, WriteOrder};
 use hypernode_core::machine::health::Health;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Height, Round, Slot};

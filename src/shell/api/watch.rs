@@ -1,6 +1,6 @@
 //! The part of the API for programs that watch the members and write to owners (`hypernode watch`).
 
-use hypernode_core::machine::event::{Answer, Request};
+use hypernode_core::contract::event::{Answer, Request};
 
 use super::super::document::{WatchDocument, WatchOrder};
 use super::answer::{Answered, ask, failed, no_storage, ok};

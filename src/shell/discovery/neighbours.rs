@@ -7,7 +7,7 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use hypernode_core::machine::discovery::Discovery;
+use hypernode_core::contract::discovery::Discovery;
 use hypernode_core::types::endpoint::{Endpoint, Family, subnet};
 use hypernode_core::types::hash::{Hash, hash};
 use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};

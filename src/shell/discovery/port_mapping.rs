@@ -7,7 +7,7 @@ use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
-use hypernode_core::machine::discovery::Mapping;
+use hypernode_core::contract::discovery::Mapping;
 use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::key::PublicKey;

@@ -7,7 +7,7 @@
 use std::collections::BTreeMap;
 use std::rc::Rc;
 
-use hypernode_core::machine::discovery::Discovery;
+use hypernode_core::contract::discovery::Discovery;
 use hypernode_core::types::host_port::HostName;
 use hypernode_core::types::key::PublicKey;
 use smol::channel::Sender;

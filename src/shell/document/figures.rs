@@ -1,6 +1,6 @@
 //! What members have done in some rounds.
 
-use hypernode_core::machine::tables::{self, Reader};
+use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::rules::figures::Figures;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::clock::Round;

@@ -1,7 +1,7 @@
 //! A round as JSON: whose slots it has, and what became of them on the best chain.
 
-use hypernode_core::machine::note::{MissReason, miss_name};
-use hypernode_core::machine::tables::{self, DutyRecord, MainRecord, Reader, StoredHeader, Table};
+use hypernode_core::contract::note::{MissReason, miss_name};
+use hypernode_core::contract::tables::{self, DutyRecord, MainRecord, Reader, StoredHeader, Table};
 use hypernode_core::node::Node;
 use hypernode_core::rules::plan::Plan;
 use hypernode_core::rules::sealed::Anchor;

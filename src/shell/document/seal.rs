@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 
+use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::machine::certificates;
-use hypernode_core::machine::tables::{self, Reader};
 use hypernode_core::rules::names::Names;
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;
@@ -149,7 +149,7 @@ impl VoterDocument {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_core::machine::tables::{Overlay, StoredSeal, Table};
+    use hypernode_core::contract::tables::{Overlay, StoredSeal, Table};
     use hypernode_core::types::checkpoint::voters_digest;
     use hypernode_core::types::hash::hash;
     use hypernode_core::types::key::{SecretKey, Signature};

@@ -1,7 +1,7 @@
 //! What the best chain says of an address, and where it holds a message, as JSON. There is no index for either: blocks are
 //! read one after another, a bounded number for each question, which says where the next one goes on.
 
-use hypernode_core::machine::tables::{self, Reader, Table};
+use hypernode_core::contract::tables::{self, Reader, Table};
 use hypernode_core::rules::names::Names;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;

@@ -3,7 +3,7 @@
 use std::fmt;
 use std::io;
 
-use hypernode_core::machine::event::StopReason;
+use hypernode_core::contract::event::StopReason;
 use hypernode_core::types::endpoint::Endpoint;
 
 use crate::shell::api::SocketError;

@@ -1,8 +1,8 @@
 //! How a node is, in words: a line for the service manager, and some for the log (SIGUSR1), also when nobody can ask it
 //! over its socket.
 
+use hypernode_core::contract::status::Status;
 use hypernode_core::machine::health::{Health, Verdict};
-use hypernode_core::machine::status::Status;
 use hypernode_core::types::clock::{Monotonic, Now};
 use log::Level;
 

@@ -3,8 +3,8 @@
 use std::net::Ipv4Addr;
 use std::path::Path;
 
-use hypernode_core::machine::limits::Limits;
-use hypernode_core::machine::tables::{Batch, Table};
+use hypernode_core::contract::limits::Limits;
+use hypernode_core::contract::tables::{Batch, Table};
 use hypernode_core::types::clock::{Height, Round, Slot};
 use hypernode_core::types::hash::BlockHash;
 use hypernode_core::types::seal::Step as SealStep;

@@ -195,7 +195,7 @@ impl std::error::Error for DummyError {}
 
 #[cfg(test)]
 mod tests {
-    use hypernode_core::machine::ledger_news::LedgerNews;
+    use hypernode_core::contract::ledger_news::LedgerNews;
 
     use super::*;
     use crate::shell::ledger::LedgerFile;

@@ -1,6 +1,6 @@
 //! Rows of a file, gathered into blocks.
 
-use hypernode_core::machine::ledger_news::LedgerFault;
+use hypernode_core::contract::ledger_news::LedgerFault;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::pow::{DATA_MAX, Order, OrderKind, PowAddress, PowBlock, PowRow};

@@ -8,7 +8,7 @@
 use std::fs;
 use std::path::Path;
 
-use hypernode_core::machine::ledger_news::LedgerFault;
+use hypernode_core::contract::ledger_news::LedgerFault;
 use rusqlite::Connection;
 use rusqlite::config::DbConfig;
 

@@ -8,9 +8,9 @@ use std::io::{ErrorKind, Read, Write};
 use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
-use hypernode_core::machine::event::Event;
+use hypernode_core::contract::event::Event;
+use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::machine::ledger::{LedgerFollower, SUMMARY_BYTES_MAX};
-use hypernode_core::machine::ledger_news::LedgerNews;
 use smol::Timer;
 
 use super::{LedgerFile, now};

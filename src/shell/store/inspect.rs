@@ -7,7 +7,7 @@ use std::fs::File;
 use std::io;
 use std::path::Path;
 
-use hypernode_core::machine::tables::{StoredSeal, Table, parse};
+use hypernode_core::contract::tables::{StoredSeal, Table, parse};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::hex;
 

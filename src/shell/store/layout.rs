@@ -4,7 +4,7 @@
 //!
 //! area (1), and behind it the key; in the area of the chain: height (8) ‖ kind (1) ‖ rest of the key.
 
-use hypernode_core::machine::tables::Table;
+use hypernode_core::contract::tables::Table;
 
 /// Bytes of the height, which keys of the chain begin with.
 const HEIGHT_BYTES: usize = 8;

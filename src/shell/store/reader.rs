@@ -7,7 +7,7 @@ use std::cell::RefCell;
 use std::path::Path;
 
 use heed::{RoTxn, WithoutTls};
-use hypernode_core::machine::tables::{Reader, Table};
+use hypernode_core::contract::tables::{Reader, Table};
 
 use super::layout::{Part, Step};
 use super::{OpenStore, StoreError, Tree, value};

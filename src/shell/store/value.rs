@@ -3,7 +3,7 @@
 //! Flash cards lose bits and pages. A block that comes back changed is refused by its hash, an undo record is refused by
 //! nobody, and would part this node from the others.
 
-use hypernode_core::machine::tables::Table;
+use hypernode_core::contract::tables::Table;
 use hypernode_core::types::hash::hash;
 
 /// Enough against accidents; against people the directory is closed.

@@ -2,7 +2,7 @@
 
 use std::{fmt, io};
 
-use hypernode_core::machine::discovery::DialFailure;
+use hypernode_core::contract::discovery::DialFailure;
 
 use crate::shell::noise::NoiseError;
 

@@ -6,7 +6,7 @@ use std::os::fd::OwnedFd;
 use std::time::Duration;
 
 use async_net::TcpStream;
-use hypernode_core::machine::discovery::DialFailure;
+use hypernode_core::contract::discovery::DialFailure;
 use hypernode_core::types::endpoint::{Endpoint, Family};
 use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};

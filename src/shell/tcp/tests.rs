@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
 
-use hypernode_core::machine::event::Fault;
+use hypernode_core::contract::event::Fault;
 use hypernode_core::types::network::Network;
 
 use super::*;

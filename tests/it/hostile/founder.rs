@@ -3,7 +3,7 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_core::machine::status::Status;
+use hypernode_core::contract::status::Status;
 use hypernode_core::types::block::messages_root;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::hash::{TxId, hash};

@@ -5,7 +5,7 @@ use std::net::Ipv4Addr;
 use std::rc::Rc;
 use std::time::SystemTime;
 
-use hypernode_core::machine::status::Status;
+use hypernode_core::contract::status::Status;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::Network;
 

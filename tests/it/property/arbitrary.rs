@@ -2,8 +2,8 @@
 
 use std::net::IpAddr;
 
-use hypernode_core::machine::note::{ClockDistrust, MissReason};
-use hypernode_core::machine::tables::{DutyRecord, StoredHeader};
+use hypernode_core::contract::note::{ClockDistrust, MissReason};
+use hypernode_core::contract::tables::{DutyRecord, StoredHeader};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::block::Block;
 use hypernode_core::types::checkpoint::{Checkpoint, Registered, Voter};

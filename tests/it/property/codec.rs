@@ -1,6 +1,6 @@
 //! Whatever is encoded is read back; whatever is read is canonical; nothing that comes from outside stops a node.
 
-use hypernode_core::machine::tables::{
+use hypernode_core::contract::tables::{
     self, DutyRecord, MainRecord, StoredHeader, parse_point_key, point_key,
 };
 use hypernode_core::rules::sealed::SealedState;

@@ -10,7 +10,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use hypernode::shell::ledger::LedgerFile;
-use hypernode_core::machine::ledger_news::LedgerNews;
+use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::rules::registry::{Applied, Registry, Scope};
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::network::Network;

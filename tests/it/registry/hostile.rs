@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use hypernode::shell::ledger::LedgerFile;
-use hypernode_core::machine::ledger_news::LedgerNews;
+use hypernode_core::contract::ledger_news::LedgerNews;
 use rusqlite::types::Value as Cell;
 use serde_json::json;
 

@@ -17,10 +17,10 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::{Certificates, Conflict, SealClass, SealVerdict};
-use crate::machine::event::PeerId;
-use crate::machine::event_context::{Consumer, EventContext};
+use crate::contract::event::PeerId;
+use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::tables::{self, Table};
 use crate::machine::peers::{Lottery, Peers, answer_ms};
-use crate::machine::tables::{self, Table};
 use crate::types::clock::Monotonic;
 use crate::types::codec;
 use crate::types::message::{ByeReason, Message, SEALS_BYTES_MAX, SEALS_MAX};

@@ -10,7 +10,7 @@
 //! seal without its certificate. So the node fetches the certificate afterwards (`lacking_certificate`).
 
 use super::Certificates;
-use crate::machine::tables::{self, Overlay, Reader, Table};
+use crate::contract::tables::{self, Overlay, Reader, Table};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::network::Listed;
 use crate::types::seal::{Quorum, Seal};

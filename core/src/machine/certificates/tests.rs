@@ -5,13 +5,13 @@ mod listed;
 use std::rc::Rc;
 
 use super::{Certificates, Checked, SealError, SealVerdict};
-use crate::machine::event::{Fault, PeerId};
-use crate::machine::event_context::EventContext;
+use crate::contract::event::{Fault, PeerId};
+use crate::contract::event_context::EventContext;
+use crate::contract::note::Ruling;
+use crate::contract::tables::{Table, index_key};
 use crate::machine::fixture::{self, ChainBuilder, Disk};
-use crate::machine::note::Ruling;
 use crate::machine::peers::Peers;
 use crate::machine::serve;
-use crate::machine::tables::{Table, index_key};
 use crate::rules::quorum::{Electorate, QuorumError};
 use crate::rules::sealed::Anchor;
 use crate::types::checkpoint::{Checkpoint, Voter, voters_digest};

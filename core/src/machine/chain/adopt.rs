@@ -9,7 +9,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use super::{Chain, Change};
-use crate::machine::tables::{self, Overlay, Reader, StoredHeader, Table};
+use crate::contract::tables::{self, Overlay, Reader, StoredHeader, Table};
 use crate::rules::sealed::Anchor;
 use crate::rules::state::ChainState;
 use crate::types::checkpoint::Checkpoint;

@@ -14,7 +14,7 @@
 
 use super::path::{Path, previous_of};
 use super::{Chain, Entry};
-use crate::machine::tables::{self, Reader};
+use crate::contract::tables::{self, Reader};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Height;
 use crate::types::hash::BlockHash;

@@ -10,7 +10,7 @@
 //! come back into the tree, like any other fork.
 
 use super::{Chain, ChainTip};
-use crate::machine::tables::{self, Reader};
+use crate::contract::tables::{self, Reader};
 use crate::rules::validity::FUTURE_MS;
 use crate::types::clock::{Height, Round, Slot, Timestamp};
 use crate::types::header::Header;

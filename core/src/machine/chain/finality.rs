@@ -29,7 +29,7 @@ use std::rc::Rc;
 
 use super::path::previous_of;
 use super::{Chain, ChainTip, HeaderVerdict};
-use crate::machine::tables::{self, Reader, StoredSeal};
+use crate::contract::tables::{self, Reader, StoredSeal};
 use crate::rules::refusal::Refusal;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic};

@@ -22,7 +22,7 @@ use super::surplus::FirstHeaders;
 use super::tree::Tree;
 use super::trusted_checkpoint::UnconfirmedCertificates;
 use super::{Chain, ChainTip, Entry};
-use crate::machine::tables::{self, Reader, StoredSeal, Table};
+use crate::contract::tables::{self, Reader, StoredSeal, Table};
 use crate::rules::plan::Plans;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::rules::state::ChainState;

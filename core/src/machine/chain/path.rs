@@ -8,7 +8,7 @@
 use std::rc::Rc;
 
 use super::{Chain, ChainTip, Entry};
-use crate::machine::tables::{self, Reader, StoredHeader};
+use crate::contract::tables::{self, Reader, StoredHeader};
 use crate::rules::chain::{Fork, compare_forks};
 use crate::types::clock::{Height, Monotonic, Round};
 use crate::types::header::{Header, SignedHeader};

@@ -12,7 +12,7 @@
 use std::rc::Rc;
 
 use super::{Chain, ChainTip};
-use crate::machine::tables::{self, Reader};
+use crate::contract::tables::{self, Reader};
 use crate::rules::plan::Plan;
 use crate::rules::sealed::{Anchor, Heard, SealedState};
 use crate::rules::sealed_state_builder::SealedStateBuilder;
@@ -188,9 +188,9 @@ impl Chain {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::event_context::SignatureBudget;
+    use crate::contract::event_context::SignatureBudget;
+    use crate::contract::tables::Overlay;
     use crate::machine::fixture::{self, ChainBuilder, Disk};
-    use crate::machine::tables::Overlay;
     use crate::types::block::Block;
     use crate::types::clock::{Monotonic, Now, Slot};
 

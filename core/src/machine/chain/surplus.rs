@@ -31,7 +31,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 
 use super::{Chain, HeaderVerdict, INCOMPLETE_MAX};
-use crate::machine::tables::Overlay;
+use crate::contract::tables::Overlay;
 use crate::rules::refusal::Refusal;
 use crate::types::clock::{Now, Round, Slot};
 use crate::types::hash::BlockHash;

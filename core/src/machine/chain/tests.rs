@@ -4,10 +4,10 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use super::{Chain, ChainTip, Change, HeaderVerdict, INCOMPLETE_MAX};
-use crate::machine::event_context::SignatureBudget;
+use crate::contract::event_context::SignatureBudget;
+use crate::contract::tables::{Overlay, Table, main_record, parse_point_key, point_key};
 use crate::machine::fixture::single_node::SingleNode;
 use crate::machine::fixture::{self, ChainBuilder, Disk};
-use crate::machine::tables::{Overlay, Table, main_record, parse_point_key, point_key};
 use crate::rules::refusal::Refusal;
 use crate::rules::state::ChainState;
 use crate::types::block::Block;

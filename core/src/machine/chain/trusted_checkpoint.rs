@@ -26,7 +26,7 @@ mod tests;
 
 use super::finality::Breach;
 use super::{Chain, Entry};
-use crate::machine::tables::{self, Reader};
+use crate::contract::tables::{self, Reader};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::point::SealRef;
 

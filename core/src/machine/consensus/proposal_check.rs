@@ -18,11 +18,11 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use crate::contract::status::RegistryMismatch;
+use crate::contract::tables::Reader;
 use crate::machine::chain::Chain;
 use crate::machine::consensus::proposals::Verdict;
 use crate::machine::ledger::{LedgerFollower, RegistryLookup};
-use crate::machine::status::RegistryMismatch;
-use crate::machine::tables::Reader;
 use crate::rules::sealed::SealedState;
 use crate::rules::validity::FUTURE_MS;
 use crate::types::checkpoint::{Checkpoint, Registered};

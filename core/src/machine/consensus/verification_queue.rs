@@ -9,7 +9,7 @@
 
 use std::collections::VecDeque;
 
-use crate::machine::event::PeerId;
+use crate::contract::event::PeerId;
 use crate::rules::quorum::Electorate;
 use crate::types::key::Verifier;
 use crate::types::message::QUORUM_BYTES_MAX;

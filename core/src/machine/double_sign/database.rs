@@ -1,6 +1,6 @@
 //! Finds our own newest blocks in the database, to compare the sign state with them at the start.
 
-use crate::machine::tables::{self, DutyRecord, Reader, Table};
+use crate::contract::tables::{self, DutyRecord, Reader, Table};
 use crate::types::clock::{Height, Round, Slot};
 use crate::types::key::PublicKey;
 use crate::types::point::Point;

@@ -1,7 +1,7 @@
 //! Listening: a sign state that may be incomplete is trusted when others have shown nothing new of our key for two full rounds.
 
 use super::DoubleSignProtection;
-use crate::machine::note::ClockDistrust;
+use crate::contract::note::ClockDistrust;
 use crate::types::clock::{Now, Round, Slot, Timestamp};
 use crate::types::network::ClockSource;
 use crate::types::sign::{ProtectionState, SignState};

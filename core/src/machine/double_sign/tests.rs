@@ -7,11 +7,11 @@ mod listening;
 use std::rc::Rc;
 
 use super::{DoubleSignProtection, ListeningInputs};
-use crate::machine::event::{Effect, StopReason};
-use crate::machine::event_context::EventContext;
+use crate::contract::event::{Effect, StopReason};
+use crate::contract::event_context::EventContext;
+use crate::contract::note::{ForeignSignature, Note};
+use crate::contract::tables::{DutyRecord, StoredHeader, Table, duty_key, point_key};
 use crate::machine::fixture::{self, Disk};
-use crate::machine::note::{ForeignSignature, Note};
-use crate::machine::tables::{DutyRecord, StoredHeader, Table, duty_key, point_key};
 use crate::rules::quorum::Electorate;
 use crate::types::block::genesis;
 use crate::types::checkpoint::{Checkpoint, Voter};
@@ -417,7 +417,7 @@ fn sign_state_is_compared_with_own_blocks_in_the_database_at_start() {
     // The database may have lost the block itself, and still have the record that we forged it.
     let mut disk = Disk::default();
     let forged = DutyRecord::Forged(maker.block_record((START, 6), 1).hash);
-    let missed = DutyRecord::Missed(crate::machine::note::MissReason::Peers);
+    let missed = DutyRecord::Missed(crate::contract::note::MissReason::Peers);
     for (slot, record) in [(6, forged), (8, missed)] {
         let key = duty_key(Round(START), Slot(slot));
         disk.entries.insert((Table::Duties, key), codec::encode(&record));

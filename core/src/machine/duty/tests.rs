@@ -1,13 +1,13 @@
 //! When we forge, and each reason why not.
 
 use super::{DutyKeeper, ForgeInputs, Forged};
+use crate::contract::event::{Effect, PeerId};
+use crate::contract::event_context::EventContext;
+use crate::contract::note::{ClockDistrust, MissReason, Note};
 use crate::machine::chain::Chain;
-use crate::machine::event::{Effect, PeerId};
-use crate::machine::event_context::EventContext;
 use crate::machine::evidence::EvidenceKeeper;
 use crate::machine::fixture::{self, ChainBuilder, Disk};
 use crate::machine::mempool::Mempool;
-use crate::machine::note::{ClockDistrust, MissReason, Note};
 use crate::machine::peers::Peers;
 use crate::machine::peers::Target;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};

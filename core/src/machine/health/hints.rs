@@ -1,8 +1,8 @@
 //! Hints: what the operator should know although the node is healthy, such as a closed port or somebody who wants to join.
 
 use super::{Health, Reason};
-use crate::machine::discovery::Mapping;
-use crate::machine::status::{PortStatus, Status, WrongName};
+use crate::contract::discovery::Mapping;
+use crate::contract::status::{PortStatus, Status, WrongName};
 use crate::types::endpoint::is_public;
 use crate::types::peer_record::PortState;
 

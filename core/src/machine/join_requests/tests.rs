@@ -1,7 +1,7 @@
 //! Tests of requests to join: which are accepted, and which one gives way when there are too many.
 
 use super::*;
-use crate::machine::event::PeerId;
+use crate::contract::event::PeerId;
 use crate::machine::fixture::{self, ChainBuilder, Disk, key};
 use crate::types::checkpoint::Registered;
 use crate::types::clock::DAY_MS;

@@ -1,7 +1,7 @@
 //! What the status of a node says about its PoW ledger.
 
 use super::{LedgerFault, LedgerFollower};
-use crate::machine::status::{LedgerState, LedgerStatus, RegistryMismatch};
+use crate::contract::status::{LedgerState, LedgerStatus, RegistryMismatch};
 use crate::types::clock::Round;
 use crate::types::network::Source;
 

@@ -5,9 +5,9 @@
 //!
 //! Both sides compute the answer with the same function, each from its own data. The tester compares the two.
 
+use crate::contract::tables::{self, Reader, Table};
 use crate::machine::chain::Chain;
 use crate::machine::ledger::LedgerFollower;
-use crate::machine::tables::{self, Reader, Table};
 use crate::types::address::Address;
 use crate::types::clock::{Height, Round};
 use crate::types::hash::hash;

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Mempool;
+use crate::contract::limits::Limits;
 use crate::machine::fixture::{self, ChainBuilder};
-use crate::machine::limits::Limits;
 use crate::rules::refusal::Refusal;
 use crate::rules::state::ChainState;
 use crate::types::clock::{Round, Slot, Timestamp};

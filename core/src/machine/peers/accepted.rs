@@ -9,8 +9,8 @@ use std::rc::Rc;
 
 use super::eviction::{MemberAddresses, before_identity, gives_way};
 use super::{Peer, Peers};
-use crate::machine::event::PeerId;
-use crate::machine::event_context::EventContext;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
 use crate::rules::plan::{Plan, is_on_dial_list};
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::address::Address;

@@ -8,7 +8,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use super::Peer;
-use crate::machine::status::BannedPeer;
+use crate::contract::status::BannedPeer;
 use crate::rules::names::Names;
 use crate::types::clock::Monotonic;
 use crate::types::endpoint::Endpoint;

@@ -5,10 +5,10 @@ use std::net::IpAddr;
 
 use super::dialler::{Connections, Ending, Target};
 use super::{Peer, Peers};
-use crate::machine::discovery::DialFailure;
-use crate::machine::event::PeerId;
-use crate::machine::event_context::EventContext;
-use crate::machine::status::{TriedHost, UnreachedMember};
+use crate::contract::discovery::DialFailure;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::status::{TriedHost, UnreachedMember};
 use crate::rules::names::Names;
 use crate::types::clock::Monotonic;
 use crate::types::endpoint::Endpoint;

@@ -34,9 +34,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use super::Peer;
-use crate::machine::discovery::DialFailure;
-use crate::machine::event::{Outbox, PeerId};
-use crate::machine::status::TriedHost;
+use crate::contract::discovery::DialFailure;
+use crate::contract::event::{Outbox, PeerId};
+use crate::contract::status::TriedHost;
 use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::host_port::{HostName, HostPort};

@@ -3,7 +3,7 @@
 
 use std::collections::VecDeque;
 
-use crate::machine::status::EndedPeer;
+use crate::contract::status::EndedPeer;
 use crate::rules::names::Names;
 use crate::types::clock::Monotonic;
 use crate::types::endpoint::Endpoint;

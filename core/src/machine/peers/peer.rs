@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::net::IpAddr;
 
-use crate::machine::event::PeerId;
-use crate::machine::status::PeerStatus;
+use crate::contract::event::PeerId;
+use crate::contract::status::PeerStatus;
 use crate::rules::names::Names;
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now};

@@ -6,9 +6,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::Peers;
-use crate::machine::discovery::DialFailure;
-use crate::machine::event::PeerId;
-use crate::machine::event_context::EventContext;
+use crate::contract::discovery::DialFailure;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
 use crate::types::clock::Monotonic;
 use crate::types::endpoint::{Endpoint, Family};
 use crate::types::key::PublicKey;

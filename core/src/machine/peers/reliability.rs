@@ -25,7 +25,7 @@
 use std::collections::BTreeMap;
 
 use super::{Peer, Peers};
-use crate::machine::event::PeerId;
+use crate::contract::event::PeerId;
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;

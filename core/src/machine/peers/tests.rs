@@ -3,12 +3,12 @@
 mod detours;
 
 use super::{BAN_MS, Peers, Target};
-use crate::machine::discovery::DialFailure;
-use crate::machine::event::{Effect, Fault, PeerId};
-use crate::machine::event_context::EventContext;
+use crate::contract::discovery::DialFailure;
+use crate::contract::event::{Effect, Fault, PeerId};
+use crate::contract::event_context::EventContext;
+use crate::contract::limits::Limits;
+use crate::contract::tables::Batch;
 use crate::machine::fixture::{self, ChainBuilder, Disk, closed, sent};
-use crate::machine::limits::Limits;
-use crate::machine::tables::Batch;
 use crate::rules::names::Names;
 use crate::rules::plan::is_on_dial_list;
 use crate::types::clock::{Monotonic, Now, Round};

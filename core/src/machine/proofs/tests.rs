@@ -3,10 +3,10 @@
 use std::rc::Rc;
 
 use super::*;
+use crate::contract::tables::{MainRecord, Overlay, StoredHeader, StoredSeal, Table};
 use crate::machine::chain::HeaderVerdict;
 use crate::machine::fixture::single_node::SingleNode;
 use crate::machine::fixture::{self, Disk, key};
-use crate::machine::tables::{MainRecord, Overlay, StoredHeader, StoredSeal, Table};
 use crate::rules::proof::{ProofError, Proven};
 use crate::rules::state::ChainState;
 use crate::types::block::messages_root;

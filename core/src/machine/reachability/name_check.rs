@@ -5,8 +5,8 @@
 
 use std::net::IpAddr;
 
-use crate::machine::event::Outbox;
-use crate::machine::status::WrongName;
+use crate::contract::event::Outbox;
+use crate::contract::status::WrongName;
 use crate::types::clock::Monotonic;
 use crate::types::endpoint::{is_public, subnet};
 use crate::types::host_port::HostName;

@@ -8,9 +8,9 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
 use crate::machine::address_book::AddressBook;
-use crate::machine::event::PeerId;
-use crate::machine::event_context::EventContext;
 use crate::machine::peers::{Peer, Peers};
 use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::endpoint::{Endpoint, Family, is_public, subnet};

@@ -19,8 +19,8 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::{ANNOUNCEMENTS_MAX, UNANSWERED_MAX, WANT_IDS_MAX};
-use crate::machine::event::PeerId;
-use crate::machine::event_context::EventContext;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
 use crate::machine::peers::Peers;
 use crate::types::clock::Monotonic;
 use crate::types::hash::TxId;

@@ -1,8 +1,8 @@
 //! Each message is asked from one peer at a time, and no peer can keep us from getting the messages of others.
 
 use super::{ANNOUNCEMENTS_MAX, REFUSED_MAX, Relay, UNANSWERED_MAX, WANT_IDS_MAX};
-use crate::machine::event::PeerId;
-use crate::machine::event_context::EventContext;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
 use crate::machine::fixture::{self, ChainBuilder, Disk, sent};
 use crate::machine::mempool::Mempool;
 use crate::machine::peers::Peers;
@@ -70,7 +70,7 @@ impl Fixture {
 
     fn disconnect(&mut self, ms: u64, peer: u64) -> Vec<(u64, Message)> {
         self.at(ms, |relay, ctx, mempool, peers| {
-            peers.disconnected(ctx, PeerId(peer), crate::machine::event::Fault::None);
+            peers.disconnected(ctx, PeerId(peer), crate::contract::event::Fault::None);
             relay.disconnected(ctx.now.mono, PeerId(peer));
             relay.tick(ctx, mempool, peers);
         })

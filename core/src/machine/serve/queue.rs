@@ -14,10 +14,10 @@
 
 use std::collections::BTreeMap;
 
-use crate::machine::event::PeerId;
+use crate::contract::event::PeerId;
+use crate::contract::tables::Reads;
 use crate::machine::peers::Peer;
 use crate::machine::relay::UNANSWERED_MAX;
-use crate::machine::tables::Reads;
 use crate::types::clock::Monotonic;
 use crate::types::message::Message;
 

@@ -10,8 +10,8 @@
 
 use super::bodies::{Purpose, RANGE_MAX};
 use super::{Sync, SyncInputs};
+use crate::contract::event_context::EventContext;
 use crate::machine::chain::{Chain, Entry};
-use crate::machine::event_context::EventContext;
 use crate::machine::peers::{Peer, Peers};
 
 impl Sync {

@@ -15,9 +15,9 @@
 
 use super::headers::{Asked, HeaderRequest};
 use super::{Sync, SyncInputs, WINDOW_MAX};
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
 use crate::machine::chain::Chain;
-use crate::machine::event::PeerId;
-use crate::machine::event_context::EventContext;
 use crate::machine::peers::{Peer, Peers};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::header::SignedHeader;

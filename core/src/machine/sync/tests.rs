@@ -8,11 +8,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::{Sync, SyncInputs, WINDOW_MAX};
+use crate::contract::event::{Fault, PeerId};
+use crate::contract::event_context::EventContext;
+use crate::contract::limits::Limits;
 use crate::machine::chain::Chain;
-use crate::machine::event::{Fault, PeerId};
-use crate::machine::event_context::EventContext;
 use crate::machine::fixture::{self, ChainBuilder, Disk};
-use crate::machine::limits::Limits;
 use crate::machine::peers::Peers;
 use crate::machine::relay::Relay;
 use crate::rules::refusal::Refusal;

@@ -7,12 +7,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::super::{Node, Setup};
+use crate::contract::event::{Effect, Event, Fault, PeerId};
+use crate::contract::limits::Limits;
+use crate::contract::note::{Note, Ruling};
 use crate::machine::certificates::SealVerdict;
-use crate::machine::event::{Effect, Event, Fault, PeerId};
 use crate::machine::fixture::single_node::SingleNode;
 use crate::machine::fixture::{self, ChainBuilder, Disk, key};
-use crate::machine::limits::Limits;
-use crate::machine::note::{Note, Ruling};
 use crate::machine::serve;
 use crate::machine::sync::WINDOW_MAX;
 use crate::types::block::Block;
@@ -303,7 +303,7 @@ fn newcomer_catches_up_through_thirty_seals() {
     let tip = Server::honest(single_node(30, 2)).tip();
     let check = |single_node: &SingleNode, height: u64, verifier: &Verifier| {
         let point = single_node.chain.main_at(Height(height), &single_node.disk).expect("there");
-        let body = crate::machine::tables::body(&single_node.disk, &point).expect("there");
+        let body = crate::contract::tables::body(&single_node.disk, &point).expect("there");
         body.iter().all(|tx| tx.is_known_signed(&single_node.builder.network, verifier))
     };
     let third = single_node(30, 2);

@@ -2,9 +2,9 @@
 //! messages: it never shows a second block for that slot. The simulator tries this at random, here is each case.
 
 use super::*;
-use crate::machine::event::{Fault, Request, RequestId};
-use crate::machine::note::MissReason;
-use crate::machine::tables::Table;
+use crate::contract::event::{Fault, Request, RequestId};
+use crate::contract::note::MissReason;
+use crate::contract::tables::Table;
 use crate::types::sign::{BlockRecord, SignRecord};
 use crate::types::tx::{Body, Tx};
 

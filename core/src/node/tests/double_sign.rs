@@ -4,13 +4,13 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use super::{SLOT_MS, World, network};
-use crate::machine::event::{Effect, Event, Fault, PeerId, StopReason};
-use crate::machine::event_context::EventContext;
+use crate::contract::event::{Effect, Event, Fault, PeerId, StopReason};
+use crate::contract::event_context::EventContext;
+use crate::contract::note::MissReason;
+use crate::contract::status::SignProtection;
+use crate::contract::tables::{Overlay, Table};
 use crate::machine::fixture::{self, ChainBuilder, Disk};
 use crate::machine::halt::{self, HaltReason};
-use crate::machine::note::MissReason;
-use crate::machine::status::SignProtection;
-use crate::machine::tables::{Overlay, Table};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::codec;
@@ -38,7 +38,7 @@ fn world(protection: ProtectionState) -> World {
 fn signers(disk: &Disk) -> BTreeSet<PublicKey> {
     let values = |of| disk.entries.iter().filter(move |((table, _), _)| *table == of);
     let headers = values(Table::Headers).map(|(_, value)| {
-        let stored: crate::machine::tables::StoredHeader =
+        let stored: crate::contract::tables::StoredHeader =
             codec::decode(value, value.len()).expect("a header");
         stored.header.header.forger
     });

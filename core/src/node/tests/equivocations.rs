@@ -2,11 +2,11 @@
 //! signed twice must become known to all, and must not hold anybody up.
 
 use super::*;
-use crate::machine::discovery::DialFailure;
+use crate::contract::discovery::DialFailure;
+use crate::contract::limits::Limits;
+use crate::contract::status::Status;
+use crate::contract::tables::Overlay;
 use crate::machine::fixture::ChainBuilder;
-use crate::machine::limits::Limits;
-use crate::machine::status::Status;
-use crate::machine::tables::Overlay;
 use crate::types::block::messages_root;
 use crate::types::evidence::OffenceKind;
 use crate::types::hash::TxId;

@@ -4,9 +4,9 @@
 use std::collections::VecDeque;
 
 use super::*;
+use crate::contract::limits::Limits;
+use crate::contract::tables::Overlay;
 use crate::machine::fixture::ChainBuilder;
-use crate::machine::limits::Limits;
-use crate::machine::tables::Overlay;
 use crate::rules::quorum::Electorate;
 use crate::types::block::Block;
 use crate::types::checkpoint::Checkpoint;

@@ -1,7 +1,7 @@
 //! Seals by whole nodes.
 
 use super::*;
-use crate::machine::event::Fault;
+use crate::contract::event::Fault;
 
 #[test]
 fn round_is_sealed_in_its_seal_slot() {

@@ -4,9 +4,9 @@
 use std::rc::Rc;
 
 use super::{SLOT_MS, World, network};
+use crate::contract::tables::Overlay;
 use crate::machine::chain::HeaderVerdict;
 use crate::machine::fixture::{self, ChainBuilder};
-use crate::machine::tables::Overlay;
 use crate::types::sign::ProtectionState;
 
 const OUTAGE_MS: u64 = 600 * SLOT_MS;

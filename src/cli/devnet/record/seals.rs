@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use hypernode_core::machine::status::SealStatus;
+use hypernode_core::contract::status::SealStatus;
 use hypernode_core::types::clock::{Clock, Height, Round, Timestamp};
 
 use crate::shell::document::HeaderDocument;

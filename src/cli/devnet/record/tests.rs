@@ -2,9 +2,9 @@
 
 use std::rc::Rc;
 
-use hypernode_core::machine::limits::Limits;
-use hypernode_core::machine::note::MissReason;
-use hypernode_core::machine::status::{Duties, TipStatus};
+use hypernode_core::contract::limits::Limits;
+use hypernode_core::contract::note::MissReason;
+use hypernode_core::contract::status::{Duties, TipStatus};
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::rules::plan::Plan;
 use hypernode_core::rules::sealed::Anchor;

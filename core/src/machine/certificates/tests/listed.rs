@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use super::{Checked, Fixture, Line, SealVerdict, network, open, voters};
-use crate::machine::event::PeerId;
+use crate::contract::event::PeerId;
+use crate::contract::note::Ruling;
 use crate::machine::fixture::ChainBuilder;
-use crate::machine::note::Ruling;
 use crate::machine::serve;
 use crate::types::checkpoint::{Checkpoint, voters_digest};
 use crate::types::message::Message;

@@ -6,12 +6,12 @@ mod two_of_a_slot;
 use std::rc::Rc;
 
 use super::Breach;
+use crate::contract::note::Ruling;
+use crate::contract::tables::{Reader, Table, index_key, main_record, point_key};
 use crate::machine::certificates::SealVerdict;
 use crate::machine::chain::HeaderVerdict;
 use crate::machine::fixture::single_node::SingleNode;
 use crate::machine::fixture::{self, Disk, key};
-use crate::machine::note::Ruling;
-use crate::machine::tables::{Reader, Table, index_key, main_record, point_key};
 use crate::rules::refusal::Refusal;
 use crate::types::block::Block;
 use crate::types::checkpoint::{Voter, voters_digest};
@@ -88,7 +88,7 @@ fn thirty_seals_are_adopted_and_restarts_change_nothing() {
     assert_eq!(single_node.change.undone.len(), 0);
     assert_eq!(of_table(&single_node.disk, Table::Seals), 30);
     let brought = (1..=30).filter(|index| {
-        let seal = crate::machine::tables::seal(&single_node.disk, *index).expect("it is there");
+        let seal = crate::contract::tables::seal(&single_node.disk, *index).expect("it is there");
         seal.seal.voters.is_some()
     });
     assert!(brought.count() >= 4, "voters came and went");

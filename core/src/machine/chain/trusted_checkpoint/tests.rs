@@ -2,11 +2,11 @@
 
 use std::rc::Rc;
 
+use crate::contract::tables::{Table, header};
 use crate::machine::certificates::SealVerdict;
 use crate::machine::chain::{Breach, Discarded, HeaderVerdict};
 use crate::machine::fixture;
 use crate::machine::fixture::single_node::SingleNode;
-use crate::machine::tables::{Table, header};
 use crate::rules::refusal::Refusal;
 use crate::types::block::Block;
 use crate::types::checkpoint::Checkpoint;

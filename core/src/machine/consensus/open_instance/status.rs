@@ -1,7 +1,7 @@
 //! The status of the open instance, for people: how far the voting is, and who has not voted.
 
 use super::OpenInstance;
-use crate::machine::status::OpenSeal;
+use crate::contract::status::OpenSeal;
 use crate::rules::names::Names;
 use crate::types::clock::Monotonic;
 

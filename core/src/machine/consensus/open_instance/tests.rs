@@ -3,12 +3,12 @@
 use std::rc::Rc;
 
 use super::{CHECKPOINTS_MAX, OpenInstance};
+use crate::contract::event::PeerId;
 use crate::machine::certificates::Certificates;
 use crate::machine::consensus::VoterInputs;
 use crate::machine::consensus::instance::Input;
 use crate::machine::consensus::proposals::Verdict;
 use crate::machine::consensus::voter_votes::IndexedVote;
-use crate::machine::event::PeerId;
 use crate::machine::fixture::{self, ChainBuilder, Disk};
 use crate::machine::ledger::LedgerFollower;
 use crate::types::checkpoint::Checkpoint;

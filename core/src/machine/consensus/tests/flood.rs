@@ -3,10 +3,10 @@
 
 use std::rc::Rc;
 
+use crate::contract::event::PeerId;
 use crate::machine::certificates::Certificates;
 use crate::machine::chain::Chain;
 use crate::machine::consensus::{Consensus, Outcome, VoterInputs};
-use crate::machine::event::PeerId;
 use crate::machine::fixture::{self, ChainBuilder, Disk};
 use crate::machine::ledger::LedgerFollower;
 use crate::machine::peers::Peers;

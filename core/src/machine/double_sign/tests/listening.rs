@@ -1,9 +1,9 @@
 //! When a sign state that may be incomplete is trusted.
 
 use super::{Fixture, ListeningInputs, Outcome, START, protection};
+use crate::contract::note::{ClockDistrust, Note};
+use crate::contract::status::SignProtection;
 use crate::machine::fixture::{self, Disk};
-use crate::machine::note::{ClockDistrust, Note};
-use crate::machine::status::SignProtection;
 use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::sign::{ProtectionState, UnprovenReason};
 

@@ -1,6 +1,6 @@
 //! How our dials to one endpoint went, and how long we wait before the next one.
 
-use crate::machine::discovery::DialFailure;
+use crate::contract::discovery::DialFailure;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
 use crate::types::message::ByeReason;

@@ -1,9 +1,9 @@
 //! How often the dialler tries endpoints at which nobody answers, over days and weeks.
 
 use super::*;
-use crate::machine::event::Effect;
+use crate::contract::event::Effect;
+use crate::contract::tables::Batch;
 use crate::machine::fixture::{endpoint, key};
-use crate::machine::tables::Batch;
 use crate::types::message::ByeReason;
 
 const MINUTE: u64 = 60_000;

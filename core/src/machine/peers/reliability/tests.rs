@@ -1,7 +1,7 @@
 //! How often unreliable peers are drawn, and what makes them so.
 
 use super::{ClosedPeer, KEYS_MAX, SCORE_MAX};
-use crate::machine::event::{Fault, PeerId};
+use crate::contract::event::{Fault, PeerId};
 use crate::machine::fixture::{self, ChainBuilder, Disk};
 use crate::machine::peers::Peers;
 use crate::types::key::PublicKey;

@@ -3,10 +3,10 @@
 use std::collections::BTreeMap;
 
 use super::{RequestQueue, UNITS_PER_SECOND, cost};
-use crate::machine::event::PeerId;
+use crate::contract::event::PeerId;
+use crate::contract::tables::{Overlay, Table, entries, index_key};
 use crate::machine::fixture::{self, Disk};
 use crate::machine::peers::Peer;
-use crate::machine::tables::{Overlay, Table, entries, index_key};
 use crate::types::clock::Monotonic;
 use crate::types::hash::Hash;
 use crate::types::message::Message;

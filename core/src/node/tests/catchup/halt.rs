@@ -1,10 +1,10 @@
 //! A node that learns what it must not go on from, in each of the ways there are, and of what it must only keep.
 
 use super::*;
+use crate::contract::event_context::EventContext;
+use crate::contract::tables::{self, Overlay, Reader, Table};
 use crate::machine::conflicting_certificates::ConflictingCertificate;
-use crate::machine::event_context::EventContext;
 use crate::machine::halt::{self, HaltReason};
-use crate::machine::tables::{self, Overlay, Reader, Table};
 use crate::rules::refusal::Refusal;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::evidence::OffenceKind;

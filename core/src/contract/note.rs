@@ -296,7 +296,7 @@ impl fmt::Display for ClockDistrust {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::status::Duty;
+    use crate::contract::status::Duty;
     use crate::types::clock::{Round, Slot};
     use crate::types::codec;
 

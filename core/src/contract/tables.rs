@@ -56,7 +56,7 @@ pub enum Table {
     /// index → the highest prepare quorum known of the open instance.
     Prepared,
     /// kind ‖ round or index ‖ offender → [`Evidence`](crate::types::evidence::Evidence) that somebody signed twice;
-    /// kind ‖ index → [`ConflictingCertificate`](super::conflicting_certificates::ConflictingCertificate), a second certificate
+    /// kind ‖ index → [`ConflictingCertificate`](crate::machine::conflicting_certificates::ConflictingCertificate), a second certificate
     /// of an index.
     Evidence,
     /// What stopped this node for good, until its operator clears it.
@@ -65,13 +65,13 @@ pub enum Table {
     Ballot,
     /// public key → an entry of the address book, which says where a member can be reached.
     Endpoints,
-    /// one-time key of an invitation → [`Invited`](super::join_requests::Invited), the request of who has used it.
+    /// one-time key of an invitation → [`Invited`](crate::machine::join_requests::Invited), the request of who has used it.
     JoinRequests,
-    /// number → [`OrderedRecord`](super::own_records::OrderedRecord), what our clients want to have written.
+    /// number → [`OrderedRecord`](crate::machine::own_records::OrderedRecord), what our clients want to have written.
     Outbox,
     /// number → height of the block that holds this record of ours, or held it before it was undone.
     OwnRecords,
-    /// public key → [`Watched`](super::watchers::Watched), a member whose owner wants to be told; with our own key what we ask of others.
+    /// public key → [`Watched`](crate::machine::watchers::Watched), a member whose owner wants to be told; with our own key what we ask of others.
     Watched,
     /// round → [`Figures`](crate::rules::figures::Figures), the reading of the seal of this round, for ever.
     Figures,
