@@ -14,6 +14,9 @@ pub mod rules;
 /// The contract between the core and whoever drives it.
 pub mod contract;
 
+/// Who is connected, and how members find each other.
+pub mod p2p;
+
 /// State machines: mempool, peers, relay, sync, and the contract with whoever drives them.
 pub mod machine;
 

@@ -1,6 +1,5 @@
 //! State machines: (now, input) in, effects out. They do no IO and do not know each other; `node` joins them.
 
-pub mod address_book;
 pub mod ballot;
 pub mod certificates;
 pub mod chain;
@@ -19,10 +18,8 @@ pub mod ledger;
 pub(crate) mod member_tests;
 pub mod mempool;
 pub mod own_records;
-pub mod peers;
 pub mod presence;
 pub mod proofs;
-pub(crate) mod reachability;
 pub(crate) mod relay;
 pub(crate) mod serve;
 pub mod sync;
@@ -35,3 +32,5 @@ pub use crate::contract::limits;
 pub use crate::contract::note;
 pub use crate::contract::status;
 pub use crate::contract::tables;
+pub use crate::p2p::address_book;
+pub use crate::p2p::peers;

@@ -31,9 +31,7 @@ use std::net::IpAddr;
 use std::rc::Rc;
 
 use hypernode_core::contract::status::EndedPeer;
-use hypernode_core::machine::peers::{
-    Disconnect, DisconnectHistory, MemberAddresses, before_identity,
-};
+use hypernode_core::p2p::peers::{Disconnect, DisconnectHistory, MemberAddresses, before_identity};
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::Network;

@@ -18,7 +18,7 @@ use std::hash::{BuildHasher, RandomState};
 use std::net::IpAddr;
 use std::time::Duration;
 
-use hypernode_core::machine::peers::MemberAddresses;
+use hypernode_core::p2p::peers::MemberAddresses;
 use hypernode_core::types::endpoint::subnet;
 use smol::Timer;
 use smol::channel::{Receiver, Sender};

@@ -13,7 +13,7 @@ use std::time::Duration;
 use async_net::{TcpListener, TcpStream};
 use hypernode_core::contract::discovery::DialFailure;
 use hypernode_core::contract::event::{Event, Fault, PeerId};
-use hypernode_core::machine::peers::MemberAddresses;
+use hypernode_core::p2p::peers::MemberAddresses;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::message::{BODIES_BYTES_MAX, Message, QUORUM_BYTES_MAX};

@@ -11,11 +11,11 @@ use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
 use super::chain::{Chain, ChainTip};
-use super::peers::Peers;
 use crate::contract::event::{Effect, Outbox, PeerId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::limits::Limits;
 use crate::contract::tables::{Batch, Overlay, Reader, Table};
+use crate::p2p::peers::Peers;
 use crate::rules::plan::{Plan, Plans};
 use crate::rules::quorum::Electorate;
 use crate::rules::sealed::Anchor;

@@ -12,10 +12,10 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use super::peers::{Peer, Peers};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::tables::{self, Overlay, Reader, Table};
+use crate::p2p::peers::{Peer, Peers};
 use crate::rules::sealed::SealedState;
 use crate::types::clock::Timestamp;
 use crate::types::hash::Hash;

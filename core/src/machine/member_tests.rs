@@ -18,9 +18,9 @@ mod solution;
 
 use std::collections::BTreeMap;
 
-use super::peers::{Peer, Peers};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
+use crate::p2p::peers::{Peer, Peers};
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Round, Slot, Timestamp};
 use crate::types::hash::{Hash, hash};

@@ -20,11 +20,11 @@
 
 use std::collections::BTreeMap;
 
-use super::peers::Peers;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 pub use crate::contract::event_context::Identity;
 use crate::contract::note::Note;
+use crate::p2p::peers::Peers;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::key::PublicKey;

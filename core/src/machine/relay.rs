@@ -19,9 +19,9 @@ mod tests;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use super::mempool::Mempool;
-use super::peers::Peers;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
+use crate::p2p::peers::Peers;
 use crate::rules::refusal::Refusal;
 use crate::types::block::BODY_BYTES_MAX;
 use crate::types::clock::Monotonic;

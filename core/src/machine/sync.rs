@@ -29,12 +29,12 @@ mod tests;
 use std::collections::{BTreeMap, VecDeque};
 
 use super::chain::{Chain, INCOMPLETE_MAX};
-use super::peers::{Lottery, Peers, answer_ms};
 use super::relay::Relay;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::status::SyncStatus;
+use crate::p2p::peers::{Lottery, Peers, answer_ms};
 use crate::rules::chain::ChainWeight;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::hash::BlockHash;

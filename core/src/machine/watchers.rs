@@ -17,11 +17,11 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::peers::Peers;
 use super::presence::{AHEAD_MS, Identity, Presence, send_to_all};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::{self, Reader, Table};
+use crate::p2p::peers::Peers;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{DAY_MS, Monotonic, Timestamp};
 use crate::types::contact::Contact;

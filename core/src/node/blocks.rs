@@ -14,7 +14,7 @@ use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::note::Note;
 use crate::machine::chain::{Change, HeaderVerdict};
 use crate::machine::duty::Forged;
-use crate::machine::peers::Peer;
+use crate::p2p::peers::Peer;
 use crate::rules::refusal::Refusal;
 use crate::rules::validity::FUTURE_MS;
 use crate::types::block::messages_root;

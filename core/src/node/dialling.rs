@@ -7,7 +7,7 @@ use super::Node;
 use crate::contract::discovery::Discovery;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::machine::peers::{Peer, Target};
+use crate::p2p::peers::{Peer, Target};
 use crate::rules::plan::dial_list;
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;

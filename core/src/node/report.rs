@@ -10,8 +10,8 @@ use crate::contract::status::{
 };
 use crate::contract::tables::Reader;
 use crate::machine::duty;
-use crate::machine::peers::MemberAddresses;
 use crate::machine::proofs;
+use crate::p2p::peers::MemberAddresses;
 use crate::rules::decisions::{self, Ballots};
 use crate::rules::names::Names;
 use crate::rules::plan::Plan;

@@ -8,13 +8,13 @@ use hypernode_core::contract::tables::{
     DutyRecord, MainRecord, StoredHeader, StoredSeal, Table, conflict_key, duty_key, evidence_key,
     index_key, parse, parse_duty_key, parse_point_key, point_key, pool_key,
 };
-use hypernode_core::machine::address_book;
 use hypernode_core::machine::ballot::OwnBallot;
 use hypernode_core::machine::conflicting_certificates::ConflictingCertificate;
 use hypernode_core::machine::halt::HaltRecord;
 use hypernode_core::machine::join_requests::Invited;
 use hypernode_core::machine::own_records::OrderedRecord;
 use hypernode_core::machine::watchers::Watched;
+use hypernode_core::p2p::address_book;
 use hypernode_core::rules::figures::Figures;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::block::{genesis_of, messages_root};

@@ -20,7 +20,7 @@ use super::{Certificates, Conflict, SealClass, SealVerdict};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::tables::{self, Table};
-use crate::machine::peers::{Lottery, Peers, answer_ms};
+use crate::p2p::peers::{Lottery, Peers, answer_ms};
 use crate::types::clock::Monotonic;
 use crate::types::codec;
 use crate::types::message::{ByeReason, Message, SEALS_BYTES_MAX, SEALS_MAX};

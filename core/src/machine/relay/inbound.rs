@@ -21,7 +21,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::{ANNOUNCEMENTS_MAX, UNANSWERED_MAX, WANT_IDS_MAX};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::machine::peers::Peers;
+use crate::p2p::peers::Peers;
 use crate::types::clock::Monotonic;
 use crate::types::hash::TxId;
 use crate::types::message::Message;

@@ -5,7 +5,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::machine::fixture::{self, ChainBuilder, Disk, sent};
 use crate::machine::mempool::Mempool;
-use crate::machine::peers::Peers;
+use crate::p2p::peers::Peers;
 use crate::rules::refusal::Refusal;
 use crate::types::clock::{Height, Monotonic, Round};
 use crate::types::hash::{BlockHash, Hash, TxId, hash};

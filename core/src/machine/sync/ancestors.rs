@@ -20,7 +20,7 @@ use super::{PATIENCE_MS, Sync, WINDOW_MAX};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::machine::chain::{Chain, HeaderVerdict, previous_of};
-use crate::machine::peers::Peers;
+use crate::p2p::peers::Peers;
 use crate::types::clock::Monotonic;
 use crate::types::header::SignedHeader;
 use crate::types::message::{ANCESTORS_MAX, ByeReason, Message};

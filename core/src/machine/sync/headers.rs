@@ -19,7 +19,7 @@ use super::{PAUSE_MAX, Sync, SyncInputs, WINDOW_MAX};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::machine::chain::{Chain, HeaderVerdict, Unvouched};
-use crate::machine::peers::Peers;
+use crate::p2p::peers::Peers;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::header::SignedHeader;
 use crate::types::message::{ByeReason, HEADERS_MAX, Message, Tip};

@@ -12,7 +12,7 @@ use super::bodies::{Purpose, RANGE_MAX};
 use super::{Sync, SyncInputs};
 use crate::contract::event_context::EventContext;
 use crate::machine::chain::{Chain, Entry};
-use crate::machine::peers::{Peer, Peers};
+use crate::p2p::peers::{Peer, Peers};
 
 impl Sync {
     /// Asks a member for the lowest bodies that we lack of its own chain, unless such a request is open already.

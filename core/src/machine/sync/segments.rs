@@ -18,7 +18,7 @@ use super::{Sync, SyncInputs, WINDOW_MAX};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::machine::chain::Chain;
-use crate::machine::peers::{Peer, Peers};
+use crate::p2p::peers::{Peer, Peers};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::header::SignedHeader;
 use crate::types::message::{ByeReason, HEADERS_MAX, Message, Tip};

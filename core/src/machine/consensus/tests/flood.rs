@@ -9,7 +9,7 @@ use crate::machine::chain::Chain;
 use crate::machine::consensus::{Consensus, Outcome, VoterInputs};
 use crate::machine::fixture::{self, ChainBuilder, Disk};
 use crate::machine::ledger::LedgerFollower;
-use crate::machine::peers::Peers;
+use crate::p2p::peers::Peers;
 use crate::types::clock::Monotonic;
 use crate::types::hash::Hash;
 use crate::types::key::{Purpose, Verifier};

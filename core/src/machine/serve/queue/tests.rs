@@ -6,7 +6,7 @@ use super::{RequestQueue, UNITS_PER_SECOND, cost};
 use crate::contract::event::PeerId;
 use crate::contract::tables::{Overlay, Table, entries, index_key};
 use crate::machine::fixture::{self, Disk};
-use crate::machine::peers::Peer;
+use crate::p2p::peers::Peer;
 use crate::types::clock::Monotonic;
 use crate::types::hash::Hash;
 use crate::types::message::Message;

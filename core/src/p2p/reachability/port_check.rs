@@ -10,8 +10,8 @@ use std::net::IpAddr;
 
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::machine::address_book::AddressBook;
-use crate::machine::peers::{Peer, Peers};
+use crate::p2p::address_book::AddressBook;
+use crate::p2p::peers::{Peer, Peers};
 use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::endpoint::{Endpoint, Family, is_public, subnet};
 use crate::types::host_port::HostPort;
