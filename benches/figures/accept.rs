@@ -3,7 +3,7 @@
 
 use std::time::Duration;
 
-use hypernode_core::machine::mempool::Mempool;
+use hypernode_core::blocks::mempool::Mempool;
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::message::{FRAME_HEAD, IDS_MAX, Message, parse_head};

@@ -17,6 +17,9 @@ pub mod contract;
 /// Who is connected, and how members find each other.
 pub mod p2p;
 
+/// Blocks and the messages in them.
+pub mod blocks;
+
 /// State machines: mempool, peers, relay, sync, and the contract with whoever drives them.
 pub mod machine;
 

@@ -153,8 +153,8 @@ fn undocumented_dependency_and_unknown_section_are_reported() {
 #[test]
 fn items_of_private_module_need_no_comment() {
     let complaints = |declared: &str| {
-        let above = Source::new("core/src/machine/chain.rs", declared);
-        let below = Source::new("core/src/machine/chain/tree.rs", "pub fn f() {}");
+        let above = Source::new("core/src/blocks/chain.rs", declared);
+        let below = Source::new("core/src/blocks/chain/tree.rs", "pub fn f() {}");
         code::public_items(&[above, below]).len()
     };
     assert_eq!(complaints("//! X.\nmod tree;\n"), 0);

@@ -38,8 +38,8 @@ pub mod votes;
 use std::rc::Rc;
 
 use super::certificates::Certificates;
-use super::chain::Chain;
 use super::ledger::LedgerFollower;
+use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::status::{RegistryMismatch, SealStatus};

@@ -22,9 +22,9 @@ mod tests;
 
 use std::collections::VecDeque;
 
-use super::chain::Chain;
 use super::evidence::EvidenceKeeper;
-use super::mempool::Mempool;
+use crate::blocks::chain::Chain;
+use crate::blocks::mempool::Mempool;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, MissReason, Note};
 use crate::contract::status::{Duties, Duty, NextDuty};

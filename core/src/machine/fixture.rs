@@ -10,7 +10,7 @@ use std::collections::BTreeMap;
 use std::net::{IpAddr, Ipv4Addr};
 use std::rc::Rc;
 
-use super::chain::{Chain, ChainTip};
+use crate::blocks::chain::{Chain, ChainTip};
 use crate::contract::event::{Effect, Outbox, PeerId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::limits::Limits;

@@ -1,7 +1,7 @@
 //! Makes proofs from the database. What they are, and why they need few seals, says `core/src/rules/proof.rs`.
 
 use super::certificates::voters_after;
-use super::history;
+use crate::blocks::history;
 use crate::contract::tables::{self, Reader};
 use crate::rules::proof::{Membership, Proof, Root, SignedSeal, Trusted};
 use crate::rules::sealed::Anchor;

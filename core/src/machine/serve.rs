@@ -2,7 +2,7 @@
 
 mod queue;
 
-use super::chain::Chain;
+use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::{self, Reader, StoredSeal, Table};

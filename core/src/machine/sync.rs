@@ -28,8 +28,8 @@ mod tests;
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::chain::{Chain, INCOMPLETE_MAX};
-use super::relay::Relay;
+use crate::blocks::chain::{Chain, INCOMPLETE_MAX};
+use crate::blocks::relay::Relay;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;

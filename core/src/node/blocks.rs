@@ -9,10 +9,10 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::Node;
+use crate::blocks::chain::{Change, HeaderVerdict};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::note::Note;
-use crate::machine::chain::{Change, HeaderVerdict};
 use crate::machine::duty::Forged;
 use crate::p2p::peers::Peer;
 use crate::rules::refusal::Refusal;

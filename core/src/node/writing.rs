@@ -1,9 +1,9 @@
 //! Records of this node: clients order them, and we send them until the chain has them (`machine/own_records.rs`).
 
 use super::Node;
+use crate::blocks::chain::Change;
 use crate::contract::event::{WriteOrder, WriteRefusal};
 use crate::contract::event_context::{Consumer, EventContext};
-use crate::machine::chain::Change;
 use crate::types::clock::{Now, Round};
 use crate::types::tx::{Body, Tx, TxKey};
 

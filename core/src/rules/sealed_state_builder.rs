@@ -25,7 +25,7 @@
 //!   (`next_voters`), but for those whom the members have dropped (`without_dropped`).
 //!
 //! No block can be taken back here. After a reorganisation the caller begins at the last seal again
-//! (`core/src/machine/chain/sealed.rs`). The state that decides whether the *next block* is valid, and that moves back and forth with
+//! (`core/src/blocks/chain/sealed.rs`). The state that decides whether the *next block* is valid, and that moves back and forth with
 //! the chain, is in `core/src/rules/state.rs`.
 
 use std::cmp::Reverse;

@@ -132,7 +132,7 @@ impl Rules<'_> {
     /// names.
     ///
     /// To see that the sealed block is on the chain, it is enough to compare heights. Blocks that conflict with a seal are
-    /// refused or removed (`machine/chain/finality.rs`). So a parent at the height of the sealed block is that block, and a
+    /// refused or removed (`blocks/chain/finality.rs`). So a parent at the height of the sealed block is that block, and a
     /// higher one descends from it.
     fn check_seal(&self, header: &Header, parent: &Parent) -> Result<(), Refusal> {
         if header.seal == parent.seal {

@@ -18,9 +18,9 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
+use crate::blocks::chain::Chain;
 use crate::contract::status::RegistryMismatch;
 use crate::contract::tables::Reader;
-use crate::machine::chain::Chain;
 use crate::machine::consensus::proposals::Verdict;
 use crate::machine::ledger::{LedgerFollower, RegistryLookup};
 use crate::rules::sealed::SealedState;

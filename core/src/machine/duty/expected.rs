@@ -5,7 +5,7 @@
 
 use std::collections::VecDeque;
 
-use crate::machine::chain::Chain;
+use crate::blocks::chain::Chain;
 use crate::types::address::Address;
 use crate::types::clock::{Round, Slot};
 use crate::types::network::Network;

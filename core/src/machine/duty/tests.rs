@@ -1,13 +1,13 @@
 //! When we forge, and each reason why not.
 
 use super::{DutyKeeper, ForgeInputs, Forged};
+use crate::blocks::chain::Chain;
+use crate::blocks::mempool::Mempool;
 use crate::contract::event::{Effect, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, MissReason, Note};
-use crate::machine::chain::Chain;
 use crate::machine::evidence::EvidenceKeeper;
 use crate::machine::fixture::{self, ChainBuilder, Disk};
-use crate::machine::mempool::Mempool;
 use crate::p2p::peers::Peers;
 use crate::p2p::peers::Target;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};

@@ -5,8 +5,8 @@
 //!
 //! Both sides compute the answer with the same function, each from its own data. The tester compares the two.
 
+use crate::blocks::chain::Chain;
 use crate::contract::tables::{self, Reader, Table};
-use crate::machine::chain::Chain;
 use crate::machine::ledger::LedgerFollower;
 use crate::types::address::Address;
 use crate::types::clock::{Height, Round};

@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use super::*;
+use crate::blocks::chain::HeaderVerdict;
 use crate::contract::tables::{MainRecord, Overlay, StoredHeader, StoredSeal, Table};
-use crate::machine::chain::HeaderVerdict;
 use crate::machine::fixture::single_node::SingleNode;
 use crate::machine::fixture::{self, Disk, key};
 use crate::rules::proof::{ProofError, Proven};

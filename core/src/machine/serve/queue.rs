@@ -14,9 +14,9 @@
 
 use std::collections::BTreeMap;
 
+use crate::blocks::relay::UNANSWERED_MAX;
 use crate::contract::event::PeerId;
 use crate::contract::tables::Reads;
-use crate::machine::relay::UNANSWERED_MAX;
 use crate::p2p::peers::Peer;
 use crate::types::clock::Monotonic;
 use crate::types::message::Message;

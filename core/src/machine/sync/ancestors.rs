@@ -17,9 +17,9 @@ use std::rc::Rc;
 
 use super::segments::linked;
 use super::{PATIENCE_MS, Sync, WINDOW_MAX};
+use crate::blocks::chain::{Chain, HeaderVerdict, previous_of};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::machine::chain::{Chain, HeaderVerdict, previous_of};
 use crate::p2p::peers::Peers;
 use crate::types::clock::Monotonic;
 use crate::types::header::SignedHeader;

@@ -12,10 +12,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
 use super::{PATIENCE_MS, Sync, SyncInputs};
+use crate::blocks::chain::{Chain, Entry};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
-use crate::machine::chain::{Chain, Entry};
 use crate::machine::serve::ANSWER_BYTES_MAX;
 use crate::p2p::peers::{Peer, Peers};
 use crate::rules::refusal::Refusal;

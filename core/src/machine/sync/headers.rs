@@ -16,9 +16,9 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use super::{PAUSE_MAX, Sync, SyncInputs, WINDOW_MAX};
+use crate::blocks::chain::{Chain, HeaderVerdict, Unvouched};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
-use crate::machine::chain::{Chain, HeaderVerdict, Unvouched};
 use crate::p2p::peers::Peers;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::header::SignedHeader;

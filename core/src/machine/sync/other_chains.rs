@@ -10,8 +10,8 @@
 
 use super::bodies::{Purpose, RANGE_MAX};
 use super::{Sync, SyncInputs};
+use crate::blocks::chain::{Chain, Entry};
 use crate::contract::event_context::EventContext;
-use crate::machine::chain::{Chain, Entry};
 use crate::p2p::peers::{Peer, Peers};
 
 impl Sync {

@@ -15,9 +15,9 @@
 
 use super::headers::{Asked, HeaderRequest};
 use super::{Sync, SyncInputs, WINDOW_MAX};
+use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::machine::chain::Chain;
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::header::SignedHeader;

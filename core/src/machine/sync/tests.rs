@@ -8,12 +8,12 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use super::{Sync, SyncInputs, WINDOW_MAX};
+use crate::blocks::chain::Chain;
+use crate::blocks::relay::Relay;
 use crate::contract::event::{Fault, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::limits::Limits;
-use crate::machine::chain::Chain;
 use crate::machine::fixture::{self, ChainBuilder, Disk};
-use crate::machine::relay::Relay;
 use crate::p2p::peers::Peers;
 use crate::rules::refusal::Refusal;
 use crate::types::block::{Block, genesis};

@@ -4,8 +4,8 @@
 use std::rc::Rc;
 
 use super::{SLOT_MS, World, network};
+use crate::blocks::chain::HeaderVerdict;
 use crate::contract::tables::Overlay;
-use crate::machine::chain::HeaderVerdict;
 use crate::machine::fixture::{self, ChainBuilder};
 use crate::types::sign::ProtectionState;
 

@@ -3,9 +3,9 @@
 
 use std::rc::Rc;
 
+use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::machine::certificates::Certificates;
-use crate::machine::chain::Chain;
 use crate::machine::consensus::{Consensus, Outcome, VoterInputs};
 use crate::machine::fixture::{self, ChainBuilder, Disk};
 use crate::machine::ledger::LedgerFollower;

@@ -1,8 +1,8 @@
 //! Jurors that sign many blocks for one slot, and offer them as the beginnings of ever new chains.
 
 use super::*;
+use crate::blocks::chain::{ChainTip, HeaderVerdict, Unvouched};
 use crate::contract::tables::Table;
-use crate::machine::chain::{ChainTip, HeaderVerdict, Unvouched};
 use crate::rules::refusal::Refusal;
 
 /// How often the attacker tries.

@@ -2,9 +2,9 @@
 
 use std::rc::Rc;
 
+use crate::blocks::chain::{Breach, Discarded, HeaderVerdict};
 use crate::contract::tables::{Table, header};
 use crate::machine::certificates::SealVerdict;
-use crate::machine::chain::{Breach, Discarded, HeaderVerdict};
 use crate::machine::fixture;
 use crate::machine::fixture::single_node::SingleNode;
 use crate::rules::refusal::Refusal;

@@ -347,7 +347,7 @@ impl Chain {
     }
 
     /// Drops headers when the tree holds too many. The wanted block and the chains that are being fetched stay, however light they are.
-    pub(in crate::machine::chain) fn trim(&mut self) {
+    pub(in crate::blocks::chain) fn trim(&mut self) {
         let wanted = self.wanted.map(|point| point.hash);
         let tip = self.tip.point.hash;
         // A new block on our tip, even our own, comes as a header first. If heavier headers could push it out before its body is

@@ -15,9 +15,9 @@ use std::rc::Rc;
 
 use super::path::Reorg;
 use super::{Chain, ChainTip, Change, INVALID_MAX, Moved};
+use crate::blocks::history;
 use crate::contract::event_context::{Consumer, SignatureBudget};
 use crate::contract::tables::{self, MainRecord, Overlay, Reader, Table};
-use crate::machine::history;
 use crate::rules::refusal::Refusal;
 use crate::types::block::BlockBody;
 use crate::types::header::Header;

@@ -1,0 +1,9 @@
+//! Blocks and the messages in them. It owns the tree of blocks with its best chain, the sealed
+//! history below it, the messages that wait for a block, and their gossip.
+//!
+//! May import: `types`, `rules`, `contract`, `p2p`.
+
+pub mod chain;
+pub mod history;
+pub mod mempool;
+pub(crate) mod relay;
