@@ -20,6 +20,9 @@ pub mod p2p;
 /// Blocks and the messages in them.
 pub mod blocks;
 
+/// Which seals hold.
+pub mod finality;
+
 /// State machines: mempool, peers, relay, sync, and the contract with whoever drives them.
 pub mod machine;
 

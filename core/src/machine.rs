@@ -1,15 +1,12 @@
 //! State machines: (now, input) in, effects out. They do no IO and do not know each other; `node` joins them.
 
 pub mod ballot;
-pub mod certificates;
-pub mod conflicting_certificates;
 pub mod consensus;
 pub(crate) mod double_sign;
 pub(crate) mod duty;
 pub(crate) mod evidence;
 #[cfg(test)]
 pub(crate) mod fixture;
-pub mod halt;
 pub mod health;
 pub mod join_requests;
 pub mod ledger;
@@ -31,5 +28,8 @@ pub use crate::contract::limits;
 pub use crate::contract::note;
 pub use crate::contract::status;
 pub use crate::contract::tables;
+pub use crate::finality::certificates;
+pub use crate::finality::conflicting_certificates;
+pub use crate::finality::halt;
 pub use crate::p2p::address_book;
 pub use crate::p2p::peers;

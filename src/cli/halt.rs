@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::machine::halt;
+use hypernode_core::finality::halt;
 use hypernode_core::types::checkpoint::Checkpoint;
 
 use super::api::{self, Api};

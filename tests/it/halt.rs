@@ -8,7 +8,7 @@ use std::process::{Command, Output, Stdio};
 
 use hypernode::shell::store::Store;
 use hypernode_core::contract::tables::{Batch, Table};
-use hypernode_core::machine::halt::{HaltReason, HaltRecord};
+use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
 use hypernode_core::types::clock::{Height, Round, Timestamp};
 use hypernode_core::types::codec;

@@ -56,7 +56,7 @@ pub enum Table {
     /// index → the highest prepare quorum known of the open instance.
     Prepared,
     /// kind ‖ round or index ‖ offender → [`Evidence`](crate::types::evidence::Evidence) that somebody signed twice;
-    /// kind ‖ index → [`ConflictingCertificate`](crate::machine::conflicting_certificates::ConflictingCertificate), a second certificate
+    /// kind ‖ index → [`ConflictingCertificate`](crate::finality::conflicting_certificates::ConflictingCertificate), a second certificate
     /// of an index.
     Evidence,
     /// What stopped this node for good, until its operator clears it.

@@ -17,7 +17,7 @@
 //! 5. One of them is signed in each event. It is written to disk first and then sent (`open_instance/broadcast.rs`).
 //!
 //! When more than two thirds have committed to the same value, the node gets [`Outcome::Decided`] and makes the certificate
-//! (`node/votes.rs`). Finished certificates are not kept here, but in `machine/certificates.rs`.
+//! (`node/votes.rs`). Finished certificates are not kept here, but in `finality/certificates.rs`.
 //!
 //! To understand the algorithm, read `algorithm.rs` with the paper beside it, then `instance.rs`.
 
@@ -37,13 +37,13 @@ pub mod votes;
 
 use std::rc::Rc;
 
-use super::certificates::Certificates;
 use super::ledger::LedgerFollower;
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::status::{RegistryMismatch, SealStatus};
 use crate::contract::tables::{self, Reader, Table};
+use crate::finality::certificates::Certificates;
 use crate::p2p::peers::Peers;
 use crate::rules::names::Names;
 use crate::rules::sealed::SealedState;

@@ -1,8 +1,8 @@
 //! Makes proofs from the database. What they are, and why they need few seals, says `core/src/rules/proof.rs`.
 
-use super::certificates::voters_after;
 use crate::blocks::history;
 use crate::contract::tables::{self, Reader};
+use crate::finality::certificates::voters_after;
 use crate::rules::proof::{Membership, Proof, Root, SignedSeal, Trusted};
 use crate::rules::sealed::Anchor;
 use crate::types::block::message_leaf;

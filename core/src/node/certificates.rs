@@ -1,6 +1,6 @@
 //! Seals on their way through the node.
 //!
-//! `machine/certificates.rs` verifies certificates and knows nothing of blocks; `blocks/chain.rs` holds the blocks and verifies
+//! `finality/certificates.rs` verifies certificates and knows nothing of blocks; `blocks/chain.rs` holds the blocks and verifies
 //! no certificate. Here the one hears of the other. A new certificate goes to the chain (`certify`). When the chain finds that
 //! certificates are false, they are forgotten and fetched anew (`drop_discarded`). And when the two cannot be brought together,
 //! the node halts (`look_for_halt`).
@@ -11,9 +11,9 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{Note, Ruling};
 use crate::contract::tables;
-use crate::machine::certificates::{Checked, Conflict};
-use crate::machine::conflicting_certificates::ConflictingCertificate;
-use crate::machine::halt::HaltReason;
+use crate::finality::certificates::{Checked, Conflict};
+use crate::finality::conflicting_certificates::ConflictingCertificate;
+use crate::finality::halt::HaltReason;
 use crate::types::evidence::Evidence;
 use crate::types::message::ByeReason;
 use crate::types::seal::{Quorum, Seal, Step, Vote};

@@ -7,7 +7,7 @@ use super::Node;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
-use crate::machine::certificates::SealVerdict;
+use crate::finality::certificates::SealVerdict;
 use crate::machine::consensus::{Outcome, VoterInputs};
 use crate::rules::sealed::SealedState;
 use crate::types::clock::Monotonic;

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::contract::tables::{self, Batch, MainRecord, StoredSeal, Table};
-use hypernode_core::machine::halt::{HaltReason, HaltRecord};
+use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::evidence::Evidence;

@@ -1,7 +1,7 @@
 //! More than a third of the voters is gone for good: a checkpoint with new voters in the network file brings sealing back.
 //! And the old voters, once they are there again without that file, certify what they like: it counts nowhere else.
 
-use hypernode_core::machine::halt::{self, HaltReason};
+use hypernode_core::finality::halt::{self, HaltReason};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Listed;

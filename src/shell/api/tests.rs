@@ -3,7 +3,7 @@
 use std::io::{Read, Write};
 
 use hypernode_core::contract::tables::{Batch, Table};
-use hypernode_core::machine::halt::{HaltReason, HaltRecord};
+use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::checkpoint::Checkpoint;

@@ -1,6 +1,6 @@
 //! Why a node has halted, with what proves it: for its operator, and for whoever is to judge.
 
-use hypernode_core::machine::halt::{HaltReason, HaltRecord};
+use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
 use hypernode_core::types::clock::Timestamp;

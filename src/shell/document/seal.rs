@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use hypernode_core::contract::tables::{self, Reader};
-use hypernode_core::machine::certificates;
+use hypernode_core::finality::certificates;
 use hypernode_core::rules::names::Names;
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;

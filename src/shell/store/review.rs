@@ -8,9 +8,9 @@ use hypernode_core::contract::tables::{
     DutyRecord, MainRecord, StoredHeader, StoredSeal, Table, conflict_key, duty_key, evidence_key,
     index_key, parse, parse_duty_key, parse_point_key, point_key, pool_key,
 };
+use hypernode_core::finality::conflicting_certificates::ConflictingCertificate;
+use hypernode_core::finality::halt::HaltRecord;
 use hypernode_core::machine::ballot::OwnBallot;
-use hypernode_core::machine::conflicting_certificates::ConflictingCertificate;
-use hypernode_core::machine::halt::HaltRecord;
 use hypernode_core::machine::join_requests::Invited;
 use hypernode_core::machine::own_records::OrderedRecord;
 use hypernode_core::machine::watchers::Watched;

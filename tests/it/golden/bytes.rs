@@ -6,7 +6,7 @@ use hypernode_core::contract::note::{ClockDistrust, MissReason, Ruling};
 use hypernode_core::contract::tables::{
     DutyRecord, MainRecord, StoredHeader, conflict_key, duty_key, height_key, point_key, pool_key,
 };
-use hypernode_core::machine::conflicting_certificates::ConflictingCertificate;
+use hypernode_core::finality::conflicting_certificates::ConflictingCertificate;
 use hypernode_core::types::block::Block;
 use hypernode_core::types::checkpoint::{Checkpoint, Registered, Voter};
 use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};

@@ -119,7 +119,7 @@ fn has_begun(network: &Network, (round, slot): (Round, Slot), now: Timestamp) ->
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::certificates::SealVerdict;
+    use crate::finality::certificates::SealVerdict;
     use crate::machine::fixture;
     use crate::machine::fixture::single_node::SingleNode;
     use crate::types::block::Block;

@@ -4,7 +4,7 @@
 //! while our best chain has another block at its height. If we went on until the sealed block is here, we would build on a
 //! chain that can never win. So a seal binds us before we have its block:
 //!
-//! 1. It is **certified** when `machine/certificates.rs` has verified its certificate and tells us (`certified`). From now on the
+//! 1. It is **certified** when `finality/certificates.rs` has verified its certificate and tells us (`certified`). From now on the
 //!    best chain must go through its block. Blocks that conflict with it leave the tree with all their descendants, and the
 //!    best chain is rolled back to the last block that it has in common with the sealed block's chain (`enforce` in
 //!    `conflicts.rs`). As long as the sealed block is unknown, only the blocks at its own height are known to conflict, and

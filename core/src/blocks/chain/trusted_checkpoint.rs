@@ -19,7 +19,7 @@
 //! is named are accepted when the path has been applied up to the trusted checkpoint. The state there shows whether they were
 //! right.
 //!
-//! The listed checkpoints themselves are taken in by `machine/certificates/listed.rs`.
+//! The listed checkpoints themselves are taken in by `finality/certificates/listed.rs`.
 
 #[cfg(test)]
 mod tests;

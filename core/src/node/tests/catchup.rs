@@ -10,7 +10,7 @@ use super::super::{Node, Setup};
 use crate::contract::event::{Effect, Event, Fault, PeerId};
 use crate::contract::limits::Limits;
 use crate::contract::note::{Note, Ruling};
-use crate::machine::certificates::SealVerdict;
+use crate::finality::certificates::SealVerdict;
 use crate::machine::fixture::single_node::SingleNode;
 use crate::machine::fixture::{self, ChainBuilder, Disk, key};
 use crate::machine::serve;

@@ -9,7 +9,7 @@ use super::Breach;
 use crate::blocks::chain::HeaderVerdict;
 use crate::contract::note::Ruling;
 use crate::contract::tables::{Reader, Table, index_key, main_record, point_key};
-use crate::machine::certificates::SealVerdict;
+use crate::finality::certificates::SealVerdict;
 use crate::machine::fixture::single_node::SingleNode;
 use crate::machine::fixture::{self, Disk, key};
 use crate::rules::refusal::Refusal;

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use crate::blocks::chain::{Breach, Discarded, HeaderVerdict};
 use crate::contract::tables::{Table, header};
-use crate::machine::certificates::SealVerdict;
+use crate::finality::certificates::SealVerdict;
 use crate::machine::fixture;
 use crate::machine::fixture::single_node::SingleNode;
 use crate::rules::refusal::Refusal;

@@ -4,7 +4,7 @@ use std::rc::Rc;
 
 use super::{CHECKPOINTS_MAX, OpenInstance};
 use crate::contract::event::PeerId;
-use crate::machine::certificates::Certificates;
+use crate::finality::certificates::Certificates;
 use crate::machine::consensus::VoterInputs;
 use crate::machine::consensus::instance::Input;
 use crate::machine::consensus::proposals::Verdict;

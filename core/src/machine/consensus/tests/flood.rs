@@ -5,7 +5,7 @@ use std::rc::Rc;
 
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
-use crate::machine::certificates::Certificates;
+use crate::finality::certificates::Certificates;
 use crate::machine::consensus::{Consensus, Outcome, VoterInputs};
 use crate::machine::fixture::{self, ChainBuilder, Disk};
 use crate::machine::ledger::LedgerFollower;

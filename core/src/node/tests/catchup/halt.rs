@@ -3,8 +3,8 @@
 use super::*;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::{self, Overlay, Reader, Table};
-use crate::machine::conflicting_certificates::ConflictingCertificate;
-use crate::machine::halt::{self, HaltReason};
+use crate::finality::conflicting_certificates::ConflictingCertificate;
+use crate::finality::halt::{self, HaltReason};
 use crate::rules::refusal::Refusal;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::evidence::OffenceKind;

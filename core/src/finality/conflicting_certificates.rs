@@ -3,7 +3,7 @@
 //!
 //! What counts is the checkpoint that we held first, or that the network file lists. A certificate against it is evidence:
 //! more than a third of the voters' weight has signed twice, or the voters contradict the network file. We keep this evidence
-//! over restarts and show it to people. Whether the node halts because of it is decided in `machine/certificates.rs` and
+//! over restarts and show it to people. Whether the node halts because of it is decided in `finality/certificates.rs` and
 //! `node/certificates.rs`.
 
 use std::collections::BTreeMap;
