@@ -23,6 +23,9 @@ pub mod blocks;
 /// Which seals hold.
 pub mod finality;
 
+/// Who is a member.
+pub mod membership;
+
 /// State machines: mempool, peers, relay, sync, and the contract with whoever drives them.
 pub mod machine;
 

@@ -1,6 +1,5 @@
 //! State machines: (now, input) in, effects out. They do no IO and do not know each other; `node` joins them.
 
-pub mod ballot;
 pub mod consensus;
 pub(crate) mod double_sign;
 pub(crate) mod duty;
@@ -8,8 +7,6 @@ pub(crate) mod evidence;
 #[cfg(test)]
 pub(crate) mod fixture;
 pub mod health;
-pub mod join_requests;
-pub mod ledger;
 pub(crate) mod member_tests;
 pub mod own_records;
 pub mod presence;
@@ -31,5 +28,8 @@ pub use crate::contract::tables;
 pub use crate::finality::certificates;
 pub use crate::finality::conflicting_certificates;
 pub use crate::finality::halt;
+pub use crate::membership::ballot;
+pub use crate::membership::join_requests;
+pub use crate::membership::ledger;
 pub use crate::p2p::address_book;
 pub use crate::p2p::peers;

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use hypernode::shell::ledger::LedgerFile;
-use hypernode_core::machine::ledger::LedgerFollower;
+use hypernode_core::membership::ledger::LedgerFollower;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::rules::registry::{Registry, Scope, Undo};
 use hypernode_core::types::address::Address;

@@ -15,7 +15,7 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, Statement, params, params_from_
 
 use gather::{BLOCK_ROWS_MAX, Gather, Raw};
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
-use hypernode_core::machine::ledger::PowBlockRef;
+use hypernode_core::membership::ledger::PowBlockRef;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::pow::{DATA_MAX, PowBlock};
 

@@ -65,7 +65,7 @@ pub enum Table {
     Ballot,
     /// public key → an entry of the address book, which says where a member can be reached.
     Endpoints,
-    /// one-time key of an invitation → [`Invited`](crate::machine::join_requests::Invited), the request of who has used it.
+    /// one-time key of an invitation → [`Invited`](crate::membership::join_requests::Invited), the request of who has used it.
     JoinRequests,
     /// number → [`OrderedRecord`](crate::machine::own_records::OrderedRecord), what our clients want to have written.
     Outbox,

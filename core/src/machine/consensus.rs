@@ -37,13 +37,13 @@ pub mod votes;
 
 use std::rc::Rc;
 
-use super::ledger::LedgerFollower;
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::status::{RegistryMismatch, SealStatus};
 use crate::contract::tables::{self, Reader, Table};
 use crate::finality::certificates::Certificates;
+use crate::membership::ledger::LedgerFollower;
 use crate::p2p::peers::Peers;
 use crate::rules::names::Names;
 use crate::rules::sealed::SealedState;

@@ -3,7 +3,7 @@
 use super::Node;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::machine::join_requests::Invited;
+use crate::membership::join_requests::Invited;
 use crate::types::clock::Now;
 use crate::types::decision::Decision;
 use crate::types::invitation::{INVITATION_MS, JoinRequest, JoinVerdict, Voucher};

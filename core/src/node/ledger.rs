@@ -4,7 +4,7 @@ use super::Node;
 use crate::contract::event_context::EventContext;
 use crate::contract::ledger_news::LedgerNews;
 use crate::contract::note::Note;
-use crate::machine::ledger::LedgerFollower;
+use crate::membership::ledger::LedgerFollower;
 
 impl Node {
     /// The reader of the ledger has found something.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 
-use hypernode_core::machine::join_requests::Invited;
+use hypernode_core::membership::join_requests::Invited;
 use hypernode_core::node::Node;
 use hypernode_core::rules::decisions::{Ballots, Decided, Tally, tally};
 use hypernode_core::rules::sealed::SealedState;

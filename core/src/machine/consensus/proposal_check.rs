@@ -22,7 +22,7 @@ use crate::blocks::chain::Chain;
 use crate::contract::status::RegistryMismatch;
 use crate::contract::tables::Reader;
 use crate::machine::consensus::proposals::Verdict;
-use crate::machine::ledger::{LedgerFollower, RegistryLookup};
+use crate::membership::ledger::{LedgerFollower, RegistryLookup};
 use crate::rules::sealed::SealedState;
 use crate::rules::validity::FUTURE_MS;
 use crate::types::checkpoint::{Checkpoint, Registered};

@@ -7,7 +7,7 @@
 
 use crate::blocks::chain::Chain;
 use crate::contract::tables::{self, Reader, Table};
-use crate::machine::ledger::LedgerFollower;
+use crate::membership::ledger::LedgerFollower;
 use crate::types::address::Address;
 use crate::types::clock::{Height, Round};
 use crate::types::hash::hash;

@@ -10,7 +10,7 @@ use crate::machine::consensus::instance::Input;
 use crate::machine::consensus::proposals::Verdict;
 use crate::machine::consensus::voter_votes::IndexedVote;
 use crate::machine::fixture::{self, ChainBuilder, Disk};
-use crate::machine::ledger::LedgerFollower;
+use crate::membership::ledger::LedgerFollower;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Round;
 use crate::types::key::{Signature, Verifier};

@@ -8,7 +8,7 @@ use crate::contract::event::PeerId;
 use crate::finality::certificates::Certificates;
 use crate::machine::consensus::{Consensus, Outcome, VoterInputs};
 use crate::machine::fixture::{self, ChainBuilder, Disk};
-use crate::machine::ledger::LedgerFollower;
+use crate::membership::ledger::LedgerFollower;
 use crate::p2p::peers::Peers;
 use crate::types::clock::Monotonic;
 use crate::types::hash::Hash;
