@@ -26,6 +26,9 @@ pub mod finality;
 /// Who is a member.
 pub mod membership;
 
+/// Catching up, and helping others to.
+pub mod fetch;
+
 /// State machines: mempool, peers, relay, sync, and the contract with whoever drives them.
 pub mod machine;
 

@@ -1,10 +1,10 @@
-//! Requests of peers on their way through the node: they wait for their turn (`machine/serve/queue.rs`), are answered, and are
+//! Requests of peers on their way through the node: they wait for their turn (`fetch/serve/queue.rs`), are answered, and are
 //! charged what the answer has cost.
 
 use super::Node;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::machine::serve;
+use crate::fetch::serve;
 use crate::types::message::Message;
 
 /// To check the two signatures of a request to join takes a board as long as to send so many bytes.

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use hypernode_core::machine::sync::WINDOW_MAX;
+use hypernode_core::fetch::sync::WINDOW_MAX;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::types::block::{genesis, messages_root};
 use hypernode_core::types::clock::{Height, Round, Slot};

@@ -16,7 +16,7 @@ use crate::blocks::chain::{Chain, Entry};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
-use crate::machine::serve::ANSWER_BYTES_MAX;
+use crate::fetch::serve::ANSWER_BYTES_MAX;
 use crate::p2p::peers::{Peer, Peers};
 use crate::rules::refusal::Refusal;
 use crate::types::clock::Monotonic;
