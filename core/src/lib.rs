@@ -29,6 +29,9 @@ pub mod membership;
 /// Catching up, and helping others to.
 pub mod fetch;
 
+/// The voting by which a round is sealed.
+pub mod consensus;
+
 /// State machines: mempool, peers, relay, sync, and the contract with whoever drives them.
 pub mod machine;
 

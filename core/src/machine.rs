@@ -1,6 +1,5 @@
 //! State machines: (now, input) in, effects out. They do no IO and do not know each other; `node` joins them.
 
-pub mod consensus;
 pub(crate) mod double_sign;
 pub(crate) mod duty;
 pub(crate) mod evidence;
@@ -16,6 +15,7 @@ pub mod watchers;
 pub use crate::blocks::chain;
 pub use crate::blocks::history;
 pub use crate::blocks::mempool;
+pub use crate::consensus;
 pub use crate::contract::discovery;
 pub use crate::contract::event;
 pub use crate::contract::ledger_news;

@@ -3,8 +3,8 @@
 //! Everything whose size others decide has a bound; here they are chosen by the machine, and added up.
 
 use hypernode_core::blocks::chain;
+use hypernode_core::consensus;
 use hypernode_core::contract::limits::Limits;
-use hypernode_core::machine::consensus;
 use hypernode_core::rules::sealed::STATE_BYTES_MAX;
 use hypernode_core::types::message::SEALS_BYTES_MAX;
 use rustix::system::sysinfo;

@@ -8,8 +8,8 @@ mod schedule;
 
 use std::rc::Rc;
 
-use hypernode_core::machine::consensus::algorithm::Line;
-use hypernode_core::machine::consensus::instance::{Instance, Output};
+use hypernode_core::consensus::algorithm::Line;
+use hypernode_core::consensus::instance::{Instance, Output};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Voter;
 use hypernode_core::types::hash::Hash;

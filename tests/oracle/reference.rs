@@ -14,10 +14,10 @@
 
 use std::rc::Rc;
 
-use hypernode_core::machine::consensus::instance::Input;
-use hypernode_core::machine::consensus::proposals::Verdict;
-use hypernode_core::machine::consensus::voter_votes::IndexedVote;
-use hypernode_core::machine::consensus::votes::Agreement;
+use hypernode_core::consensus::instance::Input;
+use hypernode_core::consensus::proposals::Verdict;
+use hypernode_core::consensus::voter_votes::IndexedVote;
+use hypernode_core::consensus::votes::Agreement;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::{Lock, VoteRecord};

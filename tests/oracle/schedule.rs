@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, VecDeque};
 use std::rc::Rc;
 
-use hypernode_core::machine::consensus::instance::Input;
-use hypernode_core::machine::consensus::proposals::Verdict;
-use hypernode_core::machine::consensus::voter_votes::IndexedVote;
-use hypernode_core::machine::consensus::votes::Agreement;
+use hypernode_core::consensus::instance::Input;
+use hypernode_core::consensus::proposals::Verdict;
+use hypernode_core::consensus::voter_votes::IndexedVote;
+use hypernode_core::consensus::votes::Agreement;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::Signature;
 use hypernode_core::types::rng::Rng;

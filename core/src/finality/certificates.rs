@@ -11,7 +11,7 @@
 //! blocks show that they are false (`discard`, called for `chain/trusted_checkpoint.rs`).
 //!
 //! Not here: what a seal means for the blocks, which is `chain/finality.rs`; and how voters come to agree, which is
-//! `machine/consensus.rs`.
+//! `consensus.rs`.
 
 mod fetch;
 mod listed;

@@ -1,14 +1,14 @@
-//! Connects the voting on seals (`machine/consensus.rs`) with the rest of the node: votes that peers send come in here, and a
+//! Connects the voting on seals (`consensus.rs`) with the rest of the node: votes that peers send come in here, and a
 //! decision of the voters becomes a seal.
 
 use std::rc::Rc;
 
 use super::Node;
+use crate::consensus::{Outcome, VoterInputs};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::finality::certificates::SealVerdict;
-use crate::machine::consensus::{Outcome, VoterInputs};
 use crate::rules::sealed::SealedState;
 use crate::types::clock::Monotonic;
 use crate::types::evidence::Evidence;

@@ -1,4 +1,4 @@
-//! Votes on a checkpoint, and the quorum of votes that certifies it (`docs/protocol.md` §10). How they come to agree is in `core/src/machine/consensus.rs`.
+//! Votes on a checkpoint, and the quorum of votes that certifies it (`docs/protocol.md` §10). How they come to agree is in `core/src/consensus.rs`.
 
 use serde::{Deserialize, Serialize};
 

@@ -19,9 +19,9 @@ use std::collections::VecDeque;
 use std::rc::Rc;
 
 use crate::blocks::chain::Chain;
+use crate::consensus::proposals::Verdict;
 use crate::contract::status::RegistryMismatch;
 use crate::contract::tables::Reader;
-use crate::machine::consensus::proposals::Verdict;
 use crate::membership::ledger::{LedgerFollower, RegistryLookup};
 use crate::rules::sealed::SealedState;
 use crate::rules::validity::FUTURE_MS;

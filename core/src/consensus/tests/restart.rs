@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use super::{BEGIN, agreement, electorate, follow, table, text, value};
-use crate::machine::consensus::instance::Instance;
-use crate::machine::consensus::votes::Agreement;
+use crate::consensus::instance::Instance;
+use crate::consensus::votes::Agreement;
 use crate::types::seal::Step;
 use crate::types::sign::{Lock, VoteRecord};
 

@@ -20,6 +20,8 @@
 //! (`node/votes.rs`). Finished certificates are not kept here, but in `finality/certificates.rs`.
 //!
 //! To understand the algorithm, read `algorithm.rs` with the paper beside it, then `instance.rs`.
+//!
+//! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `finality`, `membership`.
 
 pub mod algorithm;
 mod conditions;

@@ -2,14 +2,14 @@
 //! passed on here, too.
 
 use super::{OpenInstance, Outcome, VoterInputs};
+use crate::consensus::instance::Input;
+use crate::consensus::outgoing_votes::UnsignedVote;
+use crate::consensus::proposals::Verdict;
+use crate::consensus::voter_votes::IndexedVote;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::tables::{self, Reader, Table};
-use crate::machine::consensus::instance::Input;
-use crate::machine::consensus::outgoing_votes::UnsignedVote;
-use crate::machine::consensus::proposals::Verdict;
-use crate::machine::consensus::voter_votes::IndexedVote;
 use crate::types::key::{SecretKey, Verifier};
 use crate::types::message::Message;
 use crate::types::network::Network;

@@ -1,10 +1,10 @@
 //! Which votes and proposals are kept, and how peers ask for votes that they lack.
 
 use super::{BEGIN, electorate, table, value, vote};
-use crate::machine::consensus::instance::Input;
-use crate::machine::consensus::proposals::Verdict;
-use crate::machine::consensus::voter_votes::IndexedVote;
-use crate::machine::consensus::votes::{Added, Votes};
+use crate::consensus::instance::Input;
+use crate::consensus::proposals::Verdict;
+use crate::consensus::voter_votes::IndexedVote;
+use crate::consensus::votes::{Added, Votes};
 use crate::types::hash::Hash;
 use crate::types::seal::Step;
 

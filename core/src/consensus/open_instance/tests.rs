@@ -3,12 +3,12 @@
 use std::rc::Rc;
 
 use super::{CHECKPOINTS_MAX, OpenInstance};
+use crate::consensus::VoterInputs;
+use crate::consensus::instance::Input;
+use crate::consensus::proposals::Verdict;
+use crate::consensus::voter_votes::IndexedVote;
 use crate::contract::event::PeerId;
 use crate::finality::certificates::Certificates;
-use crate::machine::consensus::VoterInputs;
-use crate::machine::consensus::instance::Input;
-use crate::machine::consensus::proposals::Verdict;
-use crate::machine::consensus::voter_votes::IndexedVote;
 use crate::machine::fixture::{self, ChainBuilder, Disk};
 use crate::membership::ledger::LedgerFollower;
 use crate::types::checkpoint::Checkpoint;

@@ -4,8 +4,8 @@
 //! before that. Votes of later views are limited as well, before and after their signatures are verified (`rate_limit.rs`).
 
 use super::OpenInstance;
-use crate::machine::consensus::proposals::Proposed;
-use crate::machine::consensus::voter_votes::IndexedVote;
+use crate::consensus::proposals::Proposed;
+use crate::consensus::voter_votes::IndexedVote;
 use crate::types::clock::Monotonic;
 use crate::types::network::Network;
 use crate::types::seal::{Proposal, Step, Vote};
