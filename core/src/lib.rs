@@ -32,6 +32,9 @@ pub mod fetch;
 /// The voting by which a round is sealed.
 pub mod consensus;
 
+/// What this node signs, and when it must not.
+pub mod validator;
+
 /// State machines: mempool, peers, relay, sync, and the contract with whoever drives them.
 pub mod machine;
 

@@ -1,8 +1,5 @@
 //! State machines: (now, input) in, effects out. They do no IO and do not know each other; `node` joins them.
 
-pub(crate) mod double_sign;
-pub(crate) mod duty;
-pub(crate) mod evidence;
 #[cfg(test)]
 pub(crate) mod fixture;
 pub mod health;
@@ -10,7 +7,6 @@ pub(crate) mod member_tests;
 pub mod own_records;
 pub mod presence;
 pub mod proofs;
-pub mod timekeeper;
 pub mod watchers;
 pub use crate::blocks::chain;
 pub use crate::blocks::history;
@@ -32,3 +28,4 @@ pub use crate::membership::join_requests;
 pub use crate::membership::ledger;
 pub use crate::p2p::address_book;
 pub use crate::p2p::peers;
+pub use crate::validator::timekeeper;

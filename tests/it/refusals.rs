@@ -11,13 +11,13 @@ use hypernode::shell::key_file;
 use hypernode::shell::logging::note_line;
 use hypernode::shell::sign_state_file::SignStateFile;
 use hypernode::shell::store::Store;
-use hypernode_core::machine::timekeeper::Timekeeper;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::SignState;
+use hypernode_core::validator::timekeeper::Timekeeper;
 
 use crate::cli::{bad, good};
 use crate::disk;

@@ -88,11 +88,11 @@ impl ConflictKeeper {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::evidence::EvidenceKeeper;
     use crate::machine::fixture::{self, Disk};
     use crate::types::checkpoint::REGISTRY_MAX;
     use crate::types::hash::Hash;
     use crate::types::key::Signature;
+    use crate::validator::evidence::EvidenceKeeper;
 
     fn conflict(index: u64, byte: u8, voters: u16) -> ConflictingCertificate {
         let checkpoint = fixture::checkpoint(index, byte);

@@ -13,7 +13,6 @@ use crate::blocks::chain::{Change, HeaderVerdict};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::note::Note;
-use crate::machine::duty::Forged;
 use crate::p2p::peers::Peer;
 use crate::rules::refusal::Refusal;
 use crate::rules::validity::FUTURE_MS;
@@ -26,6 +25,7 @@ use crate::types::key::PublicKey;
 use crate::types::message::{ByeReason, Message, Tip};
 use crate::types::point::Point;
 use crate::types::tx::Tx;
+use crate::validator::duty::Forged;
 
 /// Blocks that wait because their slot has not begun by our clock, or because we do not hold the seal that they name.
 const EARLY_MAX: usize = 16;

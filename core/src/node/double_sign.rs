@@ -1,6 +1,6 @@
 //! What can keep this node from signing anything at all: a halt, double-sign protection, and a version that is too old.
 //!
-//! `machine/double_sign.rs` judges each signature of our key that it is shown. This file decides where to look: in what peers
+//! `validator/double_sign.rs` judges each signature of our key that it is shown. This file decides where to look: in what peers
 //! send, in certificates, and at the start in the database. It knows the voters, whom certificates name only by position.
 
 use super::Node;
@@ -9,13 +9,13 @@ use crate::contract::event_context::EventContext;
 use crate::contract::note::MissReason;
 use crate::contract::tables::{self, Reader, Table};
 use crate::finality::halt::{HaltReason, HaltRecord};
-use crate::machine::double_sign::{ListeningInputs, SignatureCheck};
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Voter;
 use crate::types::clock::Round;
 use crate::types::message::{ByeReason, Message};
 use crate::types::seal::{Quorum, Step};
 use crate::types::sign::ProtectionState;
+use crate::validator::double_sign::{ListeningInputs, SignatureCheck};
 
 impl Node {
     /// Why no block may be signed in this event: the node has halted, its version is too old for this round, its sign state is not

@@ -9,7 +9,6 @@ use crate::contract::status::{
     UnreachedMember, UpdateStatus,
 };
 use crate::contract::tables::Reader;
-use crate::machine::duty;
 use crate::machine::proofs;
 use crate::p2p::peers::MemberAddresses;
 use crate::rules::decisions::{self, Ballots};
@@ -24,6 +23,7 @@ use crate::types::key::PublicKey;
 use crate::types::network::{Listed, Parameter};
 use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
+use crate::validator::duty;
 
 /// How many pieces of evidence are listed.
 const EVIDENCE_SHOWN_MAX: usize = 64;

@@ -13,7 +13,7 @@
 //! (`docs/adr/0007-sign-state-in-the-core.md`).
 //!
 //! The rule protects only as long as the state is complete. [`ProtectionState`] says whether it is known to be;
-//! `machine/double_sign.rs` finds that out.
+//! `validator/double_sign.rs` finds that out.
 
 mod gaps;
 #[cfg(test)]

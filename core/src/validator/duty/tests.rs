@@ -6,7 +6,6 @@ use crate::blocks::mempool::Mempool;
 use crate::contract::event::{Effect, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, MissReason, Note};
-use crate::machine::evidence::EvidenceKeeper;
 use crate::machine::fixture::{self, ChainBuilder, Disk};
 use crate::p2p::peers::Peers;
 use crate::p2p::peers::Target;
@@ -17,6 +16,7 @@ use crate::types::message::Tip;
 use crate::types::point::Point;
 use crate::types::sign::SignState;
 use crate::types::tx::Body;
+use crate::validator::evidence::EvidenceKeeper;
 use std::rc::Rc;
 
 const SLOT_MS: u64 = 10_000;
