@@ -35,6 +35,9 @@ pub mod consensus;
 /// What this node signs, and when it must not.
 pub mod validator;
 
+/// How members watch over each other.
+pub mod monitor;
+
 /// State machines: mempool, peers, relay, sync, and the contract with whoever drives them.
 pub mod machine;
 

@@ -2,12 +2,8 @@
 
 #[cfg(test)]
 pub(crate) mod fixture;
-pub mod health;
-pub(crate) mod member_tests;
 pub mod own_records;
-pub mod presence;
 pub mod proofs;
-pub mod watchers;
 pub use crate::blocks::chain;
 pub use crate::blocks::history;
 pub use crate::blocks::mempool;
@@ -26,6 +22,9 @@ pub use crate::finality::halt;
 pub use crate::membership::ballot;
 pub use crate::membership::join_requests;
 pub use crate::membership::ledger;
+pub use crate::monitor::health;
+pub use crate::monitor::presence;
+pub use crate::monitor::watchers;
 pub use crate::p2p::address_book;
 pub use crate::p2p::peers;
 pub use crate::validator::timekeeper;

@@ -6,7 +6,7 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::{Duties as Report, Duty, Status};
-use hypernode_core::machine::health::why_unsigned;
+use hypernode_core::monitor::health::why_unsigned;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use serde::Serialize;
 

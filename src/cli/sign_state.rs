@@ -5,7 +5,7 @@
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::machine::health::advice;
+use hypernode_core::monitor::health::advice;
 use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;

@@ -8,7 +8,7 @@ use hypernode_core::contract::status::{
     ClockStatus, ConflictStatus, Duties, EvidenceStatus, PeerCounts, SealStatus, Status as Report,
     SyncStatus,
 };
-use hypernode_core::machine::health::{Health, Verdict};
+use hypernode_core::monitor::health::{Health, Verdict};
 use hypernode_core::types::name::title;
 
 use super::api::{self, Api};

@@ -1,7 +1,7 @@
 //! `watch`: reports what an owner should know, as it happens: members that are away, problems of this node, open decisions.
 //!
 //! With `--on-change` it starts a program for each message, which sends it to the owner. Then it also does what other members ask of
-//! this node: it sends messages to their owners when they are away (`core/src/machine/watchers.rs`).
+//! this node: it sends messages to their owners when they are away (`core/src/monitor/watchers.rs`).
 //!
 //! It polls the node every few seconds for the present situation, and compares that with what it has reported. So everything is reported
 //! once, also when the node restarts, and with `--remember` when this command restarts. A list of events in the node would be simpler. But a

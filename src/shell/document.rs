@@ -7,7 +7,7 @@ use hypernode_core::contract::status::{
     BannedPeer, EndedPeer, PeerStatus, PoolEntry, Status, UnreachedMember,
 };
 use hypernode_core::contract::tables::{self, Reader};
-use hypernode_core::machine::health::{self, Verdict};
+use hypernode_core::monitor::health::{self, Verdict};
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};

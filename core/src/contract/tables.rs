@@ -71,7 +71,7 @@ pub enum Table {
     Outbox,
     /// number → height of the block that holds this record of ours, or held it before it was undone.
     OwnRecords,
-    /// public key → [`Watched`](crate::machine::watchers::Watched), a member whose owner wants to be told; with our own key what we ask of others.
+    /// public key → [`Watched`](crate::monitor::watchers::Watched), a member whose owner wants to be told; with our own key what we ask of others.
     Watched,
     /// round → [`Figures`](crate::rules::figures::Figures), the reading of the seal of this round, for ever.
     Figures,

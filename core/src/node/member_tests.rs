@@ -1,9 +1,9 @@
-//! Connects the tests between members (`machine/member_tests.rs`) with peers, chain and mempool.
+//! Connects the tests between members (`monitor/member_tests.rs`) with peers, chain and mempool.
 
 use super::Node;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::machine::member_tests::LocalData;
+use crate::monitor::member_tests::LocalData;
 use crate::types::clock::Round;
 use crate::types::member_test::TestMessage;
 use crate::types::tx::{Body, Tx};

@@ -28,7 +28,7 @@ use crate::validator::duty;
 /// How many pieces of evidence are listed.
 const EVIDENCE_SHOWN_MAX: usize = 64;
 
-/// When the node has last made progress, and since when it is apart from others. `machine/health.rs` judges from this whether
+/// When the node has last made progress, and since when it is apart from others. `monitor/health.rs` judges from this whether
 /// the node is stuck or on a fork of its own.
 pub(super) struct Progress {
     /// Our tip, the index of our newest certificate, and whether we lack blocks; and when one of these has changed last.

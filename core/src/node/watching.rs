@@ -3,8 +3,8 @@
 use super::Node;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::machine::presence::{Identity, Presence};
-use crate::machine::watchers::Watchers;
+use crate::monitor::presence::{Identity, Presence};
+use crate::monitor::watchers::Watchers;
 use crate::types::clock::Now;
 use crate::types::message::{ByeReason, Message};
 use crate::types::watch::{Notice, WatchCall, WatchMessage};

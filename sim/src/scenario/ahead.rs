@@ -78,7 +78,7 @@ fn turnout(world: &World) -> (u64, u64) {
 
 #[cfg(test)]
 mod tests {
-    use hypernode_core::machine::health::{Health, judge};
+    use hypernode_core::monitor::health::{Health, judge};
 
     use super::*;
     use crate::host::{Crash, Moment};

@@ -1,7 +1,7 @@
 //! What a running node says of itself.
 
 use hypernode_core::contract::status::Status;
-use hypernode_core::machine::health::Health;
+use hypernode_core::monitor::health::Health;
 use hypernode_core::types::peer_record::PortState;
 
 use super::super::duration::words;

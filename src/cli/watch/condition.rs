@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use hypernode_core::contract::status::{Duty, Status};
-use hypernode_core::machine::health::{Health, Reason};
+use hypernode_core::monitor::health::{Health, Reason};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
 use serde::{Deserialize, Serialize};

@@ -4,7 +4,7 @@ use std::ops::Range;
 
 use hyper::StatusCode;
 use hypernode_core::contract::event::{Answer, Request, WriteOrder};
-use hypernode_core::machine::health::Health;
+use hypernode_core::monitor::health::Health;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Height, Round, Slot};
 use hypernode_core::types::hash::{Hash, TxId, hash};

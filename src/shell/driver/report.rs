@@ -2,7 +2,7 @@
 //! over its socket.
 
 use hypernode_core::contract::status::Status;
-use hypernode_core::machine::health::{Health, Verdict};
+use hypernode_core::monitor::health::{Health, Verdict};
 use hypernode_core::types::clock::{Monotonic, Now};
 use log::Level;
 

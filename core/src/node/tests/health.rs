@@ -1,7 +1,7 @@
-//! Whether a node that runs gives `machine/health.rs` the right facts.
+//! Whether a node that runs gives `monitor/health.rs` the right facts.
 
 use super::{SLOT_MS, World};
-use crate::machine::health::{Health, judge, why_unsigned};
+use crate::monitor::health::{Health, judge, why_unsigned};
 use crate::types::clock::{Height, Now, Timestamp};
 
 impl World {

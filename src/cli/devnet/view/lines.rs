@@ -1,7 +1,7 @@
 //! The lines of the picture: a node, a slot with or without its block, a seal. None is wider than 80 columns.
 
 use hypernode_core::contract::status::Status;
-use hypernode_core::machine::health::{Health, judge};
+use hypernode_core::monitor::health::{Health, judge};
 use hypernode_core::types::clock::Timestamp;
 
 use super::Snapshot;
