@@ -38,8 +38,14 @@ pub mod validator;
 /// How members watch over each other.
 pub mod monitor;
 
-/// State machines: mempool, peers, relay, sync, and the contract with whoever drives them.
-pub mod machine;
+/// What members write.
+pub mod records;
 
 /// The node that joins the machines.
 pub mod node;
+
+#[cfg(test)]
+mod fixture;
+
+#[doc(hidden)]
+pub mod machine;

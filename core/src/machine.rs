@@ -1,9 +1,6 @@
-//! State machines: (now, input) in, effects out. They do no IO and do not know each other; `node` joins them.
+//! The paths that release 0.1.0 had, for programs that were written against it. Our own code uses
+//! the folders.
 
-#[cfg(test)]
-pub(crate) mod fixture;
-pub mod own_records;
-pub mod proofs;
 pub use crate::blocks::chain;
 pub use crate::blocks::history;
 pub use crate::blocks::mempool;
@@ -27,4 +24,6 @@ pub use crate::monitor::presence;
 pub use crate::monitor::watchers;
 pub use crate::p2p::address_book;
 pub use crate::p2p::peers;
+pub use crate::records::own_records;
+pub use crate::records::proofs;
 pub use crate::validator::timekeeper;

@@ -56,7 +56,7 @@ fn key(last: u64, level: u32) -> Vec<u8> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::fixture::Disk;
+    use crate::fixture::Disk;
     use crate::types::hash::{BlockHash, hash};
     use crate::types::merkle;
 

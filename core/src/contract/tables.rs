@@ -67,7 +67,7 @@ pub enum Table {
     Endpoints,
     /// one-time key of an invitation → [`Invited`](crate::membership::join_requests::Invited), the request of who has used it.
     JoinRequests,
-    /// number → [`OrderedRecord`](crate::machine::own_records::OrderedRecord), what our clients want to have written.
+    /// number → [`OrderedRecord`](crate::records::own_records::OrderedRecord), what our clients want to have written.
     Outbox,
     /// number → height of the block that holds this record of ours, or held it before it was undone.
     OwnRecords,

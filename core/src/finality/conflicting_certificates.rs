@@ -88,7 +88,7 @@ impl ConflictKeeper {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::fixture::{self, Disk};
+    use crate::fixture::{self, Disk};
     use crate::types::checkpoint::REGISTRY_MAX;
     use crate::types::hash::Hash;
     use crate::types::key::Signature;

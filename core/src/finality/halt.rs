@@ -163,7 +163,7 @@ impl fmt::Display for HaltReason {
 mod tests {
     use super::*;
     use crate::contract::event::Effect;
-    use crate::machine::fixture::{self, Disk};
+    use crate::fixture::{self, Disk};
     use crate::types::checkpoint::REGISTRY_MAX;
     use crate::types::clock::{Height, Round};
     use crate::types::hash::BlockHash;

@@ -161,7 +161,7 @@ fn counted(choice: &Choice) -> OwnVote {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::fixture::{self, Disk, key};
+    use crate::fixture::{self, Disk, key};
 
     #[test]
     fn withdrawn_vote_is_sent_although_no_seal_has_shown_it() {

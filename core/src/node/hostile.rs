@@ -9,7 +9,7 @@ use crate::contract::event::{Effect, Event, Fault, PeerId, Request, RequestId};
 use crate::contract::event_context::SIGNATURES_PER_EVENT_MAX;
 use crate::contract::limits::Limits;
 use crate::contract::tables;
-use crate::machine::fixture::{self, ChainBuilder, Disk};
+use crate::fixture::{self, ChainBuilder, Disk};
 use crate::types::block::{Block, messages_root};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};

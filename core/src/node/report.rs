@@ -9,8 +9,8 @@ use crate::contract::status::{
     UnreachedMember, UpdateStatus,
 };
 use crate::contract::tables::Reader;
-use crate::machine::proofs;
 use crate::p2p::peers::MemberAddresses;
+use crate::records::proofs;
 use crate::rules::decisions::{self, Ballots};
 use crate::rules::names::Names;
 use crate::rules::plan::Plan;

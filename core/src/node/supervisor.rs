@@ -116,7 +116,7 @@ mod tests {
     use super::*;
     use crate::contract::limits::Limits;
     use crate::contract::tables::Batch;
-    use crate::machine::fixture::{self, Disk};
+    use crate::fixture::{self, Disk};
     use crate::node::Setup;
     use crate::types::clock::{Now, Timestamp};
     use crate::types::hash::Hash;

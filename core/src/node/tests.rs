@@ -19,7 +19,7 @@ use crate::contract::discovery::DialFailure;
 use crate::contract::event::{Effect, Event, PeerId};
 use crate::contract::limits::Limits;
 use crate::contract::note::Note;
-use crate::machine::fixture::{self, Disk};
+use crate::fixture::{self, Disk};
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{BlockHash, Hash, hash};

@@ -1,4 +1,4 @@
-//! Records of this node: clients order them, and we send them until the chain has them (`machine/own_records.rs`).
+//! Records of this node: clients order them, and we send them until the chain has them (`records/own_records.rs`).
 
 use super::Node;
 use crate::blocks::chain::Change;

@@ -300,7 +300,7 @@ fn send<'a>(ctx: &mut EventContext, to: PeerId, records: impl Iterator<Item = &'
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::fixture::{self, ChainBuilder, Disk, endpoint, key};
+    use crate::fixture::{self, ChainBuilder, Disk, endpoint, key};
 
     #[test]
     fn record_is_taken_only_if_it_is_newer_and_does_not_come_too_soon() {

@@ -107,7 +107,7 @@ impl EvidenceKeeper {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::fixture::{self, ChainBuilder, Disk};
+    use crate::fixture::{self, ChainBuilder, Disk};
     use crate::types::hash::Hash;
     use crate::types::key::SecretKey;
     use crate::types::seal::{Step, Vote};

@@ -1,8 +1,8 @@
 //! What members have written, as JSON.
 
 use hypernode_core::contract::tables::{self, Reader};
-use hypernode_core::machine::own_records;
 use hypernode_core::node::Node;
+use hypernode_core::records::own_records;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::{Height, Timestamp};
 use hypernode_core::types::hash::TxId;

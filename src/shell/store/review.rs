@@ -10,11 +10,11 @@ use hypernode_core::contract::tables::{
 };
 use hypernode_core::finality::conflicting_certificates::ConflictingCertificate;
 use hypernode_core::finality::halt::HaltRecord;
-use hypernode_core::machine::own_records::OrderedRecord;
 use hypernode_core::membership::ballot::OwnBallot;
 use hypernode_core::membership::join_requests::Invited;
 use hypernode_core::monitor::watchers::Watched;
 use hypernode_core::p2p::address_book;
+use hypernode_core::records::own_records::OrderedRecord;
 use hypernode_core::rules::figures::Figures;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::block::{genesis_of, messages_root};

@@ -120,8 +120,8 @@ fn has_begun(network: &Network, (round, slot): (Round, Slot), now: Timestamp) ->
 mod tests {
     use super::*;
     use crate::finality::certificates::SealVerdict;
-    use crate::machine::fixture;
-    use crate::machine::fixture::single_node::SingleNode;
+    use crate::fixture;
+    use crate::fixture::single_node::SingleNode;
     use crate::types::block::Block;
     use crate::types::point::Point;
 

@@ -190,7 +190,7 @@ mod tests {
     use super::*;
     use crate::contract::event_context::SignatureBudget;
     use crate::contract::tables::Overlay;
-    use crate::machine::fixture::{self, ChainBuilder, Disk};
+    use crate::fixture::{self, ChainBuilder, Disk};
     use crate::types::block::Block;
     use crate::types::clock::{Monotonic, Now, Slot};
 

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::Mempool;
 use crate::contract::limits::Limits;
-use crate::machine::fixture::{self, ChainBuilder};
+use crate::fixture::{self, ChainBuilder};
 use crate::rules::refusal::Refusal;
 use crate::rules::state::ChainState;
 use crate::types::clock::{Round, Slot, Timestamp};

@@ -4,7 +4,7 @@ use super::{ANNOUNCEMENTS_MAX, REFUSED_MAX, Relay, UNANSWERED_MAX, WANT_IDS_MAX}
 use crate::blocks::mempool::Mempool;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::machine::fixture::{self, ChainBuilder, Disk, sent};
+use crate::fixture::{self, ChainBuilder, Disk, sent};
 use crate::p2p::peers::Peers;
 use crate::rules::refusal::Refusal;
 use crate::types::clock::{Height, Monotonic, Round};

@@ -9,7 +9,7 @@ use crate::consensus::proposals::Verdict;
 use crate::consensus::voter_votes::IndexedVote;
 use crate::contract::event::PeerId;
 use crate::finality::certificates::Certificates;
-use crate::machine::fixture::{self, ChainBuilder, Disk};
+use crate::fixture::{self, ChainBuilder, Disk};
 use crate::membership::ledger::LedgerFollower;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Round;

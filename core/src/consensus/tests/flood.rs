@@ -7,7 +7,7 @@ use crate::blocks::chain::Chain;
 use crate::consensus::{Consensus, Outcome, VoterInputs};
 use crate::contract::event::PeerId;
 use crate::finality::certificates::Certificates;
-use crate::machine::fixture::{self, ChainBuilder, Disk};
+use crate::fixture::{self, ChainBuilder, Disk};
 use crate::membership::ledger::LedgerFollower;
 use crate::p2p::peers::Peers;
 use crate::types::clock::Monotonic;

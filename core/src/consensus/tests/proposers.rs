@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use crate::machine::fixture;
+use crate::fixture;
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Voter;
 use crate::types::hash::hash;

@@ -13,7 +13,7 @@ use crate::blocks::relay::Relay;
 use crate::contract::event::{Fault, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::limits::Limits;
-use crate::machine::fixture::{self, ChainBuilder, Disk};
+use crate::fixture::{self, ChainBuilder, Disk};
 use crate::p2p::peers::Peers;
 use crate::rules::refusal::Refusal;
 use crate::types::block::{Block, genesis};

@@ -10,7 +10,7 @@ use crate::contract::event_context::EventContext;
 use crate::contract::note::Ruling;
 use crate::contract::tables::{Table, index_key};
 use crate::fetch::serve;
-use crate::machine::fixture::{self, ChainBuilder, Disk};
+use crate::fixture::{self, ChainBuilder, Disk};
 use crate::p2p::peers::Peers;
 use crate::rules::quorum::{Electorate, QuorumError};
 use crate::rules::sealed::Anchor;

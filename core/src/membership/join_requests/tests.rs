@@ -2,7 +2,7 @@
 
 use super::*;
 use crate::contract::event::PeerId;
-use crate::machine::fixture::{self, ChainBuilder, Disk, key};
+use crate::fixture::{self, ChainBuilder, Disk, key};
 use crate::types::checkpoint::Registered;
 use crate::types::clock::DAY_MS;
 use crate::types::invitation::Voucher;

@@ -4,7 +4,7 @@ use super::Health::{self, Degraded, Halted, Healthy, Starting, Syncing};
 use super::{SETTLE_MS, Verdict, judge, why_unsigned};
 use crate::contract::note::ClockDistrust;
 use crate::contract::status::{HaltStatus, OpenSeal, Status, UpdateStatus};
-use crate::machine::fixture;
+use crate::fixture;
 use crate::types::clock::{Round, Timestamp};
 use crate::types::name::Name;
 use crate::types::seal::Step;

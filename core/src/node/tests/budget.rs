@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::*;
 use crate::contract::event_context::SIGNATURES_PER_EVENT_MAX;
-use crate::machine::fixture::ChainBuilder;
+use crate::fixture::ChainBuilder;
 use crate::node::hostile::open;
 use crate::types::evidence::Evidence;
 use crate::types::hash::TxId;

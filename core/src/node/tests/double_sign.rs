@@ -10,7 +10,7 @@ use crate::contract::note::MissReason;
 use crate::contract::status::SignProtection;
 use crate::contract::tables::{Overlay, Table};
 use crate::finality::halt::{self, HaltReason};
-use crate::machine::fixture::{self, ChainBuilder, Disk};
+use crate::fixture::{self, ChainBuilder, Disk};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::codec;

@@ -6,7 +6,7 @@ use crate::contract::discovery::DialFailure;
 use crate::contract::limits::Limits;
 use crate::contract::status::Status;
 use crate::contract::tables::Overlay;
-use crate::machine::fixture::ChainBuilder;
+use crate::fixture::ChainBuilder;
 use crate::types::block::messages_root;
 use crate::types::evidence::OffenceKind;
 use crate::types::hash::TxId;

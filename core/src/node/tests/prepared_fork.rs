@@ -6,7 +6,7 @@ use std::collections::VecDeque;
 use super::*;
 use crate::contract::limits::Limits;
 use crate::contract::tables::Overlay;
-use crate::machine::fixture::ChainBuilder;
+use crate::fixture::ChainBuilder;
 use crate::rules::quorum::Electorate;
 use crate::types::block::Block;
 use crate::types::checkpoint::Checkpoint;

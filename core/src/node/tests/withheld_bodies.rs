@@ -6,7 +6,7 @@ use std::rc::Rc;
 use super::{SLOT_MS, World, network};
 use crate::blocks::chain::HeaderVerdict;
 use crate::contract::tables::Overlay;
-use crate::machine::fixture::{self, ChainBuilder};
+use crate::fixture::{self, ChainBuilder};
 use crate::types::sign::ProtectionState;
 
 const OUTAGE_MS: u64 = 600 * SLOT_MS;

@@ -117,7 +117,7 @@ impl Peers {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::fixture::{self, ChainBuilder, Disk, endpoint};
+    use crate::fixture::{self, ChainBuilder, Disk, endpoint};
 
     #[test]
     fn two_members_that_ask_for_one_endpoint_at_once_both_get_the_answer() {

@@ -8,7 +8,7 @@ use crate::contract::event::{Effect, Fault, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::limits::Limits;
 use crate::contract::tables::Batch;
-use crate::machine::fixture::{self, ChainBuilder, Disk, closed, sent};
+use crate::fixture::{self, ChainBuilder, Disk, closed, sent};
 use crate::rules::names::Names;
 use crate::rules::plan::is_on_dial_list;
 use crate::types::clock::{Monotonic, Now, Round};

@@ -11,7 +11,7 @@ use crate::contract::event::{Effect, StopReason};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ForeignSignature, Note};
 use crate::contract::tables::{DutyRecord, StoredHeader, Table, duty_key, point_key};
-use crate::machine::fixture::{self, Disk};
+use crate::fixture::{self, Disk};
 use crate::rules::quorum::Electorate;
 use crate::types::block::genesis;
 use crate::types::checkpoint::{Checkpoint, Voter};

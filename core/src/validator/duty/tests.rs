@@ -6,7 +6,7 @@ use crate::blocks::mempool::Mempool;
 use crate::contract::event::{Effect, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::note::{ClockDistrust, MissReason, Note};
-use crate::machine::fixture::{self, ChainBuilder, Disk};
+use crate::fixture::{self, ChainBuilder, Disk};
 use crate::p2p::peers::Peers;
 use crate::p2p::peers::Target;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot, Timestamp};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::{RequestQueue, UNITS_PER_SECOND, cost};
 use crate::contract::event::PeerId;
 use crate::contract::tables::{Overlay, Table, entries, index_key};
-use crate::machine::fixture::{self, Disk};
+use crate::fixture::{self, Disk};
 use crate::p2p::peers::Peer;
 use crate::types::clock::Monotonic;
 use crate::types::hash::Hash;

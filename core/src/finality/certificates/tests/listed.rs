@@ -6,7 +6,7 @@ use super::{Checked, Fixture, Line, SealVerdict, network, open, voters};
 use crate::contract::event::PeerId;
 use crate::contract::note::Ruling;
 use crate::fetch::serve;
-use crate::machine::fixture::ChainBuilder;
+use crate::fixture::ChainBuilder;
 use crate::types::checkpoint::{Checkpoint, voters_digest};
 use crate::types::message::Message;
 use crate::types::network::{Listed, Network};

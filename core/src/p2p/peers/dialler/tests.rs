@@ -3,7 +3,7 @@
 use super::*;
 use crate::contract::event::Effect;
 use crate::contract::tables::Batch;
-use crate::machine::fixture::{endpoint, key};
+use crate::fixture::{endpoint, key};
 use crate::types::message::ByeReason;
 
 const MINUTE: u64 = 60_000;

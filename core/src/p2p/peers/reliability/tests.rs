@@ -2,7 +2,7 @@
 
 use super::{ClosedPeer, KEYS_MAX, SCORE_MAX};
 use crate::contract::event::{Fault, PeerId};
-use crate::machine::fixture::{self, ChainBuilder, Disk};
+use crate::fixture::{self, ChainBuilder, Disk};
 use crate::p2p::peers::Peers;
 use crate::types::key::PublicKey;
 use crate::types::message::ByeReason;

@@ -1,7 +1,7 @@
 //! What is shown under our key and not signed by us.
 
 use super::{Fixture, OWN, START, protection};
-use crate::machine::fixture;
+use crate::fixture;
 use crate::types::hash::Hash;
 use crate::types::message::Message;
 use crate::types::seal::{Step, Vote};

@@ -3,7 +3,7 @@
 use super::{Fixture, ListeningInputs, Outcome, START, protection};
 use crate::contract::note::{ClockDistrust, Note};
 use crate::contract::status::SignProtection;
-use crate::machine::fixture::{self, Disk};
+use crate::fixture::{self, Disk};
 use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::sign::{ProtectionState, UnprovenReason};
 

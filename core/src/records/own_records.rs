@@ -209,7 +209,7 @@ pub fn height_of(db: &dyn Reader, number: u64) -> Option<Height> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::machine::fixture::{self, Disk};
+    use crate::fixture::{self, Disk};
     use crate::types::network::Network;
 
     const SHARE: u64 = 100_000;

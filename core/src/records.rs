@@ -1,0 +1,7 @@
+//! What members write. It owns our records until they are sealed, and the proofs that show a sealed
+//! record to somebody without a node.
+//!
+//! May import: `types`, `rules`, `contract`, `blocks`, `finality`.
+
+pub mod own_records;
+pub mod proofs;
