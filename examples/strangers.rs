@@ -10,7 +10,7 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use hypernode::shell::clock::SystemClock;
+use hypernode::shell::host::clock::SystemClock;
 use hypernode::shell::memory::MemoryClass;
 use hypernode::shell::tcp::Tcp;
 use hypernode_core::contract::event::{Event, PeerId};

@@ -1,12 +1,9 @@
 //! Thin IO around the core: disk, network, clock, people. No decision that a test would miss.
 
 pub mod api;
-mod bounds;
 pub mod client;
-pub mod clock;
 pub mod connection;
 pub mod connection_limits;
-pub mod crash;
 pub mod directory;
 pub mod discovery;
 pub mod document;
@@ -15,6 +12,7 @@ pub mod engine;
 pub mod file_permissions;
 pub mod frame;
 pub mod handshake_queue;
+pub mod host;
 pub mod key_file;
 pub mod ledger;
 pub mod log_throttle;
@@ -24,12 +22,15 @@ pub mod mount;
 pub mod noise;
 pub mod nonblocking_writer;
 mod path;
-pub mod process;
 pub mod read_rate_limit;
-pub mod service_manager;
 pub mod sign_state_file;
 pub mod sign_state_mirror;
 pub mod store;
 pub mod tcp;
 pub mod text_encoding;
 pub mod token_bucket;
+
+// The paths of release 0.1.0, for programs that were written against it. Our own code uses the
+// folders.
+#[doc(hidden)]
+pub use host::{clock, crash, process, service_manager};

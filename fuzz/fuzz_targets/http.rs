@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::task::{Context, Poll};
 
 use hypernode::shell::api::{ApiContext, Submission, serve};
-use hypernode::shell::clock::SystemClock;
+use hypernode::shell::host::clock::SystemClock;
 use hypernode::shell::connection_limits::Refused;
 use hypernode::shell::engine::{Engine, Parts};
 use hypernode::shell::sign_state_file::SignStateFile;

@@ -10,7 +10,7 @@ use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::number::unix_ms;
 use super::output::Output;
-use crate::shell::clock::SystemClock;
+use crate::shell::host::clock::SystemClock;
 
 /// Print the round and slot of a network, now or at another time.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -15,11 +15,11 @@ use super::host_name::typed;
 use super::output::Output;
 use super::repeat::repeat;
 use super::table::Table;
-use crate::shell::clock::SystemClock;
 use crate::shell::document::{
     DecisionDocument, FiguresDocument, MemberDocument, MemberState, MembersDocument,
     RequestDocument, VoteOrder, WantedDecision,
 };
+use crate::shell::host::clock::SystemClock;
 
 mod hosts;
 mod work;

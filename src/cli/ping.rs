@@ -20,7 +20,7 @@ use super::failure::{Failure, Outcome};
 use super::number::positive;
 use super::output::Output;
 use super::visitor::{Visitor, visit};
-use crate::shell::clock::SystemClock;
+use crate::shell::host::clock::SystemClock;
 
 /// Between two pings.
 const PAUSE: Duration = Duration::from_millis(100);

@@ -12,7 +12,7 @@ use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::number::{count, positive, unix_ms};
 use super::output::Output;
-use crate::shell::clock::SystemClock;
+use crate::shell::host::clock::SystemClock;
 use crate::shell::ledger::{DummyError, DummyLedger};
 pub use send::order;
 use send::{Pay, Register, Unregister};

@@ -17,8 +17,8 @@ use super::failure::{Failure, Outcome};
 use super::file;
 use super::output::{Output, note};
 use super::secret;
-use crate::shell::clock::SystemClock;
 use crate::shell::driver::RunError;
+use crate::shell::host::clock::SystemClock;
 use crate::shell::sign_state_file::{Look, SignStateError, SignStateFile};
 use document::Document;
 

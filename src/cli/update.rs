@@ -17,7 +17,7 @@ use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::file;
 use super::output::{Output, note};
-use crate::shell::clock::SystemClock;
+use crate::shell::host::clock::SystemClock;
 use crate::shell::sign_state_file::page;
 use crate::shell::store;
 use apply::{Apply, Pause, Resume, Rollback};

@@ -30,10 +30,10 @@ use smol::io::{AsyncRead, AsyncWrite};
 use smol::{Async, LocalExecutor, Task, Timer};
 use smol_hyper::rt::{FuturesIo, SmolTimer};
 
-use super::clock::SystemClock;
 use super::connection_limits::Refused;
 use super::engine::Engine;
 use super::file_permissions;
+use super::host::clock::SystemClock;
 
 mod answer;
 mod error;

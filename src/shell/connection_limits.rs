@@ -37,8 +37,8 @@ use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::Network;
 use smol::channel::{Receiver, Sender};
 
-use super::clock::SystemClock;
 use super::handshake_queue::HandshakeQueue;
+use super::host::clock::SystemClock;
 use super::log_throttle::LogThrottle;
 
 /// Handshakes under way that others began.

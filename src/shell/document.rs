@@ -19,7 +19,7 @@ use hypernode_core::types::tx::{Body, Tx};
 use serde::{Deserialize, Serialize};
 
 use super::engine::{Failure, RecentBlock};
-use super::process;
+use super::host::process;
 
 mod figures;
 mod halt;

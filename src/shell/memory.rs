@@ -9,7 +9,7 @@ use hypernode_core::rules::sealed::STATE_BYTES_MAX;
 use hypernode_core::types::message::SEALS_BYTES_MAX;
 use rustix::system::sysinfo;
 
-pub use super::bounds::Bounds;
+pub use super::host::bounds::Bounds;
 use super::{api, connection, connection_limits, ledger, store, tcp};
 
 const MIB: u64 = 1 << 20;

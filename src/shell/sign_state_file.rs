@@ -27,9 +27,9 @@ use hypernode_core::types::sign::{ProtectionState, SignRecord, SignState, Unprov
 pub use self::error::SignStateError;
 use self::identity::{Identity, Origin};
 use self::page::{Content, PAGE_BYTES, PageError};
-use crate::shell::crash;
 use crate::shell::directory::{self, Lock, LockError};
 use crate::shell::file_permissions;
+use crate::shell::host::crash;
 
 mod error;
 pub mod identity;

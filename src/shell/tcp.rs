@@ -22,9 +22,9 @@ use smol::future::FutureExt;
 use smol::io::{AsyncReadExt, AsyncWriteExt};
 use smol::{Async, LocalExecutor, Task, Timer};
 
-use super::bounds::Bounds;
 use super::connection::{Connection, ConnectionEvent, Frame, QueuedBytes};
 use super::connection_limits::{ConnectionLimits, DialSlot, PendingHandshake, Refused};
+use super::host::bounds::Bounds;
 use super::noise::{Channel, Handshake, Preamble, RECORD_PLAIN_MAX, Role, StaticKey};
 use super::read_rate_limit::{PeerClass, ReadRateLimit, Strangers};
 

@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use std::io::Write;
 use std::path::Path;
 
-use hypernode::shell::crash;
+use hypernode::shell::host::crash;
 use hypernode::shell::sign_state_file::{SignStateError, SignStateFile};
 use hypernode::shell::store::Store;
 use hypernode_core::contract::tables::{Batch, Table};

@@ -18,7 +18,7 @@ use crate::cli::file;
 use crate::cli::host_name;
 use crate::cli::invitation::Invitation;
 use crate::cli::output::Output;
-use crate::shell::clock::SystemClock;
+use crate::shell::host::clock::SystemClock;
 
 /// A copy of the section, kept until the board is online.
 const FILE: &str = "/var/lib/hypernode-first-boot/network.toml";

@@ -15,7 +15,7 @@ use crate::cli::failure::{Failure, Outcome};
 use crate::cli::number::{count, whole};
 use crate::cli::output::{Output, note};
 use crate::cli::table::Table;
-use crate::shell::clock::SystemClock;
+use crate::shell::host::clock::SystemClock;
 
 /// List the HNs that a PoW ledger has for a round, the present one by default.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -1,0 +1,10 @@
+//! The machine and the process. It owns the clocks, signals, what systemd is told, the bounds on
+//! memory, and the points at which tests crash a node.
+//!
+//! May import: nothing else of the program.
+
+pub(super) mod bounds;
+pub mod clock;
+pub mod crash;
+pub mod process;
+pub mod service_manager;
