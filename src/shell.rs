@@ -15,18 +15,16 @@ pub mod handshake_queue;
 pub mod host;
 pub mod key_file;
 pub mod ledger;
-pub mod log_throttle;
-pub mod logging;
 pub mod memory;
 pub mod mount;
 pub mod noise;
-pub mod nonblocking_writer;
 mod path;
 pub mod read_rate_limit;
 pub mod sign_state_file;
 pub mod sign_state_mirror;
 pub mod store;
 pub mod tcp;
+pub mod telemetry;
 pub mod text_encoding;
 pub mod token_bucket;
 
@@ -34,3 +32,5 @@ pub mod token_bucket;
 // folders.
 #[doc(hidden)]
 pub use host::{clock, crash, process, service_manager};
+#[doc(hidden)]
+pub use telemetry::{log_throttle, logging, nonblocking_writer};

@@ -11,7 +11,7 @@ use serde::Serialize;
 use super::exit::Exit;
 use super::failure::Failure;
 use super::style::Style;
-use crate::shell::nonblocking_writer::has_room;
+use crate::shell::telemetry::nonblocking_writer::has_room;
 
 /// Columns of a terminal that shows addresses whole.
 const ROOMY: u16 = 120;

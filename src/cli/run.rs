@@ -11,7 +11,7 @@ use super::config::{Config, Layers};
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use crate::shell::driver::{self, Fresh, Reload, RunOptions};
-use crate::shell::logging;
+use crate::shell::telemetry::logging;
 
 /// Run the node, until SIGTERM or Ctrl-C.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -39,7 +39,7 @@ use smol::channel::{Receiver, Sender};
 
 use super::handshake_queue::HandshakeQueue;
 use super::host::clock::SystemClock;
-use super::log_throttle::LogThrottle;
+use super::telemetry::log_throttle::LogThrottle;
 
 /// Handshakes under way that others began.
 const PENDING_MAX: usize = 256;

@@ -28,12 +28,12 @@ use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
 use super::key_file;
 use super::ledger::Watch;
-use super::logging;
 use super::memory::Bounds;
 use super::mount;
 use super::sign_state_file::SignStateFile;
 use super::store::Store;
 use super::tcp::{self, Tcp};
+use super::telemetry::logging;
 
 mod error;
 mod reload;

@@ -30,10 +30,11 @@ use hypernode_core::types::sign::SignRecord;
 use serde::{Deserialize, Serialize};
 
 use super::host::crash;
-use super::log_throttle::LogThrottle;
 use super::sign_state_file::{SignStateError, SignStateFile};
+use super::sign_state_mirror;
 use super::store::{Store, StoreError};
-use super::{logging, sign_state_mirror};
+use super::telemetry::log_throttle::LogThrottle;
+use super::telemetry::logging;
 
 /// Blocks remembered as they came in: some rounds of them, for who watches forks.
 const RECENT_MAX: usize = 256;

@@ -8,9 +8,9 @@ use std::os::unix::net::UnixListener;
 use std::path::PathBuf;
 
 use hypernode::shell::key_file;
-use hypernode::shell::logging::note_line;
 use hypernode::shell::sign_state_file::SignStateFile;
 use hypernode::shell::store::Store;
+use hypernode::shell::telemetry::logging::note_line;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
 use hypernode_core::types::hash::Hash;

@@ -26,7 +26,7 @@ use crate::cli::number::count;
 use crate::cli::output::{Output, READER_TIME};
 use crate::shell::document::HeaderDocument;
 use crate::shell::host::clock::SystemClock;
-use crate::shell::nonblocking_writer::has_room;
+use crate::shell::telemetry::nonblocking_writer::has_room;
 
 /// Time that nodes get to start before round 0: some, and some for each.
 const START_MS: u64 = 1_500;

@@ -13,7 +13,7 @@ use crate::cli::number::count;
 use crate::cli::seal;
 use crate::cli::style::Style;
 use crate::cli::table::Table;
-use crate::shell::nonblocking_writer::{LineWriter, NonblockingWriter};
+use crate::shell::telemetry::nonblocking_writer::{LineWriter, NonblockingWriter};
 
 mod lines;
 

@@ -6,7 +6,7 @@ use hypernode_core::types::network::Network;
 use log::LevelFilter;
 
 use super::Driver;
-use crate::shell::logging;
+use crate::shell::telemetry::logging;
 
 /// Reads the configuration again. An error says what is wrong with it and what to do.
 pub type Reload = Box<dyn Fn() -> Result<Fresh, String>>;

@@ -9,7 +9,7 @@ use log::Level;
 use super::Driver;
 use crate::shell::document::verdict;
 use crate::shell::engine::Engine;
-use crate::shell::log_throttle::LogThrottle;
+use crate::shell::telemetry::log_throttle::LogThrottle;
 
 /// Says in the log when the health of the node or its reasons change.
 #[derive(Default)]
