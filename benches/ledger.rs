@@ -14,7 +14,7 @@ use std::process::{Command, Stdio};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use hypernode::shell::ledger::Watch;
+use hypernode::shell::disk::ledger::Watch;
 use hypernode_core::contract::event::Event;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::membership::ledger::LedgerFollower;

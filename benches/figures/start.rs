@@ -12,9 +12,9 @@ use std::process::{Child, Command, Stdio};
 use std::time::{Duration, Instant};
 
 use heed::EnvOpenOptions;
+use hypernode::shell::disk::sign_state_file::SignStateFile;
+use hypernode::shell::disk::store::Store;
 use hypernode::shell::memory::MemoryClass;
-use hypernode::shell::sign_state_file::SignStateFile;
-use hypernode::shell::store::Store;
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables::{
     Batch, MainRecord, StoredHeader, Table, height_key, point_key,

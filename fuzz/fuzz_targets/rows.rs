@@ -11,7 +11,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode::shell::ledger::LedgerFile;
+use hypernode::shell::disk::ledger::LedgerFile;
 use hypernode_core::membership::ledger::LedgerFollower;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::rules::registry::{Registry, Scope, Undo};

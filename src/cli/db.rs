@@ -14,8 +14,8 @@ use super::file;
 use super::output::Output;
 use super::progress::Progress;
 use super::table::Table;
+use crate::shell::disk::store::{Depth, Flaws, Inspection, StoreError, inspect};
 use crate::shell::driver::RunError;
-use crate::shell::store::{Depth, Flaws, Inspection, StoreError, inspect};
 
 /// Show what is in the database of a stopped node, or check it.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -213,7 +213,7 @@ impl Subject {
     fn verdict(self) -> Verdict {
         let Subject { dir, found } = self;
         let Flaws { kept, count } = found.flaws;
-        let finding = |flaw: crate::shell::store::Flaw| Finding {
+        let finding = |flaw: crate::shell::disk::store::Flaw| Finding {
             table: flaw.table,
             key: flaw.key,
             message: flaw.why,

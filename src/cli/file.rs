@@ -7,7 +7,7 @@ use std::path::Path;
 
 use super::exit::Exit;
 use super::failure::Failure;
-use crate::shell::{directory, file_permissions, text_encoding};
+use crate::shell::disk::{directory, file_permissions, text_encoding};
 
 /// The text of a file of at most `most` bytes; `what` is what people call it.
 pub fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure> {

@@ -13,10 +13,10 @@ use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::file;
 use super::output::Output;
+use crate::shell::disk::store::{Store, StoreError};
 use crate::shell::document::{Document, Evidence, HaltDocument};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
-use crate::shell::store::{Store, StoreError};
 
 /// Show why a node has halted, or let it go on.
 #[derive(FromArgs, ArgsInfo, Debug)]

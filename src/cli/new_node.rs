@@ -20,7 +20,7 @@ use super::secret;
 use super::sign_state;
 use super::start;
 use crate::shell::api::SOCKET_PATH_MAX;
-use crate::shell::directory;
+use crate::shell::disk::directory;
 
 /// A node with a key and directories, and without a configuration so far.
 pub struct NewNode {

@@ -12,8 +12,8 @@ use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::number::{count, positive, unix_ms};
 use super::output::Output;
+use crate::shell::disk::ledger::{DummyError, DummyLedger};
 use crate::shell::host::clock::SystemClock;
-use crate::shell::ledger::{DummyError, DummyLedger};
 pub use send::order;
 use send::{Pay, Register, Unregister};
 

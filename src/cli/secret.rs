@@ -10,7 +10,7 @@ use super::exit::Exit;
 use super::failure::Failure;
 use super::file;
 use super::output::note;
-use crate::shell::key_file;
+use crate::shell::disk::key_file;
 
 /// Owner reads and writes, nobody else anything.
 const MODE: u32 = 0o600;

@@ -17,9 +17,9 @@ use super::failure::{Failure, Outcome};
 use super::file;
 use super::output::{Output, note};
 use super::secret;
+use crate::shell::disk::sign_state_file::{Look, SignStateError, SignStateFile};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
-use crate::shell::sign_state_file::{Look, SignStateError, SignStateFile};
 use document::Document;
 
 pub mod document;

@@ -31,8 +31,8 @@ use smol::{Async, LocalExecutor, Task, Timer};
 use smol_hyper::rt::{FuturesIo, SmolTimer};
 
 use super::connection_limits::Refused;
+use super::disk::file_permissions;
 use super::engine::Engine;
-use super::file_permissions;
 use super::host::clock::SystemClock;
 
 mod answer;

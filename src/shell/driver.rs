@@ -22,16 +22,16 @@ use smol::{LocalExecutor, Timer};
 
 use super::api::{self, Api, ApiContext, Submission};
 use super::discovery::{Discoverer, DiscoveryOptions};
+use super::disk::key_file;
+use super::disk::ledger::Watch;
+use super::disk::mount;
+use super::disk::sign_state_file::SignStateFile;
+use super::disk::store::Store;
 use super::engine::{Engine, Outward, Parts, Step};
 use super::host::clock::SystemClock;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
-use super::key_file;
-use super::ledger::Watch;
 use super::memory::Bounds;
-use super::mount;
-use super::sign_state_file::SignStateFile;
-use super::store::Store;
 use super::tcp::{self, Tcp};
 use super::telemetry::logging;
 

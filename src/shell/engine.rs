@@ -29,10 +29,10 @@ use hypernode_core::types::point::Point;
 use hypernode_core::types::sign::SignRecord;
 use serde::{Deserialize, Serialize};
 
+use super::disk::sign_state_file::{SignStateError, SignStateFile};
+use super::disk::sign_state_mirror;
+use super::disk::store::{Store, StoreError};
 use super::host::crash;
-use super::sign_state_file::{SignStateError, SignStateFile};
-use super::sign_state_mirror;
-use super::store::{Store, StoreError};
 use super::telemetry::log_throttle::LogThrottle;
 use super::telemetry::logging;
 

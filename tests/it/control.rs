@@ -6,7 +6,7 @@ use std::io::ErrorKind;
 use std::os::unix::net::UnixDatagram;
 use std::time::Duration;
 
-use hypernode::shell::store::Store;
+use hypernode::shell::disk::store::Store;
 use rustix::process::Signal;
 
 use crate::cluster::wait_for;

@@ -15,7 +15,7 @@ use std::os::unix::process::ExitStatusExt;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use hypernode::shell::sign_state_file::SignStateFile;
+use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::Status;
 use hypernode_core::types::clock::{Round, Slot};

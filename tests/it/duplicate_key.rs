@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
-use hypernode::shell::sign_state_file::SignStateFile;
+use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode_core::types::sign::{ProtectionState, SignRecord, SignState, UnprovenReason};
 use rustix::process::Signal;
 

@@ -7,9 +7,9 @@ use std::net::{Ipv4Addr, TcpListener};
 use std::os::unix::net::UnixListener;
 use std::path::PathBuf;
 
-use hypernode::shell::key_file;
-use hypernode::shell::sign_state_file::SignStateFile;
-use hypernode::shell::store::Store;
+use hypernode::shell::disk::key_file;
+use hypernode::shell::disk::sign_state_file::SignStateFile;
+use hypernode::shell::disk::store::Store;
 use hypernode::shell::telemetry::logging::note_line;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::{Monotonic, Now, Timestamp};

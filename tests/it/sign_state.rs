@@ -6,7 +6,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Output, Stdio};
 
-use hypernode::shell::sign_state_file::SignStateFile;
+use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::SecretKey;

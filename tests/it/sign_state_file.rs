@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use std::fs;
 use std::path::Path;
 
-use hypernode::shell::sign_state_file::{SignStateError, SignStateFile};
+use hypernode::shell::disk::sign_state_file::{SignStateError, SignStateFile};
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::{BlockHash, Hash, hash};

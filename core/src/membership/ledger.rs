@@ -4,7 +4,7 @@
 //! ledger can roll back its newest blocks. And the registry of a round is not the newest one, but that of an earlier block,
 //! the *cut-off* (`core/src/rules/registry_cutoff.rs`).
 //!
-//! 1. The reader outside the core (`src/shell/ledger.rs`) sends [`LedgerNews`]: new blocks, or that our newest block is gone.
+//! 1. The reader outside the core (`src/shell/disk/ledger.rs`) sends [`LedgerNews`]: new blocks, or that our newest block is gone.
 //! 2. The [`LedgerFollower`] applies each new block to its [`Registry`], and writes into a journal when the block was mined and
 //!    how to take it back. The journal holds the newest 8,192 blocks.
 //! 3. If our newest block is gone, the journal takes it back. The reader then looks for the one before, and so on down to a

@@ -20,7 +20,7 @@
 //! ([`ProtectionState::New`]), and one that may lack signatures, when the operator asks to go on with it
 //! ([`ProtectionState::Waiting`]). In both cases the node first listens for two full rounds, and signs after that.
 //!
-//! Not here: what a sign state allows ([`SignState::admit`]), its file (`shell/sign_state_file.rs`), and which messages and
+//! Not here: what a sign state allows ([`SignState::admit`]), its file (`shell/disk/sign_state_file.rs`), and which messages and
 //! records are searched (`node/double_sign.rs`). Read first: `docs/adr/0009-sign-state-custody.md`, which lists the states and
 //! what ends each.
 

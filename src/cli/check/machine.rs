@@ -19,14 +19,14 @@ use super::super::config::Config;
 use super::super::failure::Failure;
 use super::super::system_support::{self, Support};
 use super::{Finding, Level};
+use crate::shell::disk::key_file::{self, KeyError};
+use crate::shell::disk::ledger::LedgerFile;
+use crate::shell::disk::sign_state_file::{SignStateError, SignStateFile};
+use crate::shell::disk::{file_permissions, mount};
 use crate::shell::document::StatusDocument;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::process;
-use crate::shell::key_file::{self, KeyError};
-use crate::shell::ledger::LedgerFile;
-use crate::shell::sign_state_file::{SignStateError, SignStateFile};
 use crate::shell::tcp;
-use crate::shell::{file_permissions, mount};
 
 const MIB: u64 = 1 << 20;
 /// Below this a database cannot grow for a day; below that not at all.

@@ -9,7 +9,7 @@ use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::cli::file;
 use crate::shell::api::SOCKET_PATH_MAX;
-use crate::shell::directory::{Lock, LockError};
+use crate::shell::disk::directory::{Lock, LockError};
 
 /// The file that makes a directory ours.
 const MARKER: &str = ".hypernode-devnet";

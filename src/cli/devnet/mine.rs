@@ -12,7 +12,7 @@ use hypernode_core::types::pow::{COIN, OrderKind, PowAddress};
 use crate::cli::failure::Failure;
 use crate::cli::output::note;
 use crate::cli::pow_ledger::{failure, order};
-use crate::shell::ledger::{DummyError, DummyLedger, Sent};
+use crate::shell::disk::ledger::{DummyError, DummyLedger, Sent};
 
 /// The name of the ledger in the directory of a devnet.
 pub const LEDGER_FILE: &str = "ledger.db";

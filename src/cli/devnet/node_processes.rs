@@ -15,7 +15,7 @@ use super::files::Member;
 use crate::cli::config::raw::ENVIRONMENT;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
-use crate::shell::directory::{Lock, LockError};
+use crate::shell::disk::directory::{Lock, LockError};
 
 /// Looks at a node that is asked to end, before it is killed, and the pause between two: 3 seconds.
 const STOP_LOOKS: usize = 300;

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::process::{Command, Output};
 
 use crate::cli::file;
-use crate::shell::directory;
+use crate::shell::disk::directory;
 
 /// One change.
 #[derive(Debug, Clone, PartialEq, Eq)]

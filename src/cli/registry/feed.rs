@@ -18,7 +18,7 @@ use crate::cli::choice;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::number::whole;
 use crate::cli::output::{Output, note};
-use crate::shell::ledger::LedgerFile;
+use crate::shell::disk::ledger::LedgerFile;
 
 /// Between two looks at a ledger that had nothing new.
 const PAUSE: Duration = Duration::from_secs(1);

@@ -18,7 +18,7 @@ use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::cli::output::note;
 use crate::cli::progress::Progress;
-use crate::shell::ledger::LedgerFile;
+use crate::shell::disk::ledger::LedgerFile;
 
 /// So long between two words of how far it is.
 const SLICE: Duration = Duration::from_millis(500);

@@ -13,7 +13,7 @@ use super::version::Version;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::cli::file::{self, refused};
-use crate::shell::directory::{Lock, LockError};
+use crate::shell::disk::directory::{Lock, LockError};
 
 /// Only root may write here.
 const DIRECTORY: &str = "/var/lib/hypernode-update";

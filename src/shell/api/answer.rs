@@ -6,8 +6,8 @@ use serde::Serialize;
 
 use super::super::document::Document;
 use super::super::engine::Failure;
-use super::super::store::StoreError;
 use super::{ApiContext, ApiError, Submission};
+use crate::shell::disk::store::StoreError;
 
 pub(super) type Answered = Result<(StatusCode, Vec<u8>), ApiError>;
 

@@ -157,7 +157,7 @@ mod tests {
     use hypernode_core::types::seal::Quorum;
 
     use super::*;
-    use crate::shell::store::Store;
+    use crate::shell::disk::store::Store;
 
     fn founder(number: u8) -> Founder {
         let public_key = SecretKey::from_seed([number; 32]).public();

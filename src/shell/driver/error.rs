@@ -7,12 +7,12 @@ use hypernode_core::contract::event::StopReason;
 use hypernode_core::types::endpoint::Endpoint;
 
 use crate::shell::api::SocketError;
+use crate::shell::disk::file_permissions;
+use crate::shell::disk::key_file::KeyError;
+use crate::shell::disk::mount::Unmounted;
+use crate::shell::disk::sign_state_file::SignStateError;
+use crate::shell::disk::store::StoreError;
 use crate::shell::engine::EngineError;
-use crate::shell::file_permissions;
-use crate::shell::key_file::KeyError;
-use crate::shell::mount::Unmounted;
-use crate::shell::sign_state_file::SignStateError;
-use crate::shell::store::StoreError;
 
 /// Why a node does not start, or ends by itself.
 #[derive(Debug)]

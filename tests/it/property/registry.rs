@@ -9,7 +9,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode::shell::ledger::LedgerFile;
+use hypernode::shell::disk::ledger::LedgerFile;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::rules::registry::{Applied, Registry, Scope};
 use hypernode_core::types::checkpoint::Registered;

@@ -3,7 +3,7 @@
 use std::fs;
 use std::time::Duration;
 
-use hypernode::shell::ledger::LedgerFile;
+use hypernode::shell::disk::ledger::LedgerFile;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use rusqlite::types::Value as Cell;
 use serde_json::json;

@@ -19,7 +19,7 @@ use hypernode_core::types::sign::SignState;
 use super::*;
 use crate::cli::devnet::directory::Directory;
 use crate::cli::devnet::files::NetworkOptions;
-use crate::shell::store::Store;
+use crate::shell::disk::store::Store;
 
 /// A devnet of 3 nodes with 2 slots in a round.
 fn files() -> DevnetFiles {

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode::shell::ledger::LedgerFile;
+use hypernode::shell::disk::ledger::LedgerFile;
 use hypernode_core::contract::ledger_news::LedgerNews;
 use hypernode_core::membership::ledger::{LedgerFollower, RegistryLookup};
 use hypernode_core::types::clock::Round;

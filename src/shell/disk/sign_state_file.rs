@@ -27,8 +27,8 @@ use hypernode_core::types::sign::{ProtectionState, SignRecord, SignState, Unprov
 pub use self::error::SignStateError;
 use self::identity::{Identity, Origin};
 use self::page::{Content, PAGE_BYTES, PageError};
-use crate::shell::directory::{self, Lock, LockError};
-use crate::shell::file_permissions;
+use crate::shell::disk::directory::{self, Lock, LockError};
+use crate::shell::disk::file_permissions;
 use crate::shell::host::crash;
 
 mod error;

@@ -14,7 +14,7 @@ use hypernode_core::membership::ledger::{LedgerFollower, SUMMARY_BYTES_MAX};
 use smol::Timer;
 
 use super::{LedgerFile, now};
-use crate::shell::directory;
+use crate::shell::disk::directory;
 
 /// The name of the summary in the data directory.
 const SUMMARY: &str = "ledger.summary";

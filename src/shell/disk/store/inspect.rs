@@ -17,8 +17,8 @@ use super::walk::{Flaws, Walk};
 use super::{
     CLEAN_NAME, FORMAT, FORMAT_NAME, NETWORK_NAME, SIGNED_NAME, StoreError, layout, value,
 };
-use crate::shell::directory::Lock;
-use crate::shell::sign_state_mirror;
+use crate::shell::disk::directory::Lock;
+use crate::shell::disk::sign_state_mirror;
 
 /// Of records of our own.
 const MARKS: &str = "marks";

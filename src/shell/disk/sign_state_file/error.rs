@@ -8,7 +8,7 @@ use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::sign::SignError;
 
-use crate::shell::file_permissions;
+use crate::shell::disk::file_permissions;
 
 /// Why the file cannot be used, or a record was not written to it.
 #[derive(Debug)]

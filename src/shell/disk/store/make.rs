@@ -7,7 +7,7 @@ use std::os::unix::fs::FileExt;
 use std::path::Path;
 
 use super::{DATA, OpenStore, StoreError, ZEROS};
-use crate::shell::{directory, file_permissions};
+use crate::shell::disk::{directory, file_permissions};
 
 /// What a directory has while a database is made in it.
 const DRAFT: &str = "draft";

@@ -198,7 +198,7 @@ mod tests {
     use hypernode_core::contract::ledger_news::LedgerNews;
 
     use super::*;
-    use crate::shell::ledger::LedgerFile;
+    use crate::shell::disk::ledger::LedgerFile;
 
     #[test]
     fn sent_operation_is_in_next_block_and_removed_by_rollback() {

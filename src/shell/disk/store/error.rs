@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use heed::MdbError;
 use hypernode_core::types::hash::Hash;
 
-use crate::shell::directory::LockError;
-use crate::shell::file_permissions;
+use crate::shell::disk::directory::LockError;
+use crate::shell::disk::file_permissions;
 
 /// Free bytes below which a failed write counts as a full disk: LMDB reports a short write as a plain I/O error.
 const FULL_BELOW_BYTES: u64 = 1024 * 1024;

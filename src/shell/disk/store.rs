@@ -29,7 +29,7 @@ pub use self::inspect::{Depth, Inspection, inspect};
 use self::layout::Part;
 pub use self::reader::StoreReader;
 pub use self::walk::{Flaw, Flaws};
-use crate::shell::directory::{self, Lock};
+use crate::shell::disk::directory::{self, Lock};
 use crate::shell::host::crash;
 
 mod error;

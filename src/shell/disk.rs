@@ -1,0 +1,15 @@
+//! Every file that a node reads or writes. It owns the database, the sign state, the key and the
+//! PoW ledger, with their locks and permissions.
+//!
+//! May import: `host`.
+
+pub mod directory;
+pub mod file_permissions;
+pub mod key_file;
+pub mod ledger;
+pub mod mount;
+pub(super) mod path;
+pub mod sign_state_file;
+pub mod sign_state_mirror;
+pub mod store;
+pub mod text_encoding;
