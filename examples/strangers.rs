@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use hypernode::shell::host::clock::SystemClock;
 use hypernode::shell::memory::MemoryClass;
-use hypernode::shell::tcp::Tcp;
+use hypernode::shell::net::tcp::Tcp;
 use hypernode_core::contract::event::{Event, PeerId};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::{SecretKey, Verifier};

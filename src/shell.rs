@@ -2,22 +2,14 @@
 
 pub mod api;
 pub mod client;
-pub mod connection;
-pub mod connection_limits;
-pub mod discovery;
 pub mod disk;
 pub mod document;
 pub mod driver;
 pub mod engine;
-pub mod frame;
-pub mod handshake_queue;
 pub mod host;
 pub mod memory;
-pub mod noise;
-pub mod read_rate_limit;
-pub mod tcp;
+pub mod net;
 pub mod telemetry;
-pub mod token_bucket;
 
 // The paths of release 0.1.0, for programs that were written against it. Our own code uses the
 // folders.
@@ -28,5 +20,10 @@ pub use disk::{
 };
 #[doc(hidden)]
 pub use host::{clock, crash, process, service_manager};
+#[doc(hidden)]
+pub use net::{
+    connection, connection_limits, discovery, frame, handshake_queue, noise, read_rate_limit, tcp,
+    token_bucket,
+};
 #[doc(hidden)]
 pub use telemetry::{log_throttle, logging, nonblocking_writer};

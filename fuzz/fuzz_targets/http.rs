@@ -13,7 +13,7 @@ use std::task::{Context, Poll};
 
 use hypernode::shell::api::{ApiContext, Submission, serve};
 use hypernode::shell::host::clock::SystemClock;
-use hypernode::shell::connection_limits::Refused;
+use hypernode::shell::net::connection_limits::Refused;
 use hypernode::shell::engine::{Engine, Parts};
 use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode::shell::disk::store::Store;

@@ -3,7 +3,7 @@
 
 #![no_main]
 
-use hypernode::shell::noise::{Handshake, PREAMBLE_BYTES, Preamble, Role, StaticKey};
+use hypernode::shell::net::noise::{Handshake, PREAMBLE_BYTES, Preamble, Role, StaticKey};
 use hypernode_core::types::network::Network;
 use libfuzzer_sys::fuzz_target;
 

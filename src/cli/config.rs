@@ -15,9 +15,9 @@ use super::exit::Exit;
 use super::failure::Failure;
 use super::number::{positive, whole};
 use crate::shell::api::SOCKET_PATH_MAX;
-use crate::shell::discovery::DiscoveryOptions;
 use crate::shell::disk::store::MAP_MAX_BYTES;
 use crate::shell::memory::{Bounds, MemoryClass};
+use crate::shell::net::discovery::DiscoveryOptions;
 use fault::Fault;
 use raw::{Key, Raw, Source};
 

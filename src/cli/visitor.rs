@@ -17,7 +17,7 @@ use super::exit::Exit;
 use super::failure::Failure;
 use super::secret;
 use crate::shell::memory::MemoryClass;
-use crate::shell::tcp::Tcp;
+use crate::shell::net::tcp::Tcp;
 
 /// A whole visit is over within this time, connecting included.
 const PATIENCE: Duration = Duration::from_secs(15);

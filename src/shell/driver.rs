@@ -21,7 +21,6 @@ use smol::future::{FutureExt, yield_now};
 use smol::{LocalExecutor, Timer};
 
 use super::api::{self, Api, ApiContext, Submission};
-use super::discovery::{Discoverer, DiscoveryOptions};
 use super::disk::key_file;
 use super::disk::ledger::Watch;
 use super::disk::mount;
@@ -32,7 +31,8 @@ use super::host::clock::SystemClock;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
 use super::memory::Bounds;
-use super::tcp::{self, Tcp};
+use super::net::discovery::{Discoverer, DiscoveryOptions};
+use super::net::tcp::{self, Tcp};
 use super::telemetry::logging;
 
 mod error;

@@ -26,7 +26,7 @@ use crate::shell::disk::{file_permissions, mount};
 use crate::shell::document::StatusDocument;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::process;
-use crate::shell::tcp;
+use crate::shell::net::tcp;
 
 const MIB: u64 = 1 << 20;
 /// Below this a database cannot grow for a day; below that not at all.

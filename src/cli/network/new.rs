@@ -20,8 +20,8 @@ use crate::cli::new_node::{NewNode, anywhere};
 use crate::cli::number::positive;
 use crate::cli::output::{Output, note};
 use crate::cli::start;
-use crate::shell::discovery::route::local_ip;
 use crate::shell::host::clock::SystemClock;
+use crate::shell::net::discovery::route::local_ip;
 
 /// Make a network whose first member is this machine, and start it. Others join with `hypernode invite` and `join`.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -4,7 +4,7 @@ use std::io::Write;
 use std::net::{Ipv4Addr, TcpStream};
 use std::time::Duration;
 
-use hypernode::shell::noise::{Handshake, Preamble, Role, StaticKey};
+use hypernode::shell::net::noise::{Handshake, Preamble, Role, StaticKey};
 use hypernode_core::types::message::Message;
 use hypernode_core::types::rng::Rng;
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};

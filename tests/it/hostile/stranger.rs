@@ -5,8 +5,8 @@ use std::net::{Ipv4Addr, SocketAddrV4, TcpStream};
 use std::rc::Rc;
 use std::time::{Duration, Instant};
 
-use hypernode::shell::frame::{FrameDecoder, Owed};
-use hypernode::shell::noise::{Channel, Handshake, Preamble, Role, StaticKey};
+use hypernode::shell::net::frame::{FrameDecoder, Owed};
+use hypernode::shell::net::noise::{Channel, Handshake, Preamble, Role, StaticKey};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::{Purpose, SecretKey, Verifier};

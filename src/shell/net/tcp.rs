@@ -24,9 +24,9 @@ use smol::{Async, LocalExecutor, Task, Timer};
 
 use super::connection::{Connection, ConnectionEvent, Frame, QueuedBytes};
 use super::connection_limits::{ConnectionLimits, DialSlot, PendingHandshake, Refused};
-use super::host::bounds::Bounds;
 use super::noise::{Channel, Handshake, Preamble, RECORD_PLAIN_MAX, Role, StaticKey};
 use super::read_rate_limit::{PeerClass, ReadRateLimit, Strangers};
+use crate::shell::host::bounds::Bounds;
 
 mod setup_error;
 mod socket;

@@ -38,8 +38,8 @@ use hypernode_core::types::network::Network;
 use smol::channel::{Receiver, Sender};
 
 use super::handshake_queue::HandshakeQueue;
-use super::host::clock::SystemClock;
-use super::telemetry::log_throttle::LogThrottle;
+use crate::shell::host::clock::SystemClock;
+use crate::shell::telemetry::log_throttle::LogThrottle;
 
 /// Handshakes under way that others began.
 const PENDING_MAX: usize = 256;

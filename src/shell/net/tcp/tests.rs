@@ -17,7 +17,7 @@ struct End {
 
 fn network(name: &str) -> Network {
     let text =
-        include_str!("../../../config/test.toml").replace("\"test\"", &format!("\"{name}\""));
+        include_str!("../../../../config/test.toml").replace("\"test\"", &format!("\"{name}\""));
     Network::parse(&text).expect("only the name differs")
 }
 

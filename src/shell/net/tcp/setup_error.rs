@@ -4,7 +4,7 @@ use std::{fmt, io};
 
 use hypernode_core::contract::discovery::DialFailure;
 
-use crate::shell::noise::NoiseError;
+use crate::shell::net::noise::NoiseError;
 
 /// Why a connection comes to nothing.
 #[derive(Debug)]

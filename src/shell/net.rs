@@ -1,0 +1,14 @@
+//! The connections to other nodes. It owns TCP, the encrypted handshake, frames, the limits on all
+//! of them, and discovery through the router and the local network.
+//!
+//! May import: `host`, `telemetry`.
+
+pub mod connection;
+pub mod connection_limits;
+pub mod discovery;
+pub mod frame;
+pub mod handshake_queue;
+pub mod noise;
+pub mod read_rate_limit;
+pub mod tcp;
+pub mod token_bucket;
