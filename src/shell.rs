@@ -1,12 +1,10 @@
 //! Thin IO around the core: disk, network, clock, people. No decision that a test would miss.
 
-pub mod api;
-pub mod client;
 pub mod disk;
-pub mod document;
 pub mod driver;
 pub mod engine;
 pub mod host;
+pub mod http;
 pub mod memory;
 pub mod net;
 pub mod telemetry;
@@ -20,6 +18,8 @@ pub use disk::{
 };
 #[doc(hidden)]
 pub use host::{clock, crash, process, service_manager};
+#[doc(hidden)]
+pub use http::{api, client, document};
 #[doc(hidden)]
 pub use net::{
     connection, connection_limits, discovery, frame, handshake_queue, noise, read_rate_limit, tcp,

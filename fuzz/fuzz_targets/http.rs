@@ -11,7 +11,7 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use hypernode::shell::api::{ApiContext, Submission, serve};
+use hypernode::shell::http::api::{ApiContext, Submission, serve};
 use hypernode::shell::host::clock::SystemClock;
 use hypernode::shell::net::connection_limits::Refused;
 use hypernode::shell::engine::{Engine, Parts};

@@ -12,9 +12,9 @@ use super::config::Layers;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::output::Output;
-use crate::shell::api::SOCKET_PATH_MAX;
-use crate::shell::client::{self, Answer, ClientError};
-use crate::shell::document::{HeadersDocument, StatusDocument};
+use crate::shell::http::api::SOCKET_PATH_MAX;
+use crate::shell::http::client::{self, Answer, ClientError};
+use crate::shell::http::document::{HeadersDocument, StatusDocument};
 
 /// Of HTTP.
 const BAD_REQUEST: u16 = 400;

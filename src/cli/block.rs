@@ -11,7 +11,9 @@ use super::failure::{Failure, Outcome};
 use super::number::{positive, whole};
 use super::output::Output;
 use super::table::Table;
-use crate::shell::document::{BlockDocument, BlocksDocument, HeaderDocument, HeadersDocument};
+use crate::shell::http::document::{
+    BlockDocument, BlocksDocument, HeaderDocument, HeadersDocument,
+};
 
 /// Show a block of the best chain.
 #[derive(FromArgs, ArgsInfo, Debug)]

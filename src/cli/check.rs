@@ -11,7 +11,7 @@ use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::output::Output;
 use super::style::Style;
-use crate::shell::document::StatusDocument;
+use crate::shell::http::document::StatusDocument;
 
 mod machine;
 mod node;

@@ -16,7 +16,7 @@ use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::output::Output;
 use super::style::Style;
-use crate::shell::document::{RoundDocument, SlotState};
+use crate::shell::http::document::{RoundDocument, SlotState};
 
 /// Pause between two looks while waiting.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -202,7 +202,7 @@ mod tests {
     use hypernode_core::types::hash::{BlockHash, Hash};
 
     use super::*;
-    use crate::shell::document::SlotDocument;
+    use crate::shell::http::document::SlotDocument;
 
     #[test]
     fn duties_list_future_slots_first_and_misses_with_reason() {

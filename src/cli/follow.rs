@@ -14,7 +14,7 @@ use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::number::whole;
 use super::output::{Output, note};
-use crate::shell::document::{BlockDocument, BlocksDocument};
+use crate::shell::http::document::{BlockDocument, BlocksDocument};
 
 /// Between two looks.
 const PAUSE: Duration = Duration::from_millis(500);
@@ -151,7 +151,7 @@ mod tests {
     use hypernode_core::types::hash::{BlockHash, Hash};
 
     use super::*;
-    use crate::shell::document::HeaderDocument;
+    use crate::shell::http::document::HeaderDocument;
 
     fn block(height: u64, byte: u8, below: u8) -> BlockDocument {
         let hash = |byte| Some(BlockHash(Hash([byte; 32])));

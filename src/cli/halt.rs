@@ -14,9 +14,9 @@ use super::failure::{Failure, Outcome};
 use super::file;
 use super::output::Output;
 use crate::shell::disk::store::{Store, StoreError};
-use crate::shell::document::{Document, Evidence, HaltDocument};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
+use crate::shell::http::document::{Document, Evidence, HaltDocument};
 
 /// Show why a node has halted, or let it go on.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -15,7 +15,7 @@ use super::failure::{Failure, Outcome};
 use super::number::count;
 use super::output::Output;
 use super::table::Table;
-use crate::shell::document::PeersDocument;
+use crate::shell::http::document::PeersDocument;
 
 /// Show how many chains are out there: the tips of a node and of its peers, and whether they lie on one chain.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -14,8 +14,8 @@ use super::failure::{Failure, Outcome};
 use super::invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
 use super::output::{Output, note};
 use super::secret;
-use crate::shell::document::{InvitationDocument, StatusDocument};
 use crate::shell::host::clock::SystemClock;
+use crate::shell::http::document::{InvitationDocument, StatusDocument};
 
 /// Print a line of text for a friend who wants to join the network: `hypernode join` takes it. It works once, for a week.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -15,11 +15,11 @@ use super::host_name::typed;
 use super::output::Output;
 use super::repeat::repeat;
 use super::table::Table;
-use crate::shell::document::{
+use crate::shell::host::clock::SystemClock;
+use crate::shell::http::document::{
     DecisionDocument, FiguresDocument, MemberDocument, MemberState, MembersDocument,
     RequestDocument, VoteOrder, WantedDecision,
 };
-use crate::shell::host::clock::SystemClock;
 
 mod hosts;
 mod work;

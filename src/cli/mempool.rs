@@ -10,7 +10,7 @@ use super::exit::Exit;
 use super::failure::Outcome;
 use super::output::Output;
 use super::table::Table;
-use crate::shell::document::MempoolDocument;
+use crate::shell::http::document::MempoolDocument;
 
 /// List the messages that wait for a block.
 #[derive(FromArgs, ArgsInfo, Debug)]

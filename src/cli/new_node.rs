@@ -19,8 +19,8 @@ use super::output::note;
 use super::secret;
 use super::sign_state;
 use super::start;
-use crate::shell::api::SOCKET_PATH_MAX;
 use crate::shell::disk::directory;
+use crate::shell::http::api::SOCKET_PATH_MAX;
 
 /// A node with a key and directories, and without a configuration so far.
 pub struct NewNode {

@@ -13,7 +13,7 @@ use super::failure::Outcome;
 use super::output::Output;
 use super::status::reach;
 use super::table::Table;
-use crate::shell::document::PeersDocument;
+use crate::shell::http::document::PeersDocument;
 
 /// The hash of the tip and the version: the first to go where there is no room.
 const WIDE_COLUMNS: Range<usize> = 4..6;

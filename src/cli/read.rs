@@ -14,7 +14,7 @@ use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::number::whole;
 use super::output::{Output, note};
-use crate::shell::document::{RecordDocument, RecordsDocument};
+use crate::shell::http::document::{RecordDocument, RecordsDocument};
 
 /// Between two looks for new blocks.
 const PAUSE: Duration = Duration::from_millis(500);

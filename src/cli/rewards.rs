@@ -14,7 +14,7 @@ use super::failure::{Failure, Outcome};
 use super::number::whole;
 use super::output::Output;
 use super::table::Table;
-use crate::shell::document::FiguresDocument;
+use crate::shell::http::document::FiguresDocument;
 
 /// Amounts have eight decimals, as on the PoW ledger.
 const DECIMALS: usize = 8;

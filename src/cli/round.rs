@@ -12,7 +12,7 @@ use super::failure::Outcome;
 use super::number::{count, whole};
 use super::output::Output;
 use super::table::Table;
-use crate::shell::document::{RoundDocument, SlotDocument, SlotState, StatusDocument};
+use crate::shell::http::document::{RoundDocument, SlotDocument, SlotState, StatusDocument};
 
 /// Show a round, the present one by default: the juror of each slot, its block, and why ours were missed.
 #[derive(FromArgs, ArgsInfo, Debug)]

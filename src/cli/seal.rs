@@ -14,7 +14,7 @@ use super::failure::Outcome;
 use super::number::whole;
 use super::output::Output;
 use super::table::Table;
-use crate::shell::document::{SealDocument, VoterDocument};
+use crate::shell::http::document::{SealDocument, VoterDocument};
 
 /// Show a round seal, the newest by default: its block, who signed it, who votes on the next one.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -22,7 +22,7 @@ use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::file;
 use super::output::{Output, note};
-use crate::shell::document::{NewRecord, ProofDocument, RecordDocument};
+use crate::shell::http::document::{NewRecord, ProofDocument, RecordDocument};
 
 /// The topic of these records.
 pub const TOPIC: &str = "stamp";

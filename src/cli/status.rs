@@ -21,8 +21,8 @@ use super::repeat::repeat;
 use super::seal::{missing, waiting};
 use super::style::Style;
 use super::system_support::{self, Support};
-use crate::shell::document::StatusDocument;
 use crate::shell::host::clock::SystemClock;
+use crate::shell::http::document::StatusDocument;
 
 mod ledger;
 pub mod reach;

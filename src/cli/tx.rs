@@ -12,7 +12,7 @@ use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::number::whole;
 use super::output::Output;
-use crate::shell::document::FoundDocument;
+use crate::shell::http::document::FoundDocument;
 
 /// Show a message by its id: what it says, and the block that holds it.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -20,8 +20,8 @@ use super::duration;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::output::{Output, note};
-use crate::shell::document::{NoticeDocument, SentNotice, WatchDocument, WatchOrder};
 use crate::shell::host::clock::SystemClock;
+use crate::shell::http::document::{NoticeDocument, SentNotice, WatchDocument, WatchOrder};
 
 mod condition;
 mod memory;

@@ -13,7 +13,7 @@ use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::number::positive;
 use super::output::Output;
-use crate::shell::document::{NewRecord, RecordDocument};
+use crate::shell::http::document::{NewRecord, RecordDocument};
 
 /// Between two looks whether the record is sealed.
 const PAUSE: Duration = Duration::from_millis(500);

@@ -20,7 +20,6 @@ use smol::channel::{Receiver, Sender};
 use smol::future::{FutureExt, yield_now};
 use smol::{LocalExecutor, Timer};
 
-use super::api::{self, Api, ApiContext, Submission};
 use super::disk::key_file;
 use super::disk::ledger::Watch;
 use super::disk::mount;
@@ -30,6 +29,7 @@ use super::engine::{Engine, Outward, Parts, Step};
 use super::host::clock::SystemClock;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
+use super::http::api::{self, Api, ApiContext, Submission};
 use super::memory::Bounds;
 use super::net::discovery::{Discoverer, DiscoveryOptions};
 use super::net::tcp::{self, Tcp};

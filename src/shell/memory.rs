@@ -9,9 +9,9 @@ use hypernode_core::rules::sealed::STATE_BYTES_MAX;
 use hypernode_core::types::message::SEALS_BYTES_MAX;
 use rustix::system::sysinfo;
 
-use super::api;
 use super::disk::{ledger, store};
 pub use super::host::bounds::Bounds;
+use super::http::api;
 use super::net::{connection, connection_limits, tcp};
 
 const MIB: u64 = 1 << 20;

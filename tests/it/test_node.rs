@@ -10,11 +10,11 @@ use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, ExitStatus, Output, Stdio};
 
-use hypernode::shell::client;
 use hypernode::shell::disk::sign_state_file::SignStateFile;
-use hypernode::shell::document::{PeersDocument, RecentDocument, StatusDocument};
 use hypernode::shell::engine::RecentBlock;
 use hypernode::shell::host::crash;
+use hypernode::shell::http::client;
+use hypernode::shell::http::document::{PeersDocument, RecentDocument, StatusDocument};
 use hypernode_core::contract::status::{Duty, Status};
 use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::codec;

@@ -8,7 +8,7 @@ use super::super::exit::Exit;
 use super::super::failure::{Failure, Outcome};
 use super::super::output::Output;
 use super::super::table::Table;
-use crate::shell::document::{AccountDocument, SentDocument};
+use crate::shell::http::document::{AccountDocument, SentDocument};
 
 /// Asks for all blocks from a height on, and prints them as one answer.
 pub fn show(api: &Api, address: &str, from: Option<u64>, json: bool, out: &mut Output) -> Outcome {

@@ -23,9 +23,9 @@ use crate::shell::disk::key_file::{self, KeyError};
 use crate::shell::disk::ledger::LedgerFile;
 use crate::shell::disk::sign_state_file::{SignStateError, SignStateFile};
 use crate::shell::disk::{file_permissions, mount};
-use crate::shell::document::StatusDocument;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::process;
+use crate::shell::http::document::StatusDocument;
 use crate::shell::net::tcp;
 
 const MIB: u64 = 1 << 20;

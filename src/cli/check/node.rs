@@ -9,7 +9,7 @@ use super::super::failure::Failure;
 use super::super::status::reach;
 use super::{Finding, Level};
 use crate::cli::number::count;
-use crate::shell::document::StatusDocument;
+use crate::shell::http::document::StatusDocument;
 
 /// Peers whose clocks differ by more make the clock doubtful.
 const OFFSET_MS: u64 = 2_000;

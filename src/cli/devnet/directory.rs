@@ -8,8 +8,8 @@ use std::path::{Path, PathBuf};
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::cli::file;
-use crate::shell::api::SOCKET_PATH_MAX;
 use crate::shell::disk::directory::{Lock, LockError};
+use crate::shell::http::api::SOCKET_PATH_MAX;
 
 /// The file that makes a directory ours.
 const MARKER: &str = ".hypernode-devnet";

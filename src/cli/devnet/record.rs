@@ -13,8 +13,8 @@ use serde::Serialize;
 
 use super::files::DevnetFiles;
 use super::watch::Answer;
-use crate::shell::document::HeaderDocument;
 use crate::shell::engine::RecentBlock;
+use crate::shell::http::document::HeaderDocument;
 
 mod seals;
 

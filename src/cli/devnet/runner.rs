@@ -24,8 +24,8 @@ use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::number::count;
 use crate::cli::output::{Output, READER_TIME};
-use crate::shell::document::HeaderDocument;
 use crate::shell::host::clock::SystemClock;
+use crate::shell::http::document::HeaderDocument;
 use crate::shell::telemetry::nonblocking_writer::has_room;
 
 /// Time that nodes get to start before round 0: some, and some for each.

@@ -11,11 +11,11 @@ use serde::de::DeserializeOwned;
 use smol::channel::{Receiver, Sender};
 
 use crate::cli::number::count;
-use crate::shell::client::{self, ClientError};
-use crate::shell::document::{
+use crate::shell::engine::RecentBlock;
+use crate::shell::http::client::{self, ClientError};
+use crate::shell::http::document::{
     HeaderDocument, HeadersDocument, NewRecord, RecentDocument, StatusDocument,
 };
-use crate::shell::engine::RecentBlock;
 
 /// Blocks asked for at a time. A slot brings one or two; what is older is seen at other nodes.
 const BLOCKS_COUNT: usize = 64;

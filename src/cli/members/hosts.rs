@@ -1,6 +1,6 @@
 //! `members --hosts`: members and their present addresses, as lines for `/etc/hosts`.
 
-use crate::shell::document::{MemberDocument, MembersDocument};
+use crate::shell::http::document::{MemberDocument, MembersDocument};
 
 /// Members choose their names and addresses. Without this ending, one called `localhost` or `printer` could redirect the owner's programs.
 /// `.internal` is reserved for private use.

@@ -10,7 +10,7 @@ use crate::cli::api::Api;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::output::Output;
-use crate::shell::document::{FigureDocument, FiguresDocument};
+use crate::shell::http::document::{FigureDocument, FiguresDocument};
 
 const DAYS: u64 = 30;
 /// A member that was there in so many percent of the rounds of a day was there all day: a restart costs a round.

@@ -10,7 +10,7 @@ use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::number::whole;
 use crate::cli::output::Output;
-use crate::shell::document::ListingDocument;
+use crate::shell::http::document::ListingDocument;
 
 /// Print a checkpoint for the network file, with new voters: the way out when more than a third of the weight is gone
 /// for good. A running node computes it from its chain.

@@ -14,7 +14,7 @@ use serde_json::Value;
 use super::memory;
 use super::trial::Health;
 use super::version::Version;
-use crate::shell::document::MembersDocument;
+use crate::shell::http::document::MembersDocument;
 
 /// The installed program.
 const PROGRAM: &str = "/usr/bin/hypernode";

@@ -14,7 +14,7 @@ use hypernode_core::types::hash::{Hash, hash};
 use super::memory::Waiting;
 use super::release::Release;
 use super::version::Version;
-use crate::shell::document::{MemberDocument, MemberState, MembersDocument};
+use crate::shell::http::document::{MemberDocument, MemberState, MembersDocument};
 
 /// The timer looks every quarter of an hour (`systemd/hypernode-update.timer`).
 const HOUR: u32 = 4;

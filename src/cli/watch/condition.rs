@@ -12,7 +12,7 @@ use super::date;
 use crate::cli::api::Api;
 use crate::cli::check;
 use crate::cli::update;
-use crate::shell::document::{
+use crate::shell::http::document::{
     AwayDocument, MemberDocument, MembersDocument, StatusDocument, WatchDocument,
 };
 

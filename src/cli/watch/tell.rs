@@ -17,7 +17,7 @@ use super::condition::{Condition, Event};
 use super::date;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
-use crate::shell::document::NoticeDocument;
+use crate::shell::http::document::NoticeDocument;
 
 /// Seconds that the program may take for a message.
 const SECONDS: &str = "60";

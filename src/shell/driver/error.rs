@@ -6,13 +6,13 @@ use std::io;
 use hypernode_core::contract::event::StopReason;
 use hypernode_core::types::endpoint::Endpoint;
 
-use crate::shell::api::SocketError;
 use crate::shell::disk::file_permissions;
 use crate::shell::disk::key_file::KeyError;
 use crate::shell::disk::mount::Unmounted;
 use crate::shell::disk::sign_state_file::SignStateError;
 use crate::shell::disk::store::StoreError;
 use crate::shell::engine::EngineError;
+use crate::shell::http::api::SocketError;
 
 /// Why a node does not start, or ends by itself.
 #[derive(Debug)]

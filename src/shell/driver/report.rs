@@ -7,8 +7,8 @@ use hypernode_core::types::clock::{Monotonic, Now};
 use log::Level;
 
 use super::Driver;
-use crate::shell::document::verdict;
 use crate::shell::engine::Engine;
+use crate::shell::http::document::verdict;
 use crate::shell::telemetry::log_throttle::LogThrottle;
 
 /// Says in the log when the health of the node or its reasons change.

@@ -6,7 +6,7 @@ use std::ops::Range;
 use hypernode_core::contract::status::SealStatus;
 use hypernode_core::types::clock::{Clock, Height, Round, Timestamp};
 
-use crate::shell::document::HeaderDocument;
+use crate::shell::http::document::HeaderDocument;
 
 /// Seals remembered, the newest: days of the shortest rounds.
 const KEPT_MAX: usize = 100_000;

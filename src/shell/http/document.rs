@@ -18,8 +18,8 @@ use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::tx::{Body, Tx};
 use serde::{Deserialize, Serialize};
 
-use super::engine::{Failure, RecentBlock};
-use super::host::process;
+use crate::shell::engine::{Failure, RecentBlock};
+use crate::shell::host::process;
 
 mod figures;
 mod halt;

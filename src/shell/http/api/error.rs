@@ -7,7 +7,7 @@ use hypernode_core::types::decision::BALLOT_MAX;
 use hypernode_core::types::record::{CONTENT_MAX, TOPIC_MAX, is_topic};
 use serde_json::json;
 
-use crate::shell::document::{NewRecord, VoteError};
+use crate::shell::http::document::{NewRecord, VoteError};
 
 /// Why a request is not done.
 #[derive(Debug, Clone, PartialEq, Eq)]

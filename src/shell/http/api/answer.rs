@@ -5,9 +5,9 @@ use hypernode_core::contract::event::{Answer, Request};
 use serde::Serialize;
 
 use super::super::document::Document;
-use super::super::engine::Failure;
 use super::{ApiContext, ApiError, Submission};
 use crate::shell::disk::store::StoreError;
+use crate::shell::engine::Failure;
 
 pub(super) type Answered = Result<(StatusCode, Vec<u8>), ApiError>;
 

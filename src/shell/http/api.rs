@@ -30,10 +30,10 @@ use smol::io::{AsyncRead, AsyncWrite};
 use smol::{Async, LocalExecutor, Task, Timer};
 use smol_hyper::rt::{FuturesIo, SmolTimer};
 
-use super::disk::file_permissions;
-use super::engine::Engine;
-use super::host::clock::SystemClock;
-use super::net::connection_limits::Refused;
+use crate::shell::disk::file_permissions;
+use crate::shell::engine::Engine;
+use crate::shell::host::clock::SystemClock;
+use crate::shell::net::connection_limits::Refused;
 
 mod answer;
 mod error;

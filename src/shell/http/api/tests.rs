@@ -17,8 +17,8 @@ use hypernode_core::types::{codec, hex};
 use serde_json::Value;
 
 use super::*;
-use crate::shell::client;
 use crate::shell::engine::tests::parts;
+use crate::shell::http::client;
 
 /// An engine that knows no block and what `batch` has, in a directory of its own.
 fn engine(dir: &Path, batch: &Batch) -> Engine {

@@ -194,7 +194,7 @@ mod tests {
     #[test]
     fn seal_shows_who_signed_and_who_votes_next() {
         let mut network =
-            Network::parse(include_str!("../../../config/main.toml")).expect("it is valid");
+            Network::parse(include_str!("../../../../config/main.toml")).expect("it is valid");
         network.founders = (1..=4).map(founder).collect();
         let folder = tempfile::tempdir().expect("a folder");
         let store = Store::open(folder.path(), network.id(), 1 << 20).expect("it is made");
