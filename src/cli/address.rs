@@ -12,8 +12,8 @@ use super::api::Api;
 use super::choice;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::number::whole;
-use super::output::Output;
+use super::text::number::whole;
+use super::text::output::Output;
 
 pub mod chain;
 

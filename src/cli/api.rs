@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::config::Layers;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::output::Output;
+use super::text::output::Output;
 use crate::shell::http::api::SOCKET_PATH_MAX;
 use crate::shell::http::client::{self, Answer, ClientError};
 use crate::shell::http::document::{HeadersDocument, StatusDocument};

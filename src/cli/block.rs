@@ -8,9 +8,9 @@ use hypernode_core::types::name::title;
 use super::api::Api;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::number::{positive, whole};
-use super::output::Output;
-use super::table::Table;
+use super::text::number::{positive, whole};
+use super::text::output::Output;
+use super::text::table::Table;
 use crate::shell::http::document::{
     BlockDocument, BlocksDocument, HeaderDocument, HeadersDocument,
 };

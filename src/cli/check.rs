@@ -9,8 +9,8 @@ use super::api::Api;
 use super::config::Layers;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::output::Output;
-use super::style::Style;
+use super::text::output::Output;
+use super::text::style::Style;
 use crate::shell::http::document::StatusDocument;
 
 mod machine;

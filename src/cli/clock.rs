@@ -5,11 +5,11 @@ use hypernode_core::types::clock::Timestamp;
 use serde::Serialize;
 
 use super::choice;
-use super::duration::words;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::number::unix_ms;
-use super::output::Output;
+use super::text::duration::words;
+use super::text::number::unix_ms;
+use super::text::output::Output;
 use crate::shell::host::clock::SystemClock;
 
 /// Print the round and slot of a network, now or at another time.

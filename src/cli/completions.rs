@@ -6,7 +6,7 @@ use argh::{ArgsInfo, FromArgs};
 
 use super::exit::Exit;
 use super::failure::Outcome;
-use super::output::Output;
+use super::text::output::Output;
 use super::tree;
 
 mod bash;

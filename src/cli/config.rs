@@ -13,7 +13,7 @@ use log::LevelFilter;
 use super::choice;
 use super::exit::Exit;
 use super::failure::Failure;
-use super::number::{positive, whole};
+use super::text::number::{positive, whole};
 use crate::shell::disk::store::MAP_MAX_BYTES;
 use crate::shell::http::api::SOCKET_PATH_MAX;
 use crate::shell::memory::{Bounds, MemoryClass};

@@ -11,9 +11,9 @@ use super::config::Layers;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::file;
-use super::output::Output;
-use super::progress::Progress;
-use super::table::Table;
+use super::text::output::Output;
+use super::text::progress::Progress;
+use super::text::table::Table;
 use crate::shell::disk::store::{Depth, Flaws, Inspection, StoreError, inspect};
 use crate::shell::driver::RunError;
 

@@ -9,10 +9,10 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::network::SLOTS_MAX;
 
-use super::duration;
 use super::failure::{Failure, Outcome};
-use super::number::positive;
-use super::output::Output;
+use super::text::duration;
+use super::text::number::positive;
+use super::text::output::Output;
 use directory::Directory;
 use files::{DevnetFiles, NETWORK_FILE, NetworkOptions};
 use runner::{RunOptions, Runner};

@@ -11,11 +11,11 @@ use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use serde::Serialize;
 
 use super::api::Api;
-use super::duration::words;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::output::Output;
-use super::style::Style;
+use super::text::duration::words;
+use super::text::output::Output;
+use super::text::style::Style;
 use crate::shell::http::document::{RoundDocument, SlotState};
 
 /// Pause between two looks while waiting.

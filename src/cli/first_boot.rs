@@ -25,7 +25,7 @@ use toml::{Table, Value};
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::file;
-use super::output::{Output, note};
+use super::text::output::{Output, note};
 use section::{Accounts, Meaning, SSH_FILE};
 
 mod change;

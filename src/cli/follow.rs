@@ -12,8 +12,8 @@ use smol::Timer;
 use super::api::Api;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::number::whole;
-use super::output::{Output, note};
+use super::text::number::whole;
+use super::text::output::{Output, note};
 use crate::shell::http::document::{BlockDocument, BlocksDocument};
 
 /// Between two looks.

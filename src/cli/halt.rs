@@ -8,11 +8,11 @@ use hypernode_core::types::checkpoint::Checkpoint;
 
 use super::api::{self, Api};
 use super::config::{Config, Layers};
-use super::duration::words;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::file;
-use super::output::Output;
+use super::text::duration::words;
+use super::text::output::Output;
 use crate::shell::disk::store::{Store, StoreError};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;

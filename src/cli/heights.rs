@@ -12,9 +12,9 @@ use serde::Serialize;
 use super::api::Api;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::number::count;
-use super::output::Output;
-use super::table::Table;
+use super::text::number::count;
+use super::text::output::Output;
+use super::text::table::Table;
 use crate::shell::http::document::PeersDocument;
 
 /// Show how many chains are out there: the tips of a node and of its peers, and whether they lie on one chain.

@@ -13,7 +13,7 @@ use super::config;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::new_node::{NewNode, absolute, anywhere};
-use super::output::Output;
+use super::text::output::Output;
 
 /// Make a key, a configuration and the directories of a node. Nothing that exists is overwritten; a key that is there
 /// already is used.

@@ -8,12 +8,12 @@ use hypernode_core::types::host_port::HostPort;
 use serde::Serialize;
 
 use super::api::Api;
-use super::duration::words;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
-use super::output::{Output, note};
 use super::secret;
+use super::text::duration::words;
+use super::text::output::{Output, note};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{InvitationDocument, StatusDocument};
 

@@ -26,8 +26,8 @@ use super::file;
 use super::host_name::{self, typed};
 use super::invitation::Invitation;
 use super::new_node::{NewNode, anywhere};
-use super::output::Output;
 use super::start;
+use super::text::output::Output;
 use super::visitor::{NO_ROUTE, Visitor, visit};
 
 /// The most that is read of an invitation from standard input.

@@ -14,8 +14,8 @@ use super::config::Layers;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::file;
-use super::output::{Output, note};
 use super::secret;
+use super::text::output::{Output, note};
 
 /// Bytes of a key read from standard input.
 const INPUT_MAX: u64 = 4096;

@@ -5,7 +5,7 @@ use argh::{ArgsInfo, FromArgs};
 use super::config::{self, command::EXAMPLE};
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::output::Output;
+use super::text::output::Output;
 use super::tree::{self, Entry};
 use roff::Page;
 

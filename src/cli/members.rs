@@ -8,13 +8,13 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::Name;
 
 use super::api::{self, Api};
-use super::duration::words;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::host_name::typed;
-use super::output::Output;
-use super::repeat::repeat;
-use super::table::Table;
+use super::text::duration::words;
+use super::text::output::Output;
+use super::text::repeat::repeat;
+use super::text::table::Table;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{
     DecisionDocument, FiguresDocument, MemberDocument, MemberState, MembersDocument,

@@ -8,8 +8,8 @@ use hypernode_core::types::name::title;
 use super::api::Api;
 use super::exit::Exit;
 use super::failure::Outcome;
-use super::output::Output;
-use super::table::Table;
+use super::text::output::Output;
+use super::text::table::Table;
 use crate::shell::http::document::MempoolDocument;
 
 /// List the messages that wait for a block.

@@ -9,11 +9,11 @@ use hypernode_core::types::network::{
 use serde::Serialize;
 
 use super::choice;
-use super::duration::words;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::file;
-use super::output::Output;
+use super::text::duration::words;
+use super::text::output::Output;
 use checkpoint::Checkpoint;
 use new::New;
 use review::Finding;

@@ -15,10 +15,10 @@ use super::config;
 use super::exit::Exit;
 use super::failure::Failure;
 use super::file;
-use super::output::note;
 use super::secret;
 use super::sign_state;
 use super::start;
+use super::text::output::note;
 use crate::shell::disk::directory;
 use crate::shell::http::api::SOCKET_PATH_MAX;
 

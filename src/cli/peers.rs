@@ -7,12 +7,12 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::status::{BannedPeer, EndedPeer, UnreachedMember};
 
 use super::api::Api;
-use super::duration::words;
 use super::exit::Exit;
 use super::failure::Outcome;
-use super::output::Output;
 use super::status::reach;
-use super::table::Table;
+use super::text::duration::words;
+use super::text::output::Output;
+use super::text::table::Table;
 use crate::shell::http::document::PeersDocument;
 
 /// The hash of the tip and the version: the first to go where there is no room.

@@ -17,8 +17,8 @@ use super::choice;
 use super::config::Layers;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::number::positive;
-use super::output::Output;
+use super::text::number::positive;
+use super::text::output::Output;
 use super::visitor::{Visitor, visit};
 use crate::shell::host::clock::SystemClock;
 

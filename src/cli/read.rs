@@ -9,11 +9,11 @@ use hypernode_core::types::record::is_topic;
 use smol::Timer;
 
 use super::api::Api;
-use super::date;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::number::whole;
-use super::output::{Output, note};
+use super::text::date;
+use super::text::number::whole;
+use super::text::output::{Output, note};
 use crate::shell::http::document::{RecordDocument, RecordsDocument};
 
 /// Between two looks for new blocks.

@@ -11,7 +11,7 @@ use serde::Serialize;
 
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::output::Output;
+use super::text::output::Output;
 use explain::Explain;
 use feed::Feed;
 use list::List;

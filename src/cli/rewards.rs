@@ -11,9 +11,9 @@ use serde::Serialize;
 use super::api::Api;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::number::whole;
-use super::output::Output;
-use super::table::Table;
+use super::text::number::whole;
+use super::text::output::Output;
+use super::text::table::Table;
 use crate::shell::http::document::FiguresDocument;
 
 /// Amounts have eight decimals, as on the PoW ledger.

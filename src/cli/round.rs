@@ -6,12 +6,12 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 
 use super::api::Api;
-use super::duration::words;
 use super::exit::Exit;
 use super::failure::Outcome;
-use super::number::{count, whole};
-use super::output::Output;
-use super::table::Table;
+use super::text::duration::words;
+use super::text::number::{count, whole};
+use super::text::output::Output;
+use super::text::table::Table;
 use crate::shell::http::document::{RoundDocument, SlotDocument, SlotState, StatusDocument};
 
 /// Show a round, the present one by default: the juror of each slot, its block, and why ours were missed.

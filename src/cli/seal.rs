@@ -8,12 +8,12 @@ use hypernode_core::contract::status::OpenSeal;
 use hypernode_core::types::name::{Name, title};
 
 use super::api::Api;
-use super::duration::words;
 use super::exit::Exit;
 use super::failure::Outcome;
-use super::number::whole;
-use super::output::Output;
-use super::table::Table;
+use super::text::duration::words;
+use super::text::number::whole;
+use super::text::output::Output;
+use super::text::table::Table;
 use crate::shell::http::document::{SealDocument, VoterDocument};
 
 /// Show a round seal, the newest by default: its block, who signed it, who votes on the next one.

@@ -9,7 +9,7 @@ use rustix::fs::{FileType, Mode, fchmod, fstat};
 use super::exit::Exit;
 use super::failure::Failure;
 use super::file;
-use super::output::note;
+use super::text::output::note;
 use crate::shell::disk::key_file;
 
 /// Owner reads and writes, nobody else anything.

@@ -9,8 +9,8 @@ use serde::Serialize;
 
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::number::{count, positive};
-use super::output::{Output, note};
+use super::text::number::{count, positive};
+use super::text::output::{Output, note};
 
 /// Time spent on finding the faults that matter, and runs at most.
 const SHRINK_MS: u128 = 30_000;

@@ -17,11 +17,11 @@ use serde::Serialize;
 use smol::Timer;
 
 use super::api::{self, Api};
-use super::date;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::file;
-use super::output::{Output, note};
+use super::text::date;
+use super::text::output::{Output, note};
 use crate::shell::http::document::{NewRecord, ProofDocument, RecordDocument};
 
 /// The topic of these records.

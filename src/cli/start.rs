@@ -6,8 +6,8 @@ use std::process::Command;
 use super::config;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::output::{Output, note};
 use super::run::Run;
+use super::text::output::{Output, note};
 
 /// Where packages and administrators put the unit of the service.
 const UNITS: [&str; 3] = [

@@ -12,15 +12,15 @@ use hypernode_core::monitor::health::{Health, Verdict};
 use hypernode_core::types::name::title;
 
 use super::api::{self, Api};
-use super::duration::{precise, words};
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::number::count;
-use super::output::{Output, shortened};
-use super::repeat::repeat;
 use super::seal::{missing, waiting};
-use super::style::Style;
 use super::system_support::{self, Support};
+use super::text::duration::{precise, words};
+use super::text::number::count;
+use super::text::output::{Output, shortened};
+use super::text::repeat::repeat;
+use super::text::style::Style;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::StatusDocument;
 

@@ -10,8 +10,8 @@ use super::address::chain::print_message;
 use super::api::Api;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::number::whole;
-use super::output::Output;
+use super::text::number::whole;
+use super::text::output::Output;
 use crate::shell::http::document::FoundDocument;
 
 /// Show a message by its id: what it says, and the block that holds it.

@@ -13,8 +13,9 @@ use serde::Serialize;
 
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::output::Output;
-use super::{choice, date, stamp};
+use super::text::date;
+use super::text::output::Output;
+use super::{choice, stamp};
 
 /// Check a proof that a file existed. No node is needed, only the network file: it says who has founded the network.
 #[derive(FromArgs, ArgsInfo, Debug)]

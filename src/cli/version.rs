@@ -5,7 +5,7 @@ use serde::Serialize;
 
 use super::exit::Exit;
 use super::failure::Outcome;
-use super::output::Output;
+use super::text::output::Output;
 
 /// Say what this binary is: version, target, and commit where known.
 #[derive(FromArgs, ArgsInfo, Debug)]

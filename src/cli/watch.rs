@@ -15,11 +15,11 @@ use hypernode_core::types::clock::Timestamp;
 use smol::Timer;
 
 use super::api::{self, Api};
-use super::date;
-use super::duration;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::output::{Output, note};
+use super::text::date;
+use super::text::duration;
+use super::text::output::{Output, note};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{NoticeDocument, SentNotice, WatchDocument, WatchOrder};
 

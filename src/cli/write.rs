@@ -11,8 +11,8 @@ use smol::Timer;
 use super::api::{self, Api};
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::number::positive;
-use super::output::Output;
+use super::text::number::positive;
+use super::text::output::Output;
 use crate::shell::http::document::{NewRecord, RecordDocument};
 
 /// Between two looks whether the record is sealed.

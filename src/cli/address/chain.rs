@@ -6,8 +6,8 @@ use hypernode_core::types::name::title;
 use super::super::api::Api;
 use super::super::exit::Exit;
 use super::super::failure::{Failure, Outcome};
-use super::super::output::Output;
-use super::super::table::Table;
+use crate::cli::text::output::Output;
+use crate::cli::text::table::Table;
 use crate::shell::http::document::{AccountDocument, SentDocument};
 
 /// Asks for all blocks from a height on, and prints them as one answer.

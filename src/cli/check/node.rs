@@ -4,11 +4,11 @@ use hypernode_core::contract::status::Status;
 use hypernode_core::monitor::health::Health;
 use hypernode_core::types::peer_record::PortState;
 
-use super::super::duration::words;
 use super::super::failure::Failure;
 use super::super::status::reach;
 use super::{Finding, Level};
-use crate::cli::number::count;
+use crate::cli::text::duration::words;
+use crate::cli::text::number::count;
 use crate::shell::http::document::StatusDocument;
 
 /// Peers whose clocks differ by more make the clock doubtful.

@@ -10,8 +10,8 @@ use super::raw::{Key, Source};
 use super::{FILE, Layers};
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::output::Output;
-use crate::cli::table::Table;
+use crate::cli::text::output::Output;
+use crate::cli::text::table::Table;
 
 /// Every key with what is built in.
 pub const EXAMPLE: &str = include_str!("../../../config/hypernode.toml");

@@ -8,11 +8,11 @@ use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
 use super::files::{DevnetFiles, Member};
 use super::node_processes::ProcessState;
 use super::record::{News, Record};
-use crate::cli::duration::words;
-use crate::cli::number::count;
 use crate::cli::seal;
-use crate::cli::style::Style;
-use crate::cli::table::Table;
+use crate::cli::text::duration::words;
+use crate::cli::text::number::count;
+use crate::cli::text::style::Style;
+use crate::cli::text::table::Table;
 use crate::shell::telemetry::nonblocking_writer::{LineWriter, NonblockingWriter};
 
 mod lines;

@@ -10,7 +10,7 @@ use hypernode_core::types::point::Point;
 use serde::de::DeserializeOwned;
 use smol::channel::{Receiver, Sender};
 
-use crate::cli::number::count;
+use crate::cli::text::number::count;
 use crate::shell::engine::RecentBlock;
 use crate::shell::http::client::{self, ClientError};
 use crate::shell::http::document::{

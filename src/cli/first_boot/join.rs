@@ -17,7 +17,7 @@ use crate::cli::failure::{Failure, Outcome};
 use crate::cli::file;
 use crate::cli::host_name;
 use crate::cli::invitation::Invitation;
-use crate::cli::output::Output;
+use crate::cli::text::output::Output;
 use crate::shell::host::clock::SystemClock;
 
 /// A copy of the section, kept until the board is online.

@@ -9,7 +9,7 @@ use serde::Serialize;
 use crate::cli::api::Api;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::output::Output;
+use crate::cli::text::output::Output;
 use crate::shell::http::document::{FigureDocument, FiguresDocument};
 
 const DAYS: u64 = 30;

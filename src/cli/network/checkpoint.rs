@@ -8,8 +8,8 @@ use hypernode_core::types::network::Parameter;
 use crate::cli::api::Api;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::number::whole;
-use crate::cli::output::Output;
+use crate::cli::text::number::whole;
+use crate::cli::text::output::Output;
 use crate::shell::http::document::ListingDocument;
 
 /// Print a checkpoint for the network file, with new voters: the way out when more than a third of the weight is gone

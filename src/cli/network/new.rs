@@ -12,14 +12,14 @@ use hypernode_core::types::network::{ClockSource, Founder, Network};
 use serde::Serialize;
 
 use crate::cli::config::PORT;
-use crate::cli::duration::{self, words};
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::host_name::{self, typed};
 use crate::cli::new_node::{NewNode, anywhere};
-use crate::cli::number::positive;
-use crate::cli::output::{Output, note};
 use crate::cli::start;
+use crate::cli::text::duration::{self, words};
+use crate::cli::text::number::positive;
+use crate::cli::text::output::{Output, note};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::net::discovery::route::local_ip;
 

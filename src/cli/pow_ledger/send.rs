@@ -7,7 +7,7 @@ use hypernode_core::types::pow::{COIN, OrderKind, units_of_decimal};
 
 use super::{failure, open, tell};
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::output::Output;
+use crate::cli::text::output::Output;
 use crate::shell::disk::ledger::Sent;
 
 /// The fee of a transaction: a hundredth of a coin.

@@ -16,8 +16,8 @@ use smol::Timer;
 use super::{failure, ledger_of};
 use crate::cli::choice;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::number::whole;
-use crate::cli::output::{Output, note};
+use crate::cli::text::number::whole;
+use crate::cli::text::output::{Output, note};
 use crate::shell::disk::ledger::LedgerFile;
 
 /// Between two looks at a ledger that had nothing new.

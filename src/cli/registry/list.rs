@@ -12,9 +12,9 @@ use super::{RegisteredRow, ledger_of};
 use crate::cli::choice;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::number::{count, whole};
-use crate::cli::output::{Output, note};
-use crate::cli::table::Table;
+use crate::cli::text::number::{count, whole};
+use crate::cli::text::output::{Output, note};
+use crate::cli::text::table::Table;
 use crate::shell::host::clock::SystemClock;
 
 /// List the HNs that a PoW ledger has for a round, the present one by default.

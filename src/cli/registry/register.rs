@@ -13,8 +13,8 @@ use super::replay::{Extent, replay};
 use crate::cli::choice;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::number::whole;
-use crate::cli::output::Output;
+use crate::cli::text::number::whole;
+use crate::cli::text::output::Output;
 
 /// Print what to send to the PoW ledger to register an HN, and check it. With a ledger also whether it would be accepted.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -16,8 +16,8 @@ use hypernode_core::types::pow::{Order, PowBlock};
 use super::failure;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
-use crate::cli::output::note;
-use crate::cli::progress::Progress;
+use crate::cli::text::output::note;
+use crate::cli::text::progress::Progress;
 use crate::shell::disk::ledger::LedgerFile;
 
 /// So long between two words of how far it is.

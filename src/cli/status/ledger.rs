@@ -3,8 +3,8 @@
 use hypernode_core::contract::status::RegistryMismatch;
 use hypernode_core::contract::status::{LedgerState, LedgerStatus};
 
-use crate::cli::number::count;
-use crate::cli::style::Style;
+use crate::cli::text::number::count;
+use crate::cli::text::style::Style;
 
 /// How the ledger is followed, what is wrong with it, and why a proposed registry is not taken.
 pub fn lines(ledger: &LedgerStatus, style: Style) -> Vec<String> {

@@ -11,10 +11,10 @@ use super::source::Source;
 use super::system;
 use super::trial::{Health, LOOKS_MAX};
 use super::{Found, turn};
-use crate::cli::duration::words;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::output::{Output, note};
+use crate::cli::text::duration::words;
+use crate::cli::text::output::{Output, note};
 
 /// Install a newer version. If the node is not healthy with it within half an hour, the version from before comes back.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -10,11 +10,11 @@ use minisign_verify::PublicKey;
 use serde::{Deserialize, Serialize};
 
 use super::source::Source;
-use crate::cli::duration;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::cli::file;
-use crate::cli::number::whole;
+use crate::cli::text::duration;
+use crate::cli::text::number::whole;
 
 /// How long a trial lasts if the settings do not say it.
 pub const TRIAL: Duration = Duration::from_secs(30 * 60);

@@ -15,10 +15,10 @@ use super::trial::{LOOKS_MAX, Step, Trial};
 use super::version::Version;
 use super::{Found, release};
 use crate::cli::api::Api;
-use crate::cli::duration::words;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::output::Output;
+use crate::cli::text::duration::words;
+use crate::cli::text::output::Output;
 
 /// The directory of the last fetched release (`systemd/hypernode-update-fetch.service`).
 const FETCHED: &str = "/var/lib/hypernode-update-fetch";

@@ -12,7 +12,7 @@ use super::tell::{Message, Retry};
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::cli::file;
-use crate::cli::output::note;
+use crate::cli::text::output::note;
 
 /// Problems that may end by themselves are reported only after this many seconds.
 const LASTS: u64 = 120;

@@ -7,9 +7,9 @@ use hypernode_core::types::clock::Timestamp;
 use super::Snapshot;
 use crate::cli::devnet::node_processes::ProcessState;
 use crate::cli::devnet::record::{Record, SeenSeal, SeenSlot};
-use crate::cli::duration::{precise, words};
-use crate::cli::number::count;
-use crate::cli::style::Style;
+use crate::cli::text::duration::{precise, words};
+use crate::cli::text::number::count;
+use crate::cli::text::style::Style;
 use crate::shell::engine::RecentBlock;
 
 /// The cells of a node.

@@ -8,9 +8,9 @@ use hypernode_core::types::name::{Name, title};
 use rustix::termios::tcgetwinsize;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::style::Style;
+use crate::cli::exit::Exit;
+use crate::cli::failure::Failure;
 use crate::shell::telemetry::nonblocking_writer::has_room;
 
 /// Columns of a terminal that shows addresses whole.

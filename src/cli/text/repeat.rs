@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::failure::{Failure, Outcome};
 use super::output::Output;
+use crate::cli::failure::{Failure, Outcome};
 
 /// Pause between two looks.
 const PAUSE: Duration = Duration::from_secs(1);
