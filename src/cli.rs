@@ -13,26 +13,21 @@ use failure::{Failure, Outcome};
 use text::output::{Output, note};
 
 mod address;
-mod api;
 mod block;
 mod check;
-mod choice;
 mod clock;
 mod completions;
-pub mod config;
 mod db;
 mod devnet;
 mod duties;
 mod exit;
 mod failure;
-mod file;
 mod first_boot;
 mod follow;
 mod halt;
 mod heights;
-mod host_name;
 mod init;
-mod invitation;
+pub mod input;
 mod invite;
 mod join;
 mod key;
@@ -50,7 +45,6 @@ mod rewards;
 mod round;
 mod run;
 mod seal;
-mod secret;
 pub mod sign_state;
 mod sim;
 mod stamp;
@@ -63,9 +57,13 @@ mod tx;
 pub mod update;
 mod verify;
 mod version;
-mod visitor;
 mod watch;
 mod write;
+
+// The paths of release 0.1.0, for programs that were written against it. Our own code uses the
+// folders.
+#[doc(hidden)]
+pub use input::config;
 
 /// A proof-of-stake masternode for small boards. Start with `hypernode devnet`: a private network on this machine.
 #[derive(FromArgs, ArgsInfo, Debug)]

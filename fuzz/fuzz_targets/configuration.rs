@@ -6,8 +6,8 @@
 use std::fmt::Write;
 use std::path::Path;
 
-use hypernode::cli::config::Layers;
-use hypernode::cli::config::raw::{Key, Raw, Source};
+use hypernode::cli::input::config::Layers;
+use hypernode::cli::input::config::raw::{Key, Raw, Source};
 use libfuzzer_sys::fuzz_target;
 
 fuzz_target!(|bytes: &[u8]| {

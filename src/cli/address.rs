@@ -8,10 +8,10 @@ use hypernode_core::types::hex;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
-use super::api::Api;
-use super::choice;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::api::Api;
+use super::input::choice;
 use super::text::number::whole;
 use super::text::output::Output;
 

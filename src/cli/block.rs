@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::name::title;
 
-use super::api::Api;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::api::Api;
 use super::text::number::{positive, whole};
 use super::text::output::Output;
 use super::text::table::Table;

@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
-use super::api::Api;
-use super::config::Layers;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::api::Api;
+use super::input::config::Layers;
 use super::text::output::Output;
 use super::text::style::Style;
 use crate::shell::http::document::StatusDocument;

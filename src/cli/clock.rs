@@ -4,9 +4,9 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 use serde::Serialize;
 
-use super::choice;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::choice;
 use super::text::duration::words;
 use super::text::number::unix_ms;
 use super::text::output::Output;

@@ -7,10 +7,10 @@ use hypernode_core::contract::tables;
 use hypernode_core::types::hash::Hash;
 use serde::Serialize;
 
-use super::config::Layers;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::file;
+use super::input::config::Layers;
+use super::input::file;
 use super::text::output::Output;
 use super::text::progress::Progress;
 use super::text::table::Table;

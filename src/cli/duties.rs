@@ -10,9 +10,9 @@ use hypernode_core::monitor::health::why_unsigned;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use serde::Serialize;
 
-use super::api::Api;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::api::Api;
 use super::text::duration::words;
 use super::text::output::Output;
 use super::text::style::Style;

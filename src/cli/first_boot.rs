@@ -24,7 +24,7 @@ use toml::{Table, Value};
 
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::file;
+use super::input::file;
 use super::text::output::{Output, note};
 use section::{Accounts, Meaning, SSH_FILE};
 

@@ -9,9 +9,9 @@ use hypernode_core::types::point::Point;
 use serde::Serialize;
 use smol::Timer;
 
-use super::api::Api;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::api::Api;
 use super::text::number::whole;
 use super::text::output::{Output, note};
 use crate::shell::http::document::{BlockDocument, BlocksDocument};

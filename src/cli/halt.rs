@@ -6,11 +6,11 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::finality::halt;
 use hypernode_core::types::checkpoint::Checkpoint;
 
-use super::api::{self, Api};
-use super::config::{Config, Layers};
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::file;
+use super::input::api::{self, Api};
+use super::input::config::{Config, Layers};
+use super::input::file;
 use super::text::duration::words;
 use super::text::output::Output;
 use crate::shell::disk::store::{Store, StoreError};

@@ -9,9 +9,9 @@ use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
 use serde::Serialize;
 
-use super::api::Api;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::api::Api;
 use super::text::number::count;
 use super::text::output::Output;
 use super::text::table::Table;

@@ -8,10 +8,10 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{Network, Source};
 use serde::Serialize;
 
-use super::choice;
-use super::config;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::choice;
+use super::input::config;
 use super::new_node::{NewNode, absolute, anywhere};
 use super::text::output::Output;
 

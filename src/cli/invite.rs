@@ -7,11 +7,11 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::host_port::HostPort;
 use serde::Serialize;
 
-use super::api::Api;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
-use super::secret;
+use super::input::api::Api;
+use super::input::invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
+use super::input::secret;
 use super::text::duration::words;
 use super::text::output::{Output, note};
 use crate::shell::host::clock::SystemClock;

@@ -19,16 +19,16 @@ use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Listed, Network};
 use serde::Serialize;
 
-use super::config::{Layers, PORT};
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::file;
-use super::host_name::{self, typed};
-use super::invitation::Invitation;
+use super::input::config::{Layers, PORT};
+use super::input::file;
+use super::input::host_name::{self, typed};
+use super::input::invitation::Invitation;
+use super::input::visitor::{NO_ROUTE, Visitor, visit};
 use super::new_node::{NewNode, anywhere};
 use super::start;
 use super::text::output::Output;
-use super::visitor::{NO_ROUTE, Visitor, visit};
 
 /// The most that is read of an invitation from standard input.
 const INVITATION_MAX: u64 = 64 * 1024;

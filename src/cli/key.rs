@@ -9,12 +9,12 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
-use super::choice;
-use super::config::Layers;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::file;
-use super::secret;
+use super::input::choice;
+use super::input::config::Layers;
+use super::input::file;
+use super::input::secret;
 use super::text::output::{Output, note};
 
 /// Bytes of a key read from standard input.

@@ -2,9 +2,9 @@
 
 use argh::{ArgsInfo, FromArgs};
 
-use super::config::{self, command::EXAMPLE};
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::config::{self, command::EXAMPLE};
 use super::text::output::Output;
 use super::tree::{self, Entry};
 use roff::Page;

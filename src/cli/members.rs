@@ -7,10 +7,10 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::Name;
 
-use super::api::{self, Api};
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::host_name::typed;
+use super::input::api::{self, Api};
+use super::input::host_name::typed;
 use super::text::duration::words;
 use super::text::output::Output;
 use super::text::repeat::repeat;

@@ -8,10 +8,10 @@ use hypernode_core::types::network::{
 };
 use serde::Serialize;
 
-use super::choice;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::file;
+use super::input::choice;
+use super::input::file;
 use super::text::duration::words;
 use super::text::output::Output;
 use checkpoint::Checkpoint;

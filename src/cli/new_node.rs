@@ -11,11 +11,11 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 
-use super::config;
 use super::exit::Exit;
 use super::failure::Failure;
-use super::file;
-use super::secret;
+use super::input::config;
+use super::input::file;
+use super::input::secret;
 use super::sign_state;
 use super::start;
 use super::text::output::note;

@@ -6,9 +6,9 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::status::{BannedPeer, EndedPeer, UnreachedMember};
 
-use super::api::Api;
 use super::exit::Exit;
 use super::failure::Outcome;
+use super::input::api::Api;
 use super::status::reach;
 use super::text::duration::words;
 use super::text::output::Output;

@@ -13,13 +13,13 @@ use hypernode_core::types::version;
 use serde::Serialize;
 use smol::Timer;
 
-use super::choice;
-use super::config::Layers;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::choice;
+use super::input::config::Layers;
+use super::input::visitor::{Visitor, visit};
 use super::text::number::positive;
 use super::text::output::Output;
-use super::visitor::{Visitor, visit};
 use crate::shell::host::clock::SystemClock;
 
 /// Between two pings.

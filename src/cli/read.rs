@@ -8,9 +8,9 @@ use hypernode_core::types::name::title;
 use hypernode_core::types::record::is_topic;
 use smol::Timer;
 
-use super::api::Api;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::api::Api;
 use super::text::date;
 use super::text::number::whole;
 use super::text::output::{Output, note};

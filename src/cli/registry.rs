@@ -92,7 +92,7 @@ fn ledger_of(flag: Option<PathBuf>) -> Result<PathBuf, Failure> {
     if let Some(path) = flag {
         return Ok(path);
     }
-    super::config::Layers::read(None)?.ledger().ok_or_else(|| {
+    super::input::config::Layers::read(None)?.ledger().ok_or_else(|| {
         Failure::usage("no ledger is given").action("name its file with --ledger FILE")
     })
 }

@@ -8,9 +8,9 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::name::{Name, title};
 use serde::Serialize;
 
-use super::api::Api;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::api::Api;
 use super::text::number::whole;
 use super::text::output::Output;
 use super::text::table::Table;

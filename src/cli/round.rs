@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 
-use super::api::Api;
 use super::exit::Exit;
 use super::failure::Outcome;
+use super::input::api::Api;
 use super::text::duration::words;
 use super::text::number::{count, whole};
 use super::text::output::Output;

@@ -7,9 +7,9 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::status::OpenSeal;
 use hypernode_core::types::name::{Name, title};
 
-use super::api::Api;
 use super::exit::Exit;
 use super::failure::Outcome;
+use super::input::api::Api;
 use super::text::duration::words;
 use super::text::number::whole;
 use super::text::output::Output;

@@ -11,11 +11,11 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::{self, ProtectionState, SignRecord, UnprovenReason, VoteRecord};
 
-use super::config::{Config, Layers};
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::file;
-use super::secret;
+use super::input::config::{Config, Layers};
+use super::input::file;
+use super::input::secret;
 use super::text::output::{Output, note};
 use crate::shell::disk::sign_state_file::{Look, SignStateError, SignStateFile};
 use crate::shell::driver::RunError;

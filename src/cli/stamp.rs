@@ -16,10 +16,10 @@ use hypernode_core::types::tx::Body;
 use serde::Serialize;
 use smol::Timer;
 
-use super::api::{self, Api};
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::file;
+use super::input::api::{self, Api};
+use super::input::file;
 use super::text::date;
 use super::text::output::{Output, note};
 use crate::shell::http::document::{NewRecord, ProofDocument, RecordDocument};

@@ -3,9 +3,9 @@
 use std::path::Path;
 use std::process::Command;
 
-use super::config;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::config;
 use super::run::Run;
 use super::text::output::{Output, note};
 

@@ -7,9 +7,9 @@ use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
 
 use super::address::chain::print_message;
-use super::api::Api;
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::api::Api;
 use super::text::number::whole;
 use super::text::output::Output;
 use crate::shell::http::document::FoundDocument;

@@ -15,7 +15,7 @@ use serde::Serialize;
 
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::file;
+use super::input::file;
 use super::text::output::{Output, note};
 use crate::shell::disk::sign_state_file::page;
 use crate::shell::disk::store;

@@ -13,9 +13,10 @@ use serde::Serialize;
 
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::choice;
+use super::stamp;
 use super::text::date;
 use super::text::output::Output;
-use super::{choice, stamp};
 
 /// Check a proof that a file existed. No node is needed, only the network file: it says who has founded the network.
 #[derive(FromArgs, ArgsInfo, Debug)]

@@ -14,9 +14,9 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 use smol::Timer;
 
-use super::api::{self, Api};
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::api::{self, Api};
 use super::text::date;
 use super::text::duration;
 use super::text::output::{Output, note};

@@ -8,9 +8,9 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::record::CONTENT_MAX;
 use smol::Timer;
 
-use super::api::{self, Api};
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
+use super::input::api::{self, Api};
 use super::text::number::positive;
 use super::text::output::Output;
 use crate::shell::http::document::{NewRecord, RecordDocument};

@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
-use crate::cli::file;
+use crate::cli::input::file;
 use crate::shell::disk::directory::{Lock, LockError};
 use crate::shell::http::api::SOCKET_PATH_MAX;
 

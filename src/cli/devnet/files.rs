@@ -14,12 +14,12 @@ use hypernode_core::types::network::{Network, Source};
 
 use super::directory::Directory;
 use super::mine::{self, LEDGER_FILE};
-use crate::cli::choice;
-use crate::cli::config::PORT;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
-use crate::cli::file;
-use crate::cli::secret;
+use crate::cli::input::choice;
+use crate::cli::input::config::PORT;
+use crate::cli::input::file;
+use crate::cli::input::secret;
 use crate::cli::sign_state;
 
 /// Name of the network file.
@@ -244,7 +244,7 @@ fn unwritable(path: &Path, error: &std::io::Error) -> Failure {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::config::Layers;
+    use crate::cli::input::config::Layers;
 
     #[test]
     fn devnet_files_have_protocol_parameters_and_can_be_read_again() {

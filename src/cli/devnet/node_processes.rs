@@ -12,9 +12,9 @@ use std::time::Duration;
 use rustix::process::{Pid, Signal, kill_process};
 
 use super::files::Member;
-use crate::cli::config::raw::ENVIRONMENT;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
+use crate::cli::input::config::raw::ENVIRONMENT;
 use crate::shell::disk::directory::{Lock, LockError};
 
 /// Looks at a node that is asked to end, before it is killed, and the pause between two: 3 seconds.

@@ -5,7 +5,7 @@ use std::io::{self, Seek, Write};
 use std::path::PathBuf;
 use std::process::{Command, Output};
 
-use crate::cli::file;
+use crate::cli::input::file;
 use crate::shell::disk::directory;
 
 /// One change.

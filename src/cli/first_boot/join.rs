@@ -11,12 +11,12 @@ use hypernode_core::types::network::is_name;
 use serde::{Deserialize, Serialize};
 
 use super::change::{Change, output_of};
-use crate::cli::config;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::file;
-use crate::cli::host_name;
-use crate::cli::invitation::Invitation;
+use crate::cli::input::config;
+use crate::cli::input::file;
+use crate::cli::input::host_name;
+use crate::cli::input::invitation::Invitation;
 use crate::cli::text::output::Output;
 use crate::shell::host::clock::SystemClock;
 

@@ -6,9 +6,9 @@ use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::name::title;
 use serde::Serialize;
 
-use crate::cli::api::Api;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::Api;
 use crate::cli::text::output::Output;
 use crate::shell::http::document::{FigureDocument, FiguresDocument};
 

@@ -5,9 +5,9 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::network::Parameter;
 
-use crate::cli::api::Api;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::Api;
 use crate::cli::text::number::whole;
 use crate::cli::text::output::Output;
 use crate::shell::http::document::ListingDocument;

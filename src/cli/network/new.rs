@@ -11,10 +11,10 @@ use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{ClockSource, Founder, Network};
 use serde::Serialize;
 
-use crate::cli::config::PORT;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::host_name::{self, typed};
+use crate::cli::input::config::PORT;
+use crate::cli::input::host_name::{self, typed};
 use crate::cli::new_node::{NewNode, anywhere};
 use crate::cli::start;
 use crate::cli::text::duration::{self, words};

@@ -14,8 +14,8 @@ use serde::Serialize;
 use smol::Timer;
 
 use super::{failure, ledger_of};
-use crate::cli::choice;
 use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::choice;
 use crate::cli::text::number::whole;
 use crate::cli::text::output::{Output, note};
 use crate::shell::disk::ledger::LedgerFile;

@@ -9,9 +9,9 @@ use serde::Serialize;
 
 use super::replay::{Extent, replay};
 use super::{RegisteredRow, ledger_of};
-use crate::cli::choice;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::choice;
 use crate::cli::text::number::{count, whole};
 use crate::cli::text::output::{Output, note};
 use crate::cli::text::table::Table;

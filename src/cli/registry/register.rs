@@ -10,9 +10,9 @@ use hypernode_core::types::pow::{Order, OrderKind, coins};
 use serde::Serialize;
 
 use super::replay::{Extent, replay};
-use crate::cli::choice;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::choice;
 use crate::cli::text::number::whole;
 use crate::cli::text::output::Output;
 

@@ -14,7 +14,7 @@ use super::version::Version;
 use super::{Found, package};
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::file::refused;
+use crate::cli::input::file::refused;
 use crate::cli::text::output::{Output, note};
 
 /// The package of the new version, that of the version before, and a copy of the program before.

@@ -12,7 +12,7 @@ use super::trial::Trial;
 use super::version::Version;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
-use crate::cli::file::{self, refused};
+use crate::cli::input::file::{self, refused};
 use crate::shell::disk::directory::{Lock, LockError};
 
 /// Only root may write here.

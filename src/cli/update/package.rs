@@ -13,7 +13,7 @@ use super::release::Package;
 use super::source::Source;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
-use crate::cli::file::refused;
+use crate::cli::input::file::refused;
 
 /// Puts a package into a directory, and says where it is. One that is there already is kept; another file of that name is
 /// replaced.

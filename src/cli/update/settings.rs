@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::source::Source;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
-use crate::cli::file;
+use crate::cli::input::file;
 use crate::cli::text::duration;
 use crate::cli::text::number::whole;
 

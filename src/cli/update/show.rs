@@ -14,9 +14,9 @@ use super::system;
 use super::trial::{LOOKS_MAX, Step, Trial};
 use super::version::Version;
 use super::{Found, release};
-use crate::cli::api::Api;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::Api;
 use crate::cli::text::duration::words;
 use crate::cli::text::output::Output;
 

@@ -19,7 +19,7 @@ use serde::Deserialize;
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
-use crate::cli::file::refused;
+use crate::cli::input::file::refused;
 
 const APT_HELPER: &str = "/usr/lib/apt/apt-helper";
 /// Seconds for each download, and one more for each so many bytes: slower servers are given up.

@@ -9,8 +9,8 @@ use hypernode_core::types::name::title;
 use serde::{Deserialize, Serialize};
 
 use super::date;
-use crate::cli::api::Api;
 use crate::cli::check;
+use crate::cli::input::api::Api;
 use crate::cli::update;
 use crate::shell::http::document::{
     AwayDocument, MemberDocument, MembersDocument, StatusDocument, WatchDocument,

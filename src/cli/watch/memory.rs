@@ -11,7 +11,7 @@ use super::date;
 use super::tell::{Message, Retry};
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
-use crate::cli::file;
+use crate::cli::input::file;
 use crate::cli::text::output::note;
 
 /// Problems that may end by themselves are reported only after this many seconds.

@@ -14,8 +14,8 @@ use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::point::SealRef;
 use serde::{Deserialize, Serialize};
 
-use super::exit::Exit;
-use super::failure::Failure;
+use crate::cli::exit::Exit;
+use crate::cli::failure::Failure;
 
 /// What all invitations begin with, before a 1.
 const PREFIX: Hrp = Hrp::parse_unchecked("hn");

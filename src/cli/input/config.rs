@@ -11,9 +11,9 @@ use hypernode_core::types::network::Network;
 use log::LevelFilter;
 
 use super::choice;
-use super::exit::Exit;
-use super::failure::Failure;
-use super::text::number::{positive, whole};
+use crate::cli::exit::Exit;
+use crate::cli::failure::Failure;
+use crate::cli::text::number::{positive, whole};
 use crate::shell::disk::store::MAP_MAX_BYTES;
 use crate::shell::http::api::SOCKET_PATH_MAX;
 use crate::shell::memory::{Bounds, MemoryClass};

@@ -3,7 +3,7 @@
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::{NAME_MAX, Name};
 
-use super::failure::Failure;
+use crate::cli::failure::Failure;
 
 /// A name from its text, also if somebody has typed capital letters.
 pub fn typed(text: &str) -> Result<Name, String> {

@@ -12,7 +12,7 @@ use super::fault::Fault;
 pub use super::key::{Key, Source};
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
-use crate::cli::file;
+use crate::cli::input::file;
 
 /// Bytes of a configuration file; ours have a page.
 const FILE_MAX: u64 = 64 * 1024;

@@ -4,9 +4,9 @@ use std::path::Path;
 
 use hypernode_core::types::network::Network;
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::file;
+use crate::cli::exit::Exit;
+use crate::cli::failure::Failure;
 
 /// Bytes of a network file: 4,096 founders and 400 sets of parameters take 1 MiB.
 pub const FILE_MAX: u64 = 2 * 1024 * 1024;

@@ -14,7 +14,7 @@ use crate::cli::text::output::Output;
 use crate::cli::text::table::Table;
 
 /// Every key with what is built in.
-pub const EXAMPLE: &str = include_str!("../../../config/hypernode.toml");
+pub const EXAMPLE: &str = include_str!("../../../../config/hypernode.toml");
 
 /// Show the configuration that counts, check it, or print an example.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -212,8 +212,8 @@ fn origin(read_from: Option<&Source>) -> Origin {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::config::built_in;
-    use crate::cli::config::raw::Raw;
+    use crate::cli::input::config::built_in;
+    use crate::cli::input::config::raw::Raw;
 
     #[test]
     fn example_lists_every_key_with_its_default() {

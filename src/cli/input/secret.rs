@@ -6,10 +6,10 @@ use std::path::Path;
 use hypernode_core::types::key::SecretKey;
 use rustix::fs::{FileType, Mode, fchmod, fstat};
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::file;
-use super::text::output::note;
+use crate::cli::exit::Exit;
+use crate::cli::failure::Failure;
+use crate::cli::text::output::note;
 use crate::shell::disk::key_file;
 
 /// Owner reads and writes, nobody else anything.

@@ -9,9 +9,9 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::config::Layers;
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::text::output::Output;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::text::output::Output;
 use crate::shell::http::api::SOCKET_PATH_MAX;
 use crate::shell::http::client::{self, Answer, ClientError};
 use crate::shell::http::document::{HeadersDocument, StatusDocument};

@@ -13,9 +13,9 @@ use hypernode_core::types::message::{Hello, Message};
 use smol::future::FutureExt;
 use smol::{LocalExecutor, Timer};
 
-use super::exit::Exit;
-use super::failure::Failure;
 use super::secret;
+use crate::cli::exit::Exit;
+use crate::cli::failure::Failure;
 use crate::shell::memory::MemoryClass;
 use crate::shell::net::tcp::Tcp;
 

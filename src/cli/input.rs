@@ -1,0 +1,13 @@
+//! What commands are given. It owns the configuration, the choice of a network and of a node to
+//! ask, files, keys, host names and invitations.
+//!
+//! May import: `exit`, `failure`, `text`.
+
+pub(super) mod api;
+pub(super) mod choice;
+pub mod config;
+pub(super) mod file;
+pub(super) mod host_name;
+pub(super) mod invitation;
+pub(super) mod secret;
+pub(super) mod visitor;
