@@ -12,10 +12,8 @@ pub use exit::Exit;
 use failure::{Failure, Outcome};
 use text::output::{Output, note};
 
-mod address;
-mod block;
+mod chain;
 mod check;
-mod clock;
 mod completions;
 mod db;
 mod devnet;
@@ -23,9 +21,7 @@ mod duties;
 mod exit;
 mod failure;
 mod first_boot;
-mod follow;
 mod halt;
-mod heights;
 mod init;
 pub mod input;
 mod invite;
@@ -33,18 +29,14 @@ mod join;
 mod key;
 mod man;
 mod members;
-mod mempool;
 mod network;
 mod new_node;
 mod peers;
-mod ping;
 mod pow_ledger;
 mod read;
 mod registry;
 mod rewards;
-mod round;
 mod run;
-mod seal;
 pub mod sign_state;
 mod sim;
 mod stamp;
@@ -53,7 +45,6 @@ mod status;
 mod system_support;
 mod text;
 mod tree;
-mod tx;
 pub mod update;
 mod verify;
 mod version;
@@ -82,7 +73,7 @@ enum Command {
     Run(run::Run),
     Status(status::Status),
     Duties(duties::Duties),
-    Round(round::Round),
+    Round(chain::round::Round),
     Members(members::Members),
     Watch(watch::Watch),
     Rewards(rewards::Rewards),
@@ -91,20 +82,20 @@ enum Command {
     Stamp(stamp::Stamp),
     Verify(verify::Verify),
     Peers(peers::Peers),
-    Heights(heights::Heights),
-    Block(block::Block),
-    Blocks(block::Blocks),
-    Headers(block::Headers),
-    Seal(seal::Seal),
-    Mempool(mempool::Mempool),
-    Tx(tx::Tx),
-    Follow(follow::Follow),
-    Ping(ping::Ping),
+    Heights(chain::heights::Heights),
+    Block(chain::block::Block),
+    Blocks(chain::block::Blocks),
+    Headers(chain::block::Headers),
+    Seal(chain::seal::Seal),
+    Mempool(chain::mempool::Mempool),
+    Tx(chain::tx::Tx),
+    Follow(chain::follow::Follow),
+    Ping(chain::ping::Ping),
     Check(check::Check),
     Registry(registry::Registry),
     PowLedger(pow_ledger::PowLedger),
-    Address(address::Address),
-    Clock(clock::Clock),
+    Address(chain::address::Address),
+    Clock(chain::clock::Clock),
     Key(key::Key),
     Network(network::Network),
     Config(config::command::Config),

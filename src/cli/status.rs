@@ -11,10 +11,10 @@ use hypernode_core::contract::status::{
 use hypernode_core::monitor::health::{Health, Verdict};
 use hypernode_core::types::name::title;
 
+use super::chain::seal::{missing, waiting};
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
 use super::input::api::{self, Api};
-use super::seal::{missing, waiting};
 use super::system_support::{self, Support};
 use super::text::duration::{precise, words};
 use super::text::number::count;

@@ -8,7 +8,7 @@ use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
 use super::files::{DevnetFiles, Member};
 use super::node_processes::ProcessState;
 use super::record::{News, Record};
-use crate::cli::seal;
+use crate::cli::chain::seal;
 use crate::cli::text::duration::words;
 use crate::cli::text::number::count;
 use crate::cli::text::style::Style;

@@ -7,13 +7,13 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::status::OpenSeal;
 use hypernode_core::types::name::{Name, title};
 
-use super::exit::Exit;
-use super::failure::Outcome;
-use super::input::api::Api;
-use super::text::duration::words;
-use super::text::number::whole;
-use super::text::output::Output;
-use super::text::table::Table;
+use crate::cli::exit::Exit;
+use crate::cli::failure::Outcome;
+use crate::cli::input::api::Api;
+use crate::cli::text::duration::words;
+use crate::cli::text::number::whole;
+use crate::cli::text::output::Output;
+use crate::cli::text::table::Table;
 use crate::shell::http::document::{SealDocument, VoterDocument};
 
 /// Show a round seal, the newest by default: its block, who signed it, who votes on the next one.

@@ -4,12 +4,12 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::choice;
-use super::text::duration::words;
-use super::text::number::unix_ms;
-use super::text::output::Output;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::choice;
+use crate::cli::text::duration::words;
+use crate::cli::text::number::unix_ms;
+use crate::cli::text::output::Output;
 use crate::shell::host::clock::SystemClock;
 
 /// Print the round and slot of a network, now or at another time.

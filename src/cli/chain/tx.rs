@@ -7,11 +7,11 @@ use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
 
 use super::address::chain::print_message;
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::api::Api;
-use super::text::number::whole;
-use super::text::output::Output;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::Api;
+use crate::cli::text::number::whole;
+use crate::cli::text::output::Output;
 use crate::shell::http::document::FoundDocument;
 
 /// Show a message by its id: what it says, and the block that holds it.

@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::name::title;
 
-use super::exit::Exit;
-use super::failure::Outcome;
-use super::input::api::Api;
-use super::text::output::Output;
-use super::text::table::Table;
+use crate::cli::exit::Exit;
+use crate::cli::failure::Outcome;
+use crate::cli::input::api::Api;
+use crate::cli::text::output::Output;
+use crate::cli::text::table::Table;
 use crate::shell::http::document::MempoolDocument;
 
 /// List the messages that wait for a block.

@@ -9,12 +9,12 @@ use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::api::Api;
-use super::text::number::count;
-use super::text::output::Output;
-use super::text::table::Table;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::Api;
+use crate::cli::text::number::count;
+use crate::cli::text::output::Output;
+use crate::cli::text::table::Table;
 use crate::shell::http::document::PeersDocument;
 
 /// Show how many chains are out there: the tips of a node and of its peers, and whether they lie on one chain.

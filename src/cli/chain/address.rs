@@ -8,12 +8,12 @@ use hypernode_core::types::hex;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::api::Api;
-use super::input::choice;
-use super::text::number::whole;
-use super::text::output::Output;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::Api;
+use crate::cli::input::choice;
+use crate::cli::text::number::whole;
+use crate::cli::text::output::Output;
 
 pub mod chain;
 

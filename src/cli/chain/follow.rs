@@ -9,11 +9,11 @@ use hypernode_core::types::point::Point;
 use serde::Serialize;
 use smol::Timer;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::api::Api;
-use super::text::number::whole;
-use super::text::output::{Output, note};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::Api;
+use crate::cli::text::number::whole;
+use crate::cli::text::output::{Output, note};
 use crate::shell::http::document::{BlockDocument, BlocksDocument};
 
 /// Between two looks.

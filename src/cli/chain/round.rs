@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 
-use super::exit::Exit;
-use super::failure::Outcome;
-use super::input::api::Api;
-use super::text::duration::words;
-use super::text::number::{count, whole};
-use super::text::output::Output;
-use super::text::table::Table;
+use crate::cli::exit::Exit;
+use crate::cli::failure::Outcome;
+use crate::cli::input::api::Api;
+use crate::cli::text::duration::words;
+use crate::cli::text::number::{count, whole};
+use crate::cli::text::output::Output;
+use crate::cli::text::table::Table;
 use crate::shell::http::document::{RoundDocument, SlotDocument, SlotState, StatusDocument};
 
 /// Show a round, the present one by default: the juror of each slot, its block, and why ours were missed.

@@ -3,8 +3,8 @@
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::name::title;
 
-use super::super::exit::Exit;
-use super::super::failure::{Failure, Outcome};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::api::Api;
 use crate::cli::text::output::Output;
 use crate::cli::text::table::Table;

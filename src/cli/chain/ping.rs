@@ -13,13 +13,13 @@ use hypernode_core::types::version;
 use serde::Serialize;
 use smol::Timer;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::choice;
-use super::input::config::Layers;
-use super::input::visitor::{Visitor, visit};
-use super::text::number::positive;
-use super::text::output::Output;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::choice;
+use crate::cli::input::config::Layers;
+use crate::cli::input::visitor::{Visitor, visit};
+use crate::cli::text::number::positive;
+use crate::cli::text::output::Output;
 use crate::shell::host::clock::SystemClock;
 
 /// Between two pings.
