@@ -33,23 +33,20 @@ mod network;
 mod new_node;
 mod peers;
 mod pow_ledger;
-mod read;
+mod records;
 mod registry;
 mod rewards;
 mod run;
 pub mod sign_state;
 mod sim;
-mod stamp;
 mod start;
 mod status;
 mod system_support;
 mod text;
 mod tree;
 pub mod update;
-mod verify;
 mod version;
 mod watch;
-mod write;
 
 // The paths of release 0.1.0, for programs that were written against it. Our own code uses the
 // folders.
@@ -77,10 +74,10 @@ enum Command {
     Members(members::Members),
     Watch(watch::Watch),
     Rewards(rewards::Rewards),
-    Write(write::Write),
-    Read(read::Read),
-    Stamp(stamp::Stamp),
-    Verify(verify::Verify),
+    Write(records::write::Write),
+    Read(records::read::Read),
+    Stamp(records::stamp::Stamp),
+    Verify(records::verify::Verify),
     Peers(peers::Peers),
     Heights(chain::heights::Heights),
     Block(chain::block::Block),

@@ -11,12 +11,12 @@ use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::choice;
 use super::stamp;
-use super::text::date;
-use super::text::output::Output;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::choice;
+use crate::cli::text::date;
+use crate::cli::text::output::Output;
 
 /// Check a proof that a file existed. No node is needed, only the network file: it says who has founded the network.
 #[derive(FromArgs, ArgsInfo, Debug)]

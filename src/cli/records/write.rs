@@ -8,11 +8,11 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::record::CONTENT_MAX;
 use smol::Timer;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::api::{self, Api};
-use super::text::number::positive;
-use super::text::output::Output;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::{self, Api};
+use crate::cli::text::number::positive;
+use crate::cli::text::output::Output;
 use crate::shell::http::document::{NewRecord, RecordDocument};
 
 /// Between two looks whether the record is sealed.

@@ -16,12 +16,12 @@ use hypernode_core::types::tx::Body;
 use serde::Serialize;
 use smol::Timer;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::api::{self, Api};
-use super::input::file;
-use super::text::date;
-use super::text::output::{Output, note};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::{self, Api};
+use crate::cli::input::file;
+use crate::cli::text::date;
+use crate::cli::text::output::{Output, note};
 use crate::shell::http::document::{NewRecord, ProofDocument, RecordDocument};
 
 /// The topic of these records.

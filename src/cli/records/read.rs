@@ -8,12 +8,12 @@ use hypernode_core::types::name::title;
 use hypernode_core::types::record::is_topic;
 use smol::Timer;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::api::Api;
-use super::text::date;
-use super::text::number::whole;
-use super::text::output::{Output, note};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::Api;
+use crate::cli::text::date;
+use crate::cli::text::number::whole;
+use crate::cli::text::output::{Output, note};
 use crate::shell::http::document::{RecordDocument, RecordsDocument};
 
 /// Between two looks for new blocks.
