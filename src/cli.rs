@@ -34,8 +34,6 @@ mod new_node;
 mod peers;
 mod pow_ledger;
 mod records;
-mod registry;
-mod rewards;
 mod run;
 pub mod sign_state;
 mod sim;
@@ -71,9 +69,9 @@ enum Command {
     Status(status::Status),
     Duties(duties::Duties),
     Round(chain::round::Round),
-    Members(members::Members),
+    Members(members::command::Members),
     Watch(watch::Watch),
-    Rewards(rewards::Rewards),
+    Rewards(members::rewards::Rewards),
     Write(records::write::Write),
     Read(records::read::Read),
     Stamp(records::stamp::Stamp),
@@ -89,7 +87,7 @@ enum Command {
     Follow(chain::follow::Follow),
     Ping(chain::ping::Ping),
     Check(check::Check),
-    Registry(registry::Registry),
+    Registry(members::registry::Registry),
     PowLedger(pow_ledger::PowLedger),
     Address(chain::address::Address),
     Clock(chain::clock::Clock),

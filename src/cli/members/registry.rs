@@ -9,9 +9,9 @@ use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::pow::PowAddress;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::text::output::Output;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::text::output::Output;
 use explain::Explain;
 use feed::Feed;
 use list::List;
@@ -92,7 +92,7 @@ fn ledger_of(flag: Option<PathBuf>) -> Result<PathBuf, Failure> {
     if let Some(path) = flag {
         return Ok(path);
     }
-    super::input::config::Layers::read(None)?.ledger().ok_or_else(|| {
+    crate::cli::input::config::Layers::read(None)?.ledger().ok_or_else(|| {
         Failure::usage("no ledger is given").action("name its file with --ledger FILE")
     })
 }

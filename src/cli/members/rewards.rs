@@ -8,12 +8,12 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::name::{Name, title};
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::api::Api;
-use super::text::number::whole;
-use super::text::output::Output;
-use super::text::table::Table;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::Api;
+use crate::cli::text::number::whole;
+use crate::cli::text::output::Output;
+use crate::cli::text::table::Table;
 use crate::shell::http::document::FiguresDocument;
 
 /// Amounts have eight decimals, as on the PoW ledger.
