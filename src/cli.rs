@@ -15,18 +15,15 @@ use text::output::{Output, note};
 mod chain;
 mod check;
 mod completions;
-mod db;
 mod devnet;
 mod duties;
 mod exit;
 mod failure;
-mod first_boot;
-mod halt;
 mod init;
 pub mod input;
 mod invite;
 mod join;
-mod key;
+pub mod maintain;
 mod man;
 mod members;
 mod network;
@@ -35,21 +32,24 @@ mod peers;
 mod pow_ledger;
 mod records;
 mod run;
-pub mod sign_state;
 mod sim;
 mod start;
 mod status;
 mod system_support;
 mod text;
 mod tree;
-pub mod update;
 mod version;
 mod watch;
 
 // The paths of release 0.1.0, for programs that were written against it. Our own code uses the
 // folders.
 #[doc(hidden)]
-pub use input::config;
+pub use maintain::{sign_state, update};
+#[doc(hidden)]
+pub mod config {
+    pub use super::input::config::*;
+    pub use super::maintain::config as command;
+}
 
 /// A proof-of-stake masternode for small boards. Start with `hypernode devnet`: a private network on this machine.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -91,14 +91,14 @@ enum Command {
     PowLedger(pow_ledger::PowLedger),
     Address(chain::address::Address),
     Clock(chain::clock::Clock),
-    Key(key::Key),
+    Key(maintain::key::Key),
     Network(network::Network),
-    Config(config::command::Config),
-    Db(db::Db),
-    SignState(sign_state::SignState),
-    Halt(halt::Halt),
-    Update(update::Update),
-    FirstBoot(first_boot::FirstBoot),
+    Config(maintain::config::Config),
+    Db(maintain::db::Db),
+    SignState(maintain::sign_state::SignState),
+    Halt(maintain::halt::Halt),
+    Update(maintain::update::Update),
+    FirstBoot(maintain::first_boot::FirstBoot),
     Sim(sim::Sim),
     Man(man::Man),
     Completions(completions::Completions),

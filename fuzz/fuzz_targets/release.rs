@@ -3,7 +3,7 @@
 
 #![no_main]
 
-use hypernode::cli::update::release::{Release, signers};
+use hypernode::cli::maintain::update::release::{Release, signers};
 use libfuzzer_sys::fuzz_target;
 use minisign_verify::PublicKey;
 

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 
-use hypernode::cli::sign_state::document::Document;
+use hypernode::cli::maintain::sign_state::document::Document;
 use hypernode::shell::disk::sign_state_file::identity::Identity;
 use hypernode::shell::disk::sign_state_file::newest;
 use hypernode::shell::disk::sign_state_file::page::{self, Content, FORMAT, PAGE_BYTES, PageError};

@@ -4,7 +4,8 @@ use argh::{ArgsInfo, FromArgs};
 
 use super::exit::Exit;
 use super::failure::{Failure, Outcome};
-use super::input::config::{self, command::EXAMPLE};
+use super::input::config::{self};
+use super::maintain::config::EXAMPLE;
 use super::text::output::Output;
 use super::tree::{self, Entry};
 use roff::Page;

@@ -16,7 +16,7 @@ use super::failure::Failure;
 use super::input::config;
 use super::input::file;
 use super::input::secret;
-use super::sign_state;
+use super::maintain::sign_state;
 use super::start;
 use super::text::output::note;
 use crate::shell::disk::directory;

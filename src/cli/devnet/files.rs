@@ -20,7 +20,7 @@ use crate::cli::input::choice;
 use crate::cli::input::config::PORT;
 use crate::cli::input::file;
 use crate::cli::input::secret;
-use crate::cli::sign_state;
+use crate::cli::maintain::sign_state;
 
 /// Name of the network file.
 pub const NETWORK_FILE: &str = "network.toml";

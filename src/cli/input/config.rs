@@ -21,8 +21,7 @@ use crate::shell::net::discovery::DiscoveryOptions;
 use fault::Fault;
 use raw::{Key, Raw, Source};
 
-pub mod command;
-mod fault;
+pub(in crate::cli) mod fault;
 mod key;
 pub mod raw;
 
@@ -103,7 +102,7 @@ impl Config {
 pub struct Layers {
     pub raw: Raw,
     /// The file, when there is one.
-    file: Option<PathBuf>,
+    pub(in crate::cli) file: Option<PathBuf>,
     /// What relative paths count from.
     base: PathBuf,
 }
@@ -119,7 +118,7 @@ impl Layers {
     }
 
     /// The same, with what is right in a file that is wrong elsewhere.
-    fn read_leniently(file: Option<&Path>) -> Result<Layers, Failure> {
+    pub(in crate::cli) fn read_leniently(file: Option<&Path>) -> Result<Layers, Failure> {
         let default = Path::new(FILE);
         // One that this user may not even look for is there: reading it says so.
         let is_there = default.try_exists().unwrap_or(true);
@@ -285,7 +284,7 @@ impl Layers {
 }
 
 /// The text that counts for a key which nobody sets; nothing where a node does without.
-fn built_in(key: Key) -> Option<&'static str> {
+pub(in crate::cli) fn built_in(key: Key) -> Option<&'static str> {
     match key {
         Key::Network => Some("main"),
         Key::Secret => Some(KEY_FILE),

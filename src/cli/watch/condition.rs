@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::date;
 use crate::cli::check;
 use crate::cli::input::api::Api;
-use crate::cli::update;
+use crate::cli::maintain::update;
 use crate::shell::http::document::{
     AwayDocument, MemberDocument, MembersDocument, StatusDocument, WatchDocument,
 };

@@ -7,13 +7,13 @@ use hypernode_core::contract::tables;
 use hypernode_core::types::hash::Hash;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::config::Layers;
-use super::input::file;
-use super::text::output::Output;
-use super::text::progress::Progress;
-use super::text::table::Table;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::config::Layers;
+use crate::cli::input::file;
+use crate::cli::text::output::Output;
+use crate::cli::text::progress::Progress;
+use crate::cli::text::table::Table;
 use crate::shell::disk::store::{Depth, Flaws, Inspection, StoreError, inspect};
 use crate::shell::driver::RunError;
 

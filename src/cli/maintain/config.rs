@@ -5,16 +5,16 @@ use std::path::{Path, PathBuf};
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
-use super::fault::Fault;
-use super::raw::{Key, Source};
-use super::{FILE, Layers};
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::config::fault::Fault;
+use crate::cli::input::config::raw::{Key, Source};
+use crate::cli::input::config::{FILE, Layers};
 use crate::cli::text::output::Output;
 use crate::cli::text::table::Table;
 
 /// Every key with what is built in.
-pub const EXAMPLE: &str = include_str!("../../../../config/hypernode.toml");
+pub const EXAMPLE: &str = include_str!("../../../config/hypernode.toml");
 
 /// Show the configuration that counts, check it, or print an example.
 #[derive(FromArgs, ArgsInfo, Debug)]

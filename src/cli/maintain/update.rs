@@ -13,10 +13,10 @@ use std::path::{Path, PathBuf};
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::file;
-use super::text::output::{Output, note};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::file;
+use crate::cli::text::output::{Output, note};
 use crate::shell::disk::sign_state_file::page;
 use crate::shell::disk::store;
 use crate::shell::host::clock::SystemClock;

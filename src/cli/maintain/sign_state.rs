@@ -11,12 +11,12 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::{self, ProtectionState, SignRecord, UnprovenReason, VoteRecord};
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::config::{Config, Layers};
-use super::input::file;
-use super::input::secret;
-use super::text::output::{Output, note};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::config::{Config, Layers};
+use crate::cli::input::file;
+use crate::cli::input::secret;
+use crate::cli::text::output::{Output, note};
 use crate::shell::disk::sign_state_file::{Look, SignStateError, SignStateFile};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;

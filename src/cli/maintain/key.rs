@@ -9,13 +9,13 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::choice;
-use super::input::config::Layers;
-use super::input::file;
-use super::input::secret;
-use super::text::output::{Output, note};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::choice;
+use crate::cli::input::config::Layers;
+use crate::cli::input::file;
+use crate::cli::input::secret;
+use crate::cli::text::output::{Output, note};
 
 /// Bytes of a key read from standard input.
 const INPUT_MAX: u64 = 4096;

@@ -15,7 +15,7 @@ use toml::{Table, Value};
 use super::change::Change;
 use super::join::Wish;
 use super::ssh_key;
-use crate::cli::update::settings::{self, Settings};
+use crate::cli::maintain::update::settings::{self, Settings};
 
 /// The sections that we know, in the order in which they are taken in: a user has to be there before his SSH key.
 const KNOWN: [&str; 7] = ["system", "locale", "user", "ssh", "wlan", "hypernode", "update"];

@@ -22,10 +22,10 @@ use std::path::{Path, PathBuf};
 use argh::{ArgsInfo, FromArgs};
 use toml::{Table, Value};
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::file;
-use super::text::output::{Output, note};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::file;
+use crate::cli::text::output::{Output, note};
 use section::{Accounts, Meaning, SSH_FILE};
 
 mod change;

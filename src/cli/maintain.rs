@@ -1,0 +1,12 @@
+//! The commands of the group "Maintain". They look after a node's configuration, key, sign state,
+//! database and program.
+//!
+//! May import: `exit`, `failure`, `text`, `input`.
+
+pub mod config;
+pub(super) mod db;
+pub(super) mod first_boot;
+pub(super) mod halt;
+pub(super) mod key;
+pub mod sign_state;
+pub mod update;
