@@ -13,12 +13,11 @@ use failure::{Failure, Outcome};
 use text::output::{Output, note};
 
 mod chain;
-mod check;
 mod completions;
 mod devnet;
-mod duties;
 mod exit;
 mod failure;
+mod health;
 mod init;
 pub mod input;
 mod invite;
@@ -28,18 +27,14 @@ mod man;
 mod members;
 mod network;
 mod new_node;
-mod peers;
 mod pow_ledger;
 mod records;
 mod run;
 mod sim;
 mod start;
-mod status;
-mod system_support;
 mod text;
 mod tree;
 mod version;
-mod watch;
 
 // The paths of release 0.1.0, for programs that were written against it. Our own code uses the
 // folders.
@@ -66,17 +61,17 @@ enum Command {
     Join(join::Join),
     Init(init::Init),
     Run(run::Run),
-    Status(status::Status),
-    Duties(duties::Duties),
+    Status(health::status::Status),
+    Duties(health::duties::Duties),
     Round(chain::round::Round),
     Members(members::command::Members),
-    Watch(watch::Watch),
+    Watch(health::watch::Watch),
     Rewards(members::rewards::Rewards),
     Write(records::write::Write),
     Read(records::read::Read),
     Stamp(records::stamp::Stamp),
     Verify(records::verify::Verify),
-    Peers(peers::Peers),
+    Peers(health::peers::Peers),
     Heights(chain::heights::Heights),
     Block(chain::block::Block),
     Blocks(chain::block::Blocks),
@@ -86,7 +81,7 @@ enum Command {
     Tx(chain::tx::Tx),
     Follow(chain::follow::Follow),
     Ping(chain::ping::Ping),
-    Check(check::Check),
+    Check(health::check::Check),
     Registry(members::registry::Registry),
     PowLedger(pow_ledger::PowLedger),
     Address(chain::address::Address),

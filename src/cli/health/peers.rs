@@ -6,13 +6,13 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::status::{BannedPeer, EndedPeer, UnreachedMember};
 
-use super::exit::Exit;
-use super::failure::Outcome;
-use super::input::api::Api;
 use super::status::reach;
-use super::text::duration::words;
-use super::text::output::Output;
-use super::text::table::Table;
+use crate::cli::exit::Exit;
+use crate::cli::failure::Outcome;
+use crate::cli::input::api::Api;
+use crate::cli::text::duration::words;
+use crate::cli::text::output::Output;
+use crate::cli::text::table::Table;
 use crate::shell::http::document::PeersDocument;
 
 /// The hash of the tip and the version: the first to go where there is no room.

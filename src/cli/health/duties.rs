@@ -10,12 +10,12 @@ use hypernode_core::monitor::health::why_unsigned;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::api::Api;
-use super::text::duration::words;
-use super::text::output::Output;
-use super::text::style::Style;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::Api;
+use crate::cli::text::duration::words;
+use crate::cli::text::output::Output;
+use crate::cli::text::style::Style;
 use crate::shell::http::document::{RoundDocument, SlotState};
 
 /// Pause between two looks while waiting.

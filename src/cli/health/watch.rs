@@ -14,12 +14,12 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 use smol::Timer;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::api::{self, Api};
-use super::text::date;
-use super::text::duration;
-use super::text::output::{Output, note};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::{self, Api};
+use crate::cli::text::date;
+use crate::cli::text::duration;
+use crate::cli::text::output::{Output, note};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{NoticeDocument, SentNotice, WatchDocument, WatchOrder};
 

@@ -4,9 +4,9 @@ use hypernode_core::contract::status::Status;
 use hypernode_core::monitor::health::Health;
 use hypernode_core::types::peer_record::PortState;
 
-use super::super::failure::Failure;
 use super::super::status::reach;
 use super::{Finding, Level};
+use crate::cli::failure::Failure;
 use crate::cli::text::duration::words;
 use crate::cli::text::number::count;
 use crate::shell::http::document::StatusDocument;

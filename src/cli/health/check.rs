@@ -5,12 +5,12 @@ use std::path::{Path, PathBuf};
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::api::Api;
-use super::input::config::Layers;
-use super::text::output::Output;
-use super::text::style::Style;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::Api;
+use crate::cli::input::config::Layers;
+use crate::cli::text::output::Output;
+use crate::cli::text::style::Style;
 use crate::shell::http::document::StatusDocument;
 
 mod machine;

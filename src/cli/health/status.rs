@@ -11,16 +11,16 @@ use hypernode_core::contract::status::{
 use hypernode_core::monitor::health::{Health, Verdict};
 use hypernode_core::types::name::title;
 
-use super::chain::seal::{missing, waiting};
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::api::{self, Api};
 use super::system_support::{self, Support};
-use super::text::duration::{precise, words};
-use super::text::number::count;
-use super::text::output::{Output, shortened};
-use super::text::repeat::repeat;
-use super::text::style::Style;
+use crate::cli::chain::seal::{missing, waiting};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::{self, Api};
+use crate::cli::text::duration::{precise, words};
+use crate::cli::text::number::count;
+use crate::cli::text::output::{Output, shortened};
+use crate::cli::text::repeat::repeat;
+use crate::cli::text::style::Style;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::StatusDocument;
 

@@ -15,9 +15,9 @@ use hypernode_core::types::network::{ClockSource, Source};
 use hypernode_core::types::sign::ProtectionState;
 use rustix::fs::{Access, access, statvfs};
 
-use super::super::failure::Failure;
 use super::super::system_support::{self, Support};
 use super::{Finding, Level};
+use crate::cli::failure::Failure;
 use crate::cli::input::config::Config;
 use crate::shell::disk::key_file::{self, KeyError};
 use crate::shell::disk::ledger::LedgerFile;

@@ -9,7 +9,7 @@ use hypernode_core::types::name::title;
 use serde::{Deserialize, Serialize};
 
 use super::date;
-use crate::cli::check;
+use crate::cli::health::check;
 use crate::cli::input::api::Api;
 use crate::cli::maintain::update;
 use crate::shell::http::document::{

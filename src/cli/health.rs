@@ -1,0 +1,11 @@
+//! The commands of the group "Health". They say how a node and its peers are, and tell owners when
+//! one is away.
+//!
+//! May import: `exit`, `failure`, `text`, `input`, `chain`, `maintain`.
+
+pub(super) mod check;
+pub(super) mod duties;
+pub(super) mod peers;
+pub(super) mod status;
+pub(super) mod system_support;
+pub(super) mod watch;
