@@ -13,7 +13,6 @@ use failure::{Failure, Outcome};
 use text::output::{Output, note};
 
 mod chain;
-mod completions;
 mod devnet;
 mod exit;
 mod failure;
@@ -23,18 +22,14 @@ pub mod input;
 mod invite;
 mod join;
 pub mod maintain;
-mod man;
 mod members;
 mod network;
 mod new_node;
-mod pow_ledger;
 mod records;
 mod run;
-mod sim;
 mod start;
 mod text;
-mod tree;
-mod version;
+mod tools;
 
 // The paths of release 0.1.0, for programs that were written against it. Our own code uses the
 // folders.
@@ -83,7 +78,7 @@ enum Command {
     Ping(chain::ping::Ping),
     Check(health::check::Check),
     Registry(members::registry::Registry),
-    PowLedger(pow_ledger::PowLedger),
+    PowLedger(tools::pow_ledger::PowLedger),
     Address(chain::address::Address),
     Clock(chain::clock::Clock),
     Key(maintain::key::Key),
@@ -94,10 +89,10 @@ enum Command {
     Halt(maintain::halt::Halt),
     Update(maintain::update::Update),
     FirstBoot(maintain::first_boot::FirstBoot),
-    Sim(sim::Sim),
-    Man(man::Man),
-    Completions(completions::Completions),
-    Version(version::Version),
+    Sim(tools::sim::Sim),
+    Man(tools::man::Man),
+    Completions(tools::completions::Completions),
+    Version(tools::version::Version),
 }
 
 /// Runs the command that the arguments name; they come without the name of the program.

@@ -10,8 +10,8 @@ use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{COIN, OrderKind, PowAddress};
 
 use crate::cli::failure::Failure;
-use crate::cli::pow_ledger::{failure, order};
 use crate::cli::text::output::note;
+use crate::cli::tools::pow_ledger::{failure, order};
 use crate::shell::disk::ledger::{DummyError, DummyLedger, Sent};
 
 /// The name of the ledger in the directory of a devnet.

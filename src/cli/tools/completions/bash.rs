@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::cli::tree::{Entry, Value, value_of_option};
+use crate::cli::tools::tree::{Entry, Value, value_of_option};
 
 /// The script; `@ARMS@` are replaced by what follows from the commands.
 const SCRIPT: &str = r#"# Completions of hypernode for bash, by `hypernode completions bash`.

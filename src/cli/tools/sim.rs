@@ -7,10 +7,10 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_sim::{Mix, NODES_MAX, Options, ROUNDS_MAX, Report};
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::text::number::{count, positive};
-use super::text::output::{Output, note};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::text::number::{count, positive};
+use crate::cli::text::output::{Output, note};
 
 /// Time spent on finding the faults that matter, and runs at most.
 const SHRINK_MS: u128 = 30_000;

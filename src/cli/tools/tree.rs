@@ -2,7 +2,7 @@
 
 use argh::{ArgsInfo, CommandInfoWithArgs, FlagInfo, FlagInfoKind, Optionality};
 
-use super::Arguments;
+use crate::cli::Arguments;
 
 /// A command and the words that lead to it.
 pub struct Entry {

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::cli::tree::{Entry, Value, plain, value_of_option};
+use crate::cli::tools::tree::{Entry, Value, plain, value_of_option};
 
 /// Before the lines: whether the words so far are a command, or begin with one.
 const HEAD: &str = r"# Completions of hypernode for fish, by `hypernode completions fish`.

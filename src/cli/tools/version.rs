@@ -3,9 +3,9 @@
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::Outcome;
-use super::text::output::Output;
+use crate::cli::exit::Exit;
+use crate::cli::failure::Outcome;
+use crate::cli::text::output::Output;
 
 /// Say what this binary is: version, target, and commit where known.
 #[derive(FromArgs, ArgsInfo, Debug)]

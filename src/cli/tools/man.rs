@@ -2,12 +2,12 @@
 
 use argh::{ArgsInfo, FromArgs};
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::config::{self};
-use super::maintain::config::EXAMPLE;
-use super::text::output::Output;
 use super::tree::{self, Entry};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::config::{self};
+use crate::cli::maintain::config::EXAMPLE;
+use crate::cli::text::output::Output;
 use roff::Page;
 
 mod date;

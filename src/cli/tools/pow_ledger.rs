@@ -7,11 +7,11 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::text::duration;
-use super::text::number::{count, positive, unix_ms};
-use super::text::output::Output;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::text::duration;
+use crate::cli::text::number::{count, positive, unix_ms};
+use crate::cli::text::output::Output;
 use crate::shell::disk::ledger::{DummyError, DummyLedger};
 use crate::shell::host::clock::SystemClock;
 pub use send::order;

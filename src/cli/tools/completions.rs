@@ -4,10 +4,10 @@ use std::str::FromStr;
 
 use argh::{ArgsInfo, FromArgs};
 
-use super::exit::Exit;
-use super::failure::Outcome;
-use super::text::output::Output;
 use super::tree;
+use crate::cli::exit::Exit;
+use crate::cli::failure::Outcome;
+use crate::cli::text::output::Output;
 
 mod bash;
 mod fish;

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use crate::cli::tree::{Entry, Value, plain, value_of_option};
+use crate::cli::tools::tree::{Entry, Value, plain, value_of_option};
 
 /// The script; works sourced, and as `_hypernode` in a directory of `fpath`.
 const SCRIPT: &str = r#"#compdef hypernode

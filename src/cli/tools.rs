@@ -1,0 +1,11 @@
+//! The commands of the group "Tools": the simulator, a PoW ledger to play with, and what describes
+//! the program itself.
+//!
+//! May import: `exit`, `failure`, `text`, `input`, `maintain`.
+
+pub(super) mod completions;
+pub(super) mod man;
+pub(super) mod pow_ledger;
+pub(super) mod sim;
+pub(super) mod tree;
+pub(super) mod version;
