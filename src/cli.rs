@@ -13,20 +13,13 @@ use failure::{Failure, Outcome};
 use text::output::{Output, note};
 
 mod chain;
-mod devnet;
 mod exit;
 mod failure;
 mod health;
-mod init;
 pub mod input;
-mod invite;
-mod join;
 pub mod maintain;
 mod members;
-mod network;
-mod new_node;
 mod records;
-mod run;
 mod start;
 mod text;
 mod tools;
@@ -51,11 +44,11 @@ struct Arguments {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 enum Command {
-    Devnet(devnet::Devnet),
-    Invite(invite::Invite),
-    Join(join::Join),
-    Init(init::Init),
-    Run(run::Run),
+    Devnet(start::devnet::Devnet),
+    Invite(start::invite::Invite),
+    Join(start::join::Join),
+    Init(start::init::Init),
+    Run(start::run::Run),
     Status(health::status::Status),
     Duties(health::duties::Duties),
     Round(chain::round::Round),
@@ -82,7 +75,7 @@ enum Command {
     Address(chain::address::Address),
     Clock(chain::clock::Clock),
     Key(maintain::key::Key),
-    Network(network::Network),
+    Network(start::network::Network),
     Config(maintain::config::Config),
     Db(maintain::db::Db),
     SignState(maintain::sign_state::SignState),

@@ -124,7 +124,7 @@ fn line_of(text: &str, key: &str, item: Option<usize>) -> Option<usize> {
 mod tests {
     use super::*;
 
-    const FILE: &str = include_str!("../../../config/main.toml");
+    const FILE: &str = include_str!("../../../../config/main.toml");
 
     /// The line of the first error after a replacement, and the line where `to` stands.
     fn lines(from: &str, to: &str) -> (Option<usize>, Option<usize>) {
@@ -175,7 +175,7 @@ mod tests {
         let warns_of = |text: &str, key: &str| {
             review(text).1.iter().any(|it| it.key == Some(format!("constants.{key}")))
         };
-        for shipped in [FILE, include_str!("../../../config/test.toml")] {
+        for shipped in [FILE, include_str!("../../../../config/test.toml")] {
             for key in ["messages_min", "senders_min"] {
                 assert!(!warns_of(shipped, key));
                 let edited = shipped.replace(&format!("{key} = 0"), &format!("{key} = 1"));

@@ -11,14 +11,14 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 
-use super::exit::Exit;
-use super::failure::Failure;
-use super::input::config;
-use super::input::file;
-use super::input::secret;
-use super::maintain::sign_state;
-use super::start;
-use super::text::output::note;
+use super::launch;
+use crate::cli::exit::Exit;
+use crate::cli::failure::Failure;
+use crate::cli::input::config;
+use crate::cli::input::file;
+use crate::cli::input::secret;
+use crate::cli::maintain::sign_state;
+use crate::cli::text::output::note;
 use crate::shell::disk::directory;
 use crate::shell::http::api::SOCKET_PATH_MAX;
 
@@ -42,7 +42,7 @@ impl NewNode {
         let node = NewNode::prepare(dir)?;
         if node.is_made {
             let message = format!("{} exists already", node.config.display());
-            let start = start::command(&node.config);
+            let start = launch::command(&node.config);
             return Err(Failure::new(Exit::Failed, "exists", message)
                 .action(format!("this node has been made already; to start it: {start}")));
         }

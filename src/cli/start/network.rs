@@ -8,12 +8,12 @@ use hypernode_core::types::network::{
 };
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::choice;
-use super::input::file;
-use super::text::duration::words;
-use super::text::output::Output;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::choice;
+use crate::cli::input::file;
+use crate::cli::text::duration::words;
+use crate::cli::text::output::Output;
 use checkpoint::Checkpoint;
 use new::New;
 use review::Finding;

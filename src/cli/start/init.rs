@@ -8,12 +8,12 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{Network, Source};
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::choice;
-use super::input::config;
 use super::new_node::{NewNode, absolute, anywhere};
-use super::text::output::Output;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::choice;
+use crate::cli::input::config;
+use crate::cli::text::output::Output;
 
 /// Make a key, a configuration and the directories of a node. Nothing that exists is overwritten; a key that is there
 /// already is used.

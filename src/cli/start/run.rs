@@ -6,10 +6,10 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::config::raw::{Key, Setting, Source};
-use super::input::config::{Config, Layers};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::config::raw::{Key, Setting, Source};
+use crate::cli::input::config::{Config, Layers};
 use crate::shell::driver::{self, Fresh, Reload, RunOptions};
 use crate::shell::telemetry::logging;
 

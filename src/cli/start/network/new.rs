@@ -15,8 +15,8 @@ use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::config::PORT;
 use crate::cli::input::host_name::{self, typed};
-use crate::cli::new_node::{NewNode, anywhere};
-use crate::cli::start;
+use crate::cli::start::launch;
+use crate::cli::start::new_node::{NewNode, anywhere};
 use crate::cli::text::duration::{self, words};
 use crate::cli::text::number::positive;
 use crate::cli::text::output::{Output, note};
@@ -126,7 +126,7 @@ impl New {
         } else {
             self.print(&network, member, &node, out)?;
         }
-        if self.no_start { Ok(Exit::Done) } else { start::start(&node.config, out) }
+        if self.no_start { Ok(Exit::Done) } else { launch::start(&node.config, out) }
     }
 
     fn print(
@@ -152,7 +152,7 @@ impl New {
             None => String::new(),
         };
         if self.no_start {
-            out.line(format_args!("Next: {}", start::command(&node.config)))?;
+            out.line(format_args!("Next: {}", launch::command(&node.config)))?;
         }
         if !self.members.is_empty() {
             out.line("The other members need the network file: hypernode init --network FILE")?;

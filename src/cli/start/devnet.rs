@@ -9,10 +9,10 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::network::SLOTS_MAX;
 
-use super::failure::{Failure, Outcome};
-use super::text::duration;
-use super::text::number::positive;
-use super::text::output::Output;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::text::duration;
+use crate::cli::text::number::positive;
+use crate::cli::text::output::Output;
 use directory::Directory;
 use files::{DevnetFiles, NETWORK_FILE, NetworkOptions};
 use runner::{RunOptions, Runner};

@@ -7,13 +7,13 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::host_port::HostPort;
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::api::Api;
-use super::input::invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
-use super::input::secret;
-use super::text::duration::words;
-use super::text::output::{Output, note};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::Api;
+use crate::cli::input::invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
+use crate::cli::input::secret;
+use crate::cli::text::duration::words;
+use crate::cli::text::output::{Output, note};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{InvitationDocument, StatusDocument};
 

@@ -17,8 +17,8 @@ use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::SignState;
 
 use super::*;
-use crate::cli::devnet::directory::Directory;
-use crate::cli::devnet::files::NetworkOptions;
+use crate::cli::start::devnet::directory::Directory;
+use crate::cli::start::devnet::files::NetworkOptions;
 use crate::shell::disk::store::Store;
 
 /// A devnet of 3 nodes with 2 slots in a round.

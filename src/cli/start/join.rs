@@ -19,16 +19,16 @@ use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Listed, Network};
 use serde::Serialize;
 
-use super::exit::Exit;
-use super::failure::{Failure, Outcome};
-use super::input::config::{Layers, PORT};
-use super::input::file;
-use super::input::host_name::{self, typed};
-use super::input::invitation::Invitation;
-use super::input::visitor::{NO_ROUTE, Visitor, visit};
+use super::launch;
 use super::new_node::{NewNode, anywhere};
-use super::start;
-use super::text::output::Output;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::config::{Layers, PORT};
+use crate::cli::input::file;
+use crate::cli::input::host_name::{self, typed};
+use crate::cli::input::invitation::Invitation;
+use crate::cli::input::visitor::{NO_ROUTE, Visitor, visit};
+use crate::cli::text::output::Output;
 
 /// The most that is read of an invitation from standard input.
 const INVITATION_MAX: u64 = 64 * 1024;
@@ -122,11 +122,11 @@ impl Join {
         }
         if self.no_start {
             if !self.json {
-                out.line(format_args!("Next: {}", start::command(&node.config)))?;
+                out.line(format_args!("Next: {}", launch::command(&node.config)))?;
             }
             return Ok(Exit::Done);
         }
-        start::start(&node.config, out)
+        launch::start(&node.config, out)
     }
 }
 

@@ -5,8 +5,8 @@ use hypernode_core::monitor::health::{Health, judge};
 use hypernode_core::types::clock::Timestamp;
 
 use super::Snapshot;
-use crate::cli::devnet::node_processes::ProcessState;
-use crate::cli::devnet::record::{Record, SeenSeal, SeenSlot};
+use crate::cli::start::devnet::node_processes::ProcessState;
+use crate::cli::start::devnet::record::{Record, SeenSeal, SeenSlot};
 use crate::cli::text::duration::{precise, words};
 use crate::cli::text::number::count;
 use crate::cli::text::style::Style;
