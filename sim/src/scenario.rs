@@ -1,32 +1,23 @@
 //! Runs that are about one thing, with what they measure; attacks by scripted villains are below.
 
+pub mod attack;
 mod away;
-mod bodyless;
 mod changes;
 mod decisions;
 mod friends;
 mod homes;
 pub(super) mod honest_network;
-mod late;
 mod outdated;
-mod past;
-mod private;
 mod registry;
 mod restored;
 mod runner;
-mod sabotage;
 mod sealing;
-mod stalled;
-mod stallers;
-mod unheard;
 mod vanish;
 
 /// A clock that is hours ahead for a while.
 pub mod ahead;
 /// Votes lost just as they are sent.
 pub mod cuts;
-/// Evidence made to fill the mempools.
-pub mod flood;
 /// Two halves that learn a seal at different times.
 pub mod halves;
 /// A listed checkpoint after empty rounds and forks.
@@ -37,12 +28,13 @@ pub mod member_tests;
 pub mod outage;
 /// Power cuts around the commit.
 pub mod power;
-/// Members that write too much, or keep records out.
-pub mod records;
 /// Voters gone for good, and the way out.
 pub mod recovery;
-/// Masternodes that keep the heartbeats of others from spreading.
-pub mod silence;
+
+// The paths of release 0.1.0, for programs that were written against it. Our own code uses the
+// folders.
+#[doc(hidden)]
+pub use attack::{flood, records, silence};
 
 use std::rc::Rc;
 
@@ -58,23 +50,23 @@ use super::prebuilt_chain::PrebuiltChain;
 use super::traffic::Traffic;
 use super::world::World;
 
+pub use attack::bodyless::{Bait, Bodyless, bodyless};
+pub use attack::late::{LateBlocks, Moment, late_block};
+pub use attack::past::{Newcomer, Past, old_keys};
+pub use attack::private::{PrivateBlocks, private_block};
+pub use attack::sabotage::{Sabotage, Trick, sabotage};
+pub use attack::stalled::{PrivateChain, private_chain};
+pub use attack::stallers::{Attackers, Stalled, Stalling, stallers};
+pub use attack::unheard::{Unheard, unheard};
 pub use away::{Away, away};
-pub use bodyless::{Bait, Bodyless, bodyless};
 pub use changes::{Absences, Changes, changes};
 pub use decisions::{Decisions, decisions};
 pub use friends::Friends;
 pub use homes::Homes;
-pub use late::{LateBlocks, Moment, late_block};
 pub use outdated::{Outdated, outdated};
-pub use past::{Newcomer, Past, old_keys};
-pub use private::{PrivateBlocks, private_block};
 pub use registry::{LateRegistry, late_registry};
 pub use restored::{Restored, restored};
-pub use sabotage::{Sabotage, Trick, sabotage};
 pub use sealing::{Sealing, Trial, sealing};
-pub use stalled::{PrivateChain, private_chain};
-pub use stallers::{Attackers, Stalled, Stalling, stallers};
-pub use unheard::{Unheard, unheard};
 pub use vanish::{Vanished, vanish};
 
 /// How a newcomer caught up.

@@ -3,7 +3,7 @@
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::sign::{ProtectionState, UnprovenReason};
 use hypernode_sim::scenario;
-use hypernode_sim::scenario::silence::{Trick, silence};
+use hypernode_sim::scenario::attack::silence::{Trick, silence};
 
 use super::wish;
 

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::types::tx::Subject;
-use hypernode_sim::scenario::records::{censored, crowded};
+use hypernode_sim::scenario::attack::records::{censored, crowded};
 
 use crate::wish;
 

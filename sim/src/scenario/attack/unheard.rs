@@ -10,8 +10,8 @@ use std::rc::Rc;
 use hypernode_core::contract::event::{Effect, Event};
 use hypernode_core::types::message::Message;
 
-use super::honest_network::{adopted, honest_network, shares, small, state_of};
 use crate::checks::Violation;
+use crate::scenario::honest_network::{adopted, honest_network, shares, small, state_of};
 use crate::script::{Scene, Script};
 use crate::world::World;
 

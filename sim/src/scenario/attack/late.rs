@@ -14,8 +14,8 @@ use hypernode_core::types::point::Point;
 use hypernode_core::types::seal::Step;
 use hypernode_core::types::tx::Tx;
 
-use super::runner::{self, Notes};
 use crate::checks::Violation;
+use crate::scenario::runner::{self, Notes};
 use crate::script::{Scene, Script};
 
 /// Rounds of a run.

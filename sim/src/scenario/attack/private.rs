@@ -14,9 +14,9 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::seal::{Proposal, Step, Vote};
 
-use super::runner::{self, Notes};
 use crate::checks::Violation;
 use crate::participants::Participants;
+use crate::scenario::runner::{self, Notes};
 use crate::script::{Scene, Script};
 
 /// Rounds of a run.

@@ -10,8 +10,8 @@ use hypernode_core::types::clock::{Round, Slot};
 use hypernode_core::types::message::Message;
 use hypernode_core::types::tx::{Statement, TxKey};
 
-use super::honest_network::{all_sealed_round, honest_network, small};
 use crate::checks::Violation;
+use crate::scenario::honest_network::{all_sealed_round, honest_network, small};
 use crate::script::{Scene, Script};
 
 /// A network in which one member writes.

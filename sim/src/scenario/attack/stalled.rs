@@ -15,9 +15,9 @@ use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::message::{HEADERS_MAX, Message, Tip};
 use hypernode_core::types::point::{Point, SealRef};
 
-use super::runner::{self, Notes};
 use crate::checks::Violation;
 use crate::participants::Participants;
+use crate::scenario::runner::{self, Notes};
 use crate::script::{Scene, Script};
 use crate::world::World;
 

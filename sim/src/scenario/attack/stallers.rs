@@ -9,8 +9,8 @@ use hypernode_core::types::clock::Height;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::message::{ByeReason, Message};
 
-use super::{honest_network, runner};
 use crate::checks::Violation;
+use crate::scenario::{honest_network, runner};
 use crate::script::{Scene, Script};
 
 const NODES: usize = 10;

@@ -15,8 +15,8 @@ use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::message::{IDS_MAX, Message};
 use hypernode_core::types::tx::{Body, Subject, Tx, TxKey};
 
-use super::honest_network::{honest_network, small};
 use crate::checks::Violation;
+use crate::scenario::honest_network::{honest_network, small};
 use crate::script::{Scene, Script};
 
 /// Rounds after an offence in which blocks take evidence of it.

@@ -13,9 +13,9 @@ use hypernode_core::types::header::SignedHeader;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::message::Message;
 
-use super::runner::{self, Notes};
 use crate::checks::Violation;
 use crate::participants::Participants;
+use crate::scenario::runner::{self, Notes};
 use crate::script::{Scene, Script};
 
 /// The round in which it happens. Its plan is that of genesis, known from the start.

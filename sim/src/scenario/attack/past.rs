@@ -14,9 +14,9 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::network::Listed;
 use hypernode_core::types::seal::{Quorum, Seal, Step, Vote};
 
-use super::runner;
 use crate::checks::Violation;
 use crate::participants::Participants;
+use crate::scenario::runner;
 use crate::script::{Scene, Script};
 use crate::world::World;
 

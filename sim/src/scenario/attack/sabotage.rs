@@ -5,8 +5,8 @@ use hypernode_core::contract::event::{Effect, Event};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::Message;
 
-use super::honest_network::{all_sealed_round, honest_network, run_while, small};
 use crate::checks::Violation;
+use crate::scenario::honest_network::{all_sealed_round, honest_network, run_while, small};
 use crate::script::{Scene, Script};
 
 /// What they do with what they sign for these seals.

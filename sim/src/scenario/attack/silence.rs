@@ -13,8 +13,8 @@ use hypernode_core::contract::note::Note;
 use hypernode_core::types::hash::{TxId, hash};
 use hypernode_core::types::message::{IDS_MAX, Message};
 
-use super::honest_network::{self, shares};
 use crate::checks::Violation;
+use crate::scenario::honest_network::{self, shares};
 use crate::script::{ObservedEvent, Scene, Script};
 use crate::world::World;
 
