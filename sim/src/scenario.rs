@@ -1,40 +1,27 @@
 //! Runs that are about one thing, with what they measure; attacks by scripted villains are below.
 
 pub mod attack;
-mod away;
 mod changes;
 mod decisions;
+pub mod fault;
 mod friends;
 mod homes;
 pub(super) mod honest_network;
 mod outdated;
 mod registry;
-mod restored;
 mod runner;
 mod sealing;
 mod vanish;
 
-/// A clock that is hours ahead for a while.
-pub mod ahead;
-/// Votes lost just as they are sent.
-pub mod cuts;
-/// Two halves that learn a seal at different times.
-pub mod halves;
-/// A listed checkpoint after empty rounds and forks.
-pub mod listing;
 /// Tests between members, of whom some are broken or lie.
 pub mod member_tests;
-/// An outage in which three go on.
-pub mod outage;
-/// Power cuts around the commit.
-pub mod power;
-/// Voters gone for good, and the way out.
-pub mod recovery;
 
 // The paths of release 0.1.0, for programs that were written against it. Our own code uses the
 // folders.
 #[doc(hidden)]
 pub use attack::{flood, records, silence};
+#[doc(hidden)]
+pub use fault::{ahead, cuts, halves, listing, outage, power, recovery};
 
 use std::rc::Rc;
 
@@ -58,14 +45,14 @@ pub use attack::sabotage::{Sabotage, Trick, sabotage};
 pub use attack::stalled::{PrivateChain, private_chain};
 pub use attack::stallers::{Attackers, Stalled, Stalling, stallers};
 pub use attack::unheard::{Unheard, unheard};
-pub use away::{Away, away};
 pub use changes::{Absences, Changes, changes};
 pub use decisions::{Decisions, decisions};
+pub use fault::away::{Away, away};
+pub use fault::restored::{Restored, restored};
 pub use friends::Friends;
 pub use homes::Homes;
 pub use outdated::{Outdated, outdated};
 pub use registry::{LateRegistry, late_registry};
-pub use restored::{Restored, restored};
 pub use sealing::{Sealing, Trial, sealing};
 pub use vanish::{Vanished, vanish};
 

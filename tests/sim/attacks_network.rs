@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 
 use hypernode_core::types::seal::Step;
-use hypernode_sim::scenario::cuts::{self, How};
-use hypernode_sim::scenario::halves::{self, halves};
-use hypernode_sim::scenario::outage::{Away, outage};
-use hypernode_sim::scenario::power::{self, Cut, power};
+use hypernode_sim::scenario::fault::cuts::{self, How};
+use hypernode_sim::scenario::fault::halves::{self, halves};
+use hypernode_sim::scenario::fault::outage::{Away, outage};
+use hypernode_sim::scenario::fault::power::{self, Cut, power};
+use hypernode_sim::scenario::fault::{listing, recovery};
 use hypernode_sim::scenario::{
-    Absences, away, changes, decisions, late_registry, listing, outdated, recovery, unheard,
+    Absences, away, changes, decisions, late_registry, outdated, unheard,
 };
 
 use super::wish;

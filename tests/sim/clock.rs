@@ -1,6 +1,6 @@
 //! Clocks that are wrong for a while.
 
-use hypernode_sim::scenario::ahead::{Ahead, Company, ahead};
+use hypernode_sim::scenario::fault::ahead::{Ahead, Company, ahead};
 use hypernode_sim::{Fault, FaultKind, Mix, Options, run_plan};
 
 fn runs(nodes: usize, company: Company) -> Vec<Ahead> {

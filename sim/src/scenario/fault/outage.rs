@@ -1,11 +1,11 @@
 //! An outage in which three of many go on forging. Their rounds have a block in less than half of their slots, so who is
 //! seen in them must not become the committee: when the others return, these vote, and seal what was missed.
 
-use super::honest_network::{
-    adopted, all_sealed, honest_network, round_ms, run_while, seal_of, state_of,
-};
 use crate::checks::Violation;
 use crate::participants::Shape;
+use crate::scenario::honest_network::{
+    adopted, all_sealed, honest_network, round_ms, run_while, seal_of, state_of,
+};
 use crate::world::World;
 
 /// Who goes on.

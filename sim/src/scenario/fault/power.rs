@@ -4,9 +4,11 @@
 use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::Lock;
 
-use super::honest_network::{all_sealed, honest_network, round_ms, run_while, seal_of, small};
 use crate::checks::Violation;
 use crate::host::{Crash, Moment};
+use crate::scenario::honest_network::{
+    all_sealed, honest_network, round_ms, run_while, seal_of, small,
+};
 use crate::world::{Loss, World};
 
 /// Hosts.

@@ -4,8 +4,8 @@
 use hypernode_core::contract::tables::{DutyRecord, Table, parse, parse_duty_key};
 use hypernode_core::types::clock::Round;
 
-use super::honest_network::{honest_network, round_ms, small};
 use crate::checks::Violation;
+use crate::scenario::honest_network::{honest_network, round_ms, small};
 use crate::world::World;
 
 /// The host whose clock is wrong.

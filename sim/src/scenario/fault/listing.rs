@@ -8,9 +8,9 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Listed;
 use hypernode_core::types::rng::Rng;
 
-use super::honest_network::{honest_network, round_ms, small};
 use crate::checks::Violation;
 use crate::host::{Crash, Moment};
+use crate::scenario::honest_network::{honest_network, round_ms, small};
 use crate::world::World;
 
 /// So many hosts stay, at most. The network begins with twice as many, and the other half is switched off for good.

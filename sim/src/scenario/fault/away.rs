@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use hypernode_core::types::rng::Rng;
 
-use super::honest_network::{all_sealed_round, honest_network, round_ms, small};
 use crate::checks::Violation;
+use crate::scenario::honest_network::{all_sealed_round, honest_network, round_ms, small};
 
 const NODES: usize = 4;
 

@@ -6,9 +6,9 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::seal::Step;
 use hypernode_core::types::sign::{ProtectionState, SignState};
 
-use super::runner;
 use crate::checks::Violation;
 use crate::host::{Crash, Moment};
+use crate::scenario::runner;
 
 const NODES: usize = 7;
 /// The host that is put back, the round of its backup, and the one in which it loses power.

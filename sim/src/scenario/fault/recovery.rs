@@ -6,10 +6,10 @@ use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::network::Listed;
 
-use super::honest_network::{
+use crate::checks::Violation;
+use crate::scenario::honest_network::{
     adopted, all_sealed, honest_network, round_ms, run_while, seal_of, small, state_of,
 };
-use crate::checks::Violation;
 use crate::world::World;
 
 /// Hosts that stay; the last of them takes the new file late.

@@ -6,10 +6,10 @@ use std::collections::BTreeSet;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::seal::Step;
 
-use super::honest_network::{
+use crate::checks::Violation;
+use crate::scenario::honest_network::{
     adopted, all_sealed, honest_network, round_ms, run_while, seal_of, small,
 };
-use crate::checks::Violation;
 use crate::world::{Loss, World};
 
 /// Hosts: the first half learns the seal at once.

@@ -3,8 +3,8 @@
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::seal::Step;
 
-use super::honest_network::{all_sealed, honest_network, run_while, seal_of, small};
 use crate::checks::Violation;
+use crate::scenario::honest_network::{all_sealed, honest_network, run_while, seal_of, small};
 use crate::world::{Loss, Sides};
 
 /// Hosts.
