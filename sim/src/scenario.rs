@@ -1,20 +1,11 @@
 //! Runs that are about one thing, with what they measure; attacks by scripted villains are below.
 
 pub mod attack;
-mod changes;
-mod decisions;
 pub mod fault;
-mod friends;
-mod homes;
 pub(super) mod honest_network;
-mod outdated;
-mod registry;
+pub mod membership;
 mod runner;
 mod sealing;
-mod vanish;
-
-/// Tests between members, of whom some are broken or lie.
-pub mod member_tests;
 
 // The paths of release 0.1.0, for programs that were written against it. Our own code uses the
 // folders.
@@ -22,6 +13,8 @@ pub mod member_tests;
 pub use attack::{flood, records, silence};
 #[doc(hidden)]
 pub use fault::{ahead, cuts, halves, listing, outage, power, recovery};
+#[doc(hidden)]
+pub use membership::member_tests;
 
 use std::rc::Rc;
 
@@ -45,16 +38,16 @@ pub use attack::sabotage::{Sabotage, Trick, sabotage};
 pub use attack::stalled::{PrivateChain, private_chain};
 pub use attack::stallers::{Attackers, Stalled, Stalling, stallers};
 pub use attack::unheard::{Unheard, unheard};
-pub use changes::{Absences, Changes, changes};
-pub use decisions::{Decisions, decisions};
 pub use fault::away::{Away, away};
 pub use fault::restored::{Restored, restored};
-pub use friends::Friends;
-pub use homes::Homes;
-pub use outdated::{Outdated, outdated};
-pub use registry::{LateRegistry, late_registry};
+pub use membership::changes::{Absences, Changes, changes};
+pub use membership::decisions::{Decisions, decisions};
+pub use membership::friends::Friends;
+pub use membership::homes::Homes;
+pub use membership::outdated::{Outdated, outdated};
+pub use membership::registry::{LateRegistry, late_registry};
+pub use membership::vanish::{Vanished, vanish};
 pub use sealing::{Sealing, Trial, sealing};
-pub use vanish::{Vanished, vanish};
 
 /// How a newcomer caught up.
 #[derive(Debug)]

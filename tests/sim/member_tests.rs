@@ -3,7 +3,9 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::rules::figures::TestFigures;
-use hypernode_sim::scenario::member_tests::{Answered, Behaviour, NODES, Tested, tested};
+use hypernode_sim::scenario::membership::member_tests::{
+    Answered, Behaviour, NODES, Tested, tested,
+};
 use hypernode_sim::scenario::{Trial, late_registry, sealing};
 
 /// Runs the network. Also returns the test figures of each host.

@@ -16,9 +16,9 @@ use hypernode_core::types::hash::hash;
 use hypernode_core::types::pow::{COIN, Order, OrderKind, PowAddress, PowBlock, PowRow};
 use hypernode_core::types::rng::Rng;
 
-use super::honest_network::{small, state_of};
 use crate::checks::Violation;
 use crate::participants::{Participants, endpoint};
+use crate::scenario::honest_network::{small, state_of};
 use crate::world::{Task, World};
 
 /// Virtual time before round 0, in which hosts find each other.

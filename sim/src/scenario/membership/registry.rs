@@ -12,9 +12,9 @@ use hypernode_core::types::hash::hash;
 use hypernode_core::types::pow::{COIN, Order, OrderKind, PowAddress, PowBlock, PowRow};
 use hypernode_core::types::rng::Rng;
 
-use super::honest_network::{adopted, small, state_of};
 use crate::checks::Violation;
 use crate::participants::{Participants, endpoint, ip};
+use crate::scenario::honest_network::{adopted, small, state_of};
 use crate::world::{Task, World};
 
 /// HNs: a share of them is a whole number.

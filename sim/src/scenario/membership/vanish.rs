@@ -7,8 +7,8 @@ use std::rc::Rc;
 use hypernode_core::contract::event::Effect;
 use hypernode_core::contract::note::Note;
 
-use super::honest_network::{honest_network, small};
 use crate::checks::Violation;
+use crate::scenario::honest_network::{honest_network, small};
 
 const MINUTE_MS: u64 = 60_000;
 /// The host that loses its power.

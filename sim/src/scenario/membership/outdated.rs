@@ -8,8 +8,8 @@ use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::network::{Network, Parameter, Setting};
 
-use super::honest_network::{all_sealed_round, honest_network, round_ms, small};
 use crate::checks::Violation;
+use crate::scenario::honest_network::{all_sealed_round, honest_network, round_ms, small};
 use crate::world::World;
 
 const HOSTS: usize = 5;

@@ -13,7 +13,7 @@ use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::message::Message;
 use hypernode_core::types::watch::{Notice, Occasion, Told, WatchCall, WatchMessage};
 
-use super::honest_network::{honest_network, small};
+use crate::scenario::honest_network::{honest_network, small};
 use crate::script::ObservedEvent;
 use crate::world::World;
 

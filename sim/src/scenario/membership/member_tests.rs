@@ -11,9 +11,9 @@ use hypernode_core::types::member_test::{
 };
 use hypernode_core::types::message::Message;
 
-use super::honest_network::{honest_network, state_of};
 use crate::checks::Violation;
 use crate::participants::Shape;
+use crate::scenario::honest_network::{honest_network, state_of};
 use crate::script::{ObservedEvent, Scene, Script};
 use crate::world::World;
 

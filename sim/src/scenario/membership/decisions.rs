@@ -12,9 +12,9 @@ use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Parameter, Setting};
 use hypernode_core::types::rng::Rng;
 
-use super::honest_network::{small, state_of};
 use crate::checks::Violation;
 use crate::participants::Participants;
+use crate::scenario::honest_network::{small, state_of};
 use crate::world::{Task, World};
 
 /// Virtual time before round 0, in which hosts find each other.

@@ -13,8 +13,8 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::message::Message;
 use hypernode_core::types::peer_record::{AddressMessage, PeerRecord, PortState};
 
-use super::honest_network::honest_network;
 use crate::participants::Shape;
+use crate::scenario::honest_network::honest_network;
 use crate::script::{Scene, Script};
 use crate::traffic::Traffic;
 use crate::world::World;

@@ -1,0 +1,14 @@
+//! Scenarios in which members join, move, vanish, decide or test each other. Each says what it
+//! measures, and tests in `tests/sim` say what must come out.
+//!
+//! May import: `runner`, `honest_network`.
+
+pub(super) mod changes;
+pub(super) mod decisions;
+pub(super) mod friends;
+pub(super) mod homes;
+/// Tests between members, of whom some are broken or lie.
+pub mod member_tests;
+pub(super) mod outdated;
+pub(super) mod registry;
+pub(super) mod vanish;
