@@ -1,4 +1,4 @@
-//! Members find each other after their addresses have changed, and liars cannot abuse that. `tests/homes` does the same with real routers.
+//! Members find each other after their addresses have changed, and liars cannot abuse that. `tests/system/homes` does the same with real routers.
 
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;

@@ -4,7 +4,7 @@
 //! newcomers are turned away at the limit, some dozens of idle connections keep everybody else out: masternodes lose their
 //! peers one by one and the network stops sealing. Who is a masternode is known only after the handshake and the signed hello.
 //! So an accepted connection passes three stages, each with a limit of its own. A newcomer always gets in, and when there are
-//! too many in a stage one of the others gives way (`machine::peers::eviction` says which: not the newest connection from the
+//! too many in a stage one of the others gives way (`p2p::peers::eviction` says which: not the newest connection from the
 //! address of a registered masternode, and else the oldest).
 //!
 //! | stage | ends with | limit | deadline | counted by |

@@ -1,6 +1,6 @@
 //! The read-rate limit: how fast each connection is read.
 //!
-//! The core counts the messages that a peer sends (`machine::peers::Peer::spend`), but most of what a message costs a node is spent
+//! The core counts the messages that a peer sends (`p2p::peers::Peer::spend`), but most of what a message costs a node is spent
 //! before the core sees it: waking up, asking the system for the bytes, opening records. And some of it the core never sees: a frame of a
 //! later version is skipped, however long it is, and may come as 65,536 records of one byte. So one stranger could keep a whole processor
 //! busy without sending a single message.

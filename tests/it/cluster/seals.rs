@@ -1,5 +1,5 @@
 //! Round seals of a devnet: with all nodes, without one, without two, and again with all. How fast they come is measured
-//! by `tests/cluster-faults`.
+//! by `tests/system/cluster-faults`.
 
 use super::*;
 

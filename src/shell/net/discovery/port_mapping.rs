@@ -188,7 +188,7 @@ async fn exchange<T>(
 mod tests {
     use super::*;
 
-    /// The result of asking a router on loopback that answers like this. `tests/homes` asks a real one.
+    /// The result of asking a router on loopback that answers like this. `tests/system/homes` asks a real one.
     fn mapping_by(answer: impl Fn(&[u8]) -> Vec<u8>) -> Mapping {
         let router = Async::<UdpSocket>::bind(([127, 0, 0, 1], 0)).unwrap();
         let at = router.get_ref().local_addr().unwrap();

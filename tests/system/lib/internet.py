@@ -1,6 +1,6 @@
 """A small internet made of network namespaces: machines with IPv4 and IPv6, a name server, and home routers with NAT and a firewall.
 
-`tests/homes` uses it. The calling process must have network, mount and PID namespaces of its own. Its network is the backbone, so the public
+`tests/system/homes` uses it. The calling process must have network, mount and PID namespaces of its own. Its network is the backbone, so the public
 addresses here lead nowhere else, and nothing is left when it ends.
 """
 

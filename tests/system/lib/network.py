@@ -1,4 +1,4 @@
-"""A network of nodes, each a process in a namespace of its own, and what they say of themselves. `tests/partitions` and `tests/writers`
+"""A network of nodes, each a process in a namespace of its own, and what they say of themselves. `tests/system/partitions` and `tests/system/writers`
 use it."""
 
 import json
@@ -7,9 +7,9 @@ import signal
 import subprocess
 import time
 
-from namespaces import PORT, address, spawn, stop
+from .namespaces import PORT, address, spawn, stop
 
-PARAMETERS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "parameters.toml")
+PARAMETERS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "../../parameters.toml")
 
 
 class Net:

@@ -3,7 +3,7 @@
 The links are this program: each namespace has a TUN device whose packets it carries to the others, or drops, or holds
 back. So TCP meets real silence, loss and delay, and nothing of it is left when the processes are gone.
 
-`tests/partitions` and `tests/friends` use it. It needs root and /dev/net/tun.
+`tests/system/partitions` and `tests/system/friends` use it. It needs root and /dev/net/tun.
 """
 
 import ctypes
@@ -160,7 +160,7 @@ def binary():
     if os.geteuid() != 0 or not os.path.exists("/dev/net/tun"):
         print("skipped, network namespaces cannot be made here")
         raise SystemExit(0)
-    os.chdir(os.path.dirname(os.path.abspath(__file__)) + "/..")
+    os.chdir(os.path.dirname(os.path.abspath(__file__)) + "/../../..")
     found = os.environ.get("HYPERNODE")
     if not found:
         subprocess.run(["cargo", "build", "--locked", "--release"], check=True)
