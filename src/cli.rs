@@ -1,8 +1,9 @@
 //! The commands: arguments in, data on standard output, messages on standard error, an exit code back.
 //!
-//! No rule of the protocol lives here. Each command is a file; what they share is how they read (`config`, `duration`,
-//! `number`), how they write (`output`, `table`, `style`), how they fail (`failure`, `exit`), and the list of all of them
-//! (`tree`).
+//! No rule of the protocol lives here. Each group of the help is a folder, and each command a file
+//! in it. They share how they read (`input`), write (`text`) and fail (`failure`, `exit`).
+//!
+//! May import: `shell`, `hypernode_sim`.
 
 use std::ffi::OsString;
 

@@ -1,4 +1,7 @@
 //! Thin IO around the core: disk, network, clock, people. No decision that a test would miss.
+//!
+//! May import: nothing else of the program. A node runs without its commands, and without the
+//! simulator.
 
 pub mod disk;
 pub mod driver;

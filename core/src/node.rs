@@ -13,6 +13,9 @@
 //! 4. The effects of all that are returned in order, and [`Node::next_wake`] says when to call again at the latest.
 //!
 //! Where several machines work together, the methods are in `node/`: blocks, seals, votes, messages and so on.
+//!
+//! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `finality`, `membership`, `fetch`,
+//! `consensus`, `validator`, `monitor`, `records`.
 
 mod blocks;
 mod certificates;

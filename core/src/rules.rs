@@ -1,4 +1,6 @@
 //! The rules that every node computes alike: pure functions, no peers, no timers.
+//!
+//! May import: `types`. A rule that sees a peer or a timer is not computed alike by all.
 
 pub(crate) mod balances;
 pub mod beacon;

@@ -1,4 +1,5 @@
-//! Runs that are about one thing, with what they measure; attacks by scripted villains are below.
+//! Runs that are about one thing, with what they measure. They lie in folders by what goes wrong;
+//! `runner` and `honest_network` set their networks up.
 
 pub mod attack;
 pub mod fault;

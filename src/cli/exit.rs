@@ -1,4 +1,6 @@
 //! Exit codes: the whole table, so that scripts and systemd (`RestartPreventExitStatus`) can rely on it.
+//!
+//! May import: nothing else of the commands.
 
 use std::process::ExitCode;
 

@@ -2,6 +2,8 @@
 //!
 //! Inputs are what the operator asks by a signal, messages that clients submit, the core's own wake-ups, and what connections bring, in
 //! this order: no peer can keep an operator or the clock waiting.
+//!
+//! May import: `host`, `telemetry`, `disk`, `net`, `http`, `engine`, `memory`.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;

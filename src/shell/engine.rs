@@ -3,6 +3,8 @@
 //!
 //! Nothing leaves the process here: what is for others comes back as [`Outward`], after all that had to be on disk before it
 //! is. No clock is read.
+//!
+//! May import: `host`, `telemetry`, `disk`.
 
 use std::collections::VecDeque;
 use std::fmt;

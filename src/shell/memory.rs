@@ -1,6 +1,8 @@
 //! Memory classes: how much a node may hold on the machine it runs on (ADR 15).
 //!
 //! Everything whose size others decide has a bound; here they are chosen by the machine, and added up.
+//!
+//! May import: `host`, `disk`, `net`, `http`.
 
 use hypernode_core::blocks::chain;
 use hypernode_core::consensus;

@@ -4,7 +4,9 @@
 mod circle;
 mod closed;
 mod code;
+mod core_word;
 mod document;
+mod import;
 mod layer;
 mod source;
 
@@ -16,10 +18,11 @@ use source::{Source, repository};
 
 type Rule = fn(&[Source]) -> Vec<String>;
 
-const RULES: [(&str, Rule); 14] = [
+const RULES: [(&str, Rule); 15] = [
     ("circles", circle::circles),
     ("layers", layer::layers),
-    ("core_words", layer::core_words),
+    ("old_paths", layer::old_paths),
+    ("core_words", core_word::core_words),
     ("lines", code::lines),
     ("names", code::names),
     ("heads", code::heads),
@@ -47,16 +50,7 @@ const NONE: &str = "no good text";
 /// Rule, path, bad text, good text; `long` is a file that is too long.
 fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
     vec![
-        ("layers", "core/src/types/x.rs", "use crate::rules::plan;", "use crate::types::hash;"),
-        ("layers", "core/src/rules.rs", "fn f(_: crate::node::Node) {}", "// crate::node"),
-        (
-            "layers",
-            "src/shell/x.rs",
-            "use crate::{\n shell::a,\n cli::{b, c},\n};",
-            "use crate::{shell::{a, b}, shell::c};",
-        ),
-        ("layers", "src/shell/x.rs", "use hypernode_sim::run;", "use hypernode_core::node::Node;"),
-        ("layers", "src/extra.rs", "", NONE),
+        ("layers", "src/extra.rs", "//! More.", "//! May import: `shell`."),
         ("core_words", "core/src/rules/x.rs", "use std::x::{BTreeMap, HashMap};", "// HashMap"),
         (
             "core_words",
@@ -64,12 +58,7 @@ fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
             "let t = std::time::Instant::now();",
             "let t = \"Instant\";",
         ),
-        (
-            "core_words",
-            "core/src/machine/x.rs",
-            "static N: u8 = 0;",
-            "const N: &'static str = \"\";",
-        ),
+        ("core_words", "core/src/p2p/x.rs", "static N: u8 = 0;", "const N: &'static str = \"\";"),
         ("lines", "core/src/types/x.rs", long, "//! x\n"),
         ("names", "src/shell/utils.rs", "", NONE),
         ("names", "src/shell/mod.rs", "", NONE),
@@ -120,7 +109,7 @@ fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
 #[test]
 fn each_rule_fails_on_a_bad_sample_and_only_on_it() {
     let long = "//! x\n".to_owned() + &"\n".repeat(LINES_MAX);
-    let mut shown = BTreeSet::from(["circles", "dependencies", "sections"]);
+    let mut shown = BTreeSet::from(["circles", "old_paths", "dependencies", "sections"]);
     for (name, path, bad, good) in samples(&long) {
         let (_, rule) = RULES.iter().find(|(rule, _)| *rule == name).expect("a rule");
         let run = |text: &str| rule(&[Source::new(path, text)]);

@@ -1,4 +1,6 @@
 //! A network of honest nodes, for scenarios about seals: starts it, tells its times, and reads what its hosts have sealed.
+//!
+//! May import: no other scenario.
 
 use std::rc::Rc;
 

@@ -1,5 +1,7 @@
 //! Runs the scenarios of attacks: makes a network in which nothing goes wrong but the attack, notes what its hosts do, and runs
 //! it until all honest hosts have sealed the last round.
+//!
+//! May import: no other scenario.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};

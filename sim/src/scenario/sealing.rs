@@ -1,5 +1,7 @@
 //! What agreement costs when nothing goes wrong: how long after the last slot of a round its certificate is there, and the
 //! bytes of votes.
+//!
+//! May import: no other scenario.
 
 use std::collections::BTreeMap;
 use std::rc::Rc;

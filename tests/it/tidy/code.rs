@@ -81,8 +81,9 @@ fn is_private(file: &Source, files: &[Source]) -> bool {
     let path = file.path.strip_suffix(".rs").unwrap_or(&file.path);
     let Some((folder, name)) = path.rsplit_once('/') else { return false };
     let above = [format!("{folder}.rs"), format!("{folder}/lib.rs")];
-    let declared = format!("\nmod {name};");
-    files.iter().any(|file| above.contains(&file.path) && file.code.contains(&declared))
+    let declared = [format!("\nmod {name};"), format!("\npub(super) mod {name};")];
+    let declares = |file: &Source| declared.iter().any(|line| file.code.contains(line));
+    files.iter().any(|file| above.contains(&file.path) && declares(file))
 }
 
 pub fn ignored_tests(files: &[Source]) -> Vec<String> {

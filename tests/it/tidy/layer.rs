@@ -1,117 +1,128 @@
-//! Who may import whom, and what the core must not touch.
+//! Who may import whom. Each folder says that itself, in a sentence of its opening comment that
+//! begins with "May import:" and names its siblings. The compiler holds the borders between
+//! packages.
 
-use super::source::{Source, has_word};
+use std::collections::{BTreeMap, BTreeSet};
 
-/// Who may import whom within a package, and why not more. The compiler holds the borders between packages.
-const LAYERS: [(&str, &[&str], &str); 6] = [
-    ("types", &["types"], "values take no decisions and know nobody who does"),
-    (
-        "rules",
-        &["types", "rules"],
-        "a rule that sees a peer or a timer is not computed alike by all",
-    ),
-    ("machine", &["types", "rules", "machine"], "machines do no IO and are joined by node"),
-    ("node", &["types", "rules", "machine", "node"], "it joins the machines"),
-    ("shell", &["shell"], "a node runs without its commands, and without the simulator"),
-    ("cli", &["shell", "sim", "cli"], "commands are made of what is in the packages"),
+use super::circle::in_circles;
+use super::import::{imports, is_in, module, paths};
+use super::source::Source;
+
+/// The modules whose children are layers.
+const HOUSES: [&str; 5] = [
+    "hypernode_core",
+    "hypernode_sim::scenario",
+    "hypernode",
+    "hypernode::shell",
+    "hypernode::cli",
 ];
 
-/// What the core must not touch, and why (contract 5). Crates for IO, logs or tasks need no word here: the core does not depend
-/// on them.
-const CORE_WORDS: [(&str, &str); 20] = [
-    ("HashMap", "its order differs from run to run"),
-    ("HashSet", "its order differs from run to run"),
-    ("Instant", "time comes in with every event"),
-    ("SystemTime", "time comes in with every event"),
-    ("Duration", "milliseconds as integers: one unit, exact in records and on the wire"),
-    ("f32", "floats differ between machines"),
-    ("f64", "floats differ between machines"),
-    ("std::fs", "the shell does IO"),
-    ("std::io", "the shell does IO"),
-    ("std::env", "parameters come in with Setup"),
-    ("std::process", "a node does not end the process"),
-    ("std::thread", "one thread"),
-    ("std::sync", "one thread, no global state"),
-    ("thread_local", "no global state"),
-    ("static", "no global state"),
-    ("async", "events come in one by one"),
-    ("await", "events come in one by one"),
-    ("TcpStream", "the shell does IO"),
-    ("TcpListener", "the shell does IO"),
-    ("UdpSocket", "the shell does IO"),
-];
+/// No layers: the paths of release 0.1.0, and what tests share.
+const OTHERS: [&str; 2] = ["hypernode_core::machine", "hypernode_core::fixture"];
+
+const SENTENCE: &str = "May import:";
 
 pub fn layers(files: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
-    for file in files.iter().filter(|file| file.is_rust()) {
-        let Some(layer) = file.layer() else { continue };
-        let Some((_, allowed, why)) = LAYERS.iter().find(|(name, ..)| *name == layer) else {
-            if !matches!(layer, "lib" | "main") {
-                complaints.push(format!("{}: in no layer of docs/architecture.md", file.path));
-            }
-            continue;
-        };
-        for (line, import) in imports(&file.code) {
-            if !allowed.contains(&import.as_str()) {
-                let path = &file.path;
-                complaints.push(format!("{path}:{line}: {layer} imports {import}: {why}"));
+    let mut layers: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
+    for file in files {
+        let Some(name) = module(file).filter(|name| !OTHERS.contains(&&name[..])) else { continue };
+        let Some(house) = house_of(&name) else { continue };
+        let allowed = allowed(file, house).unwrap_or_else(|| {
+            complaints.push(format!("{}: its opening comment lacks {SENTENCE:?}", file.path));
+            BTreeSet::new()
+        });
+        layers.insert(name, allowed);
+    }
+    for file in files {
+        let Some(name) = module(file) else { continue };
+        for import in imports(file).iter().filter(|import| !import.is_of_tests) {
+            for (layer, allowed) in layers.iter().filter(|(layer, _)| is_in(&name, layer)) {
+                let is_sibling = |it: &&String| *it != layer && house_of(it) == house_of(layer);
+                let sibling = layers.keys().filter(is_sibling).find(|it| is_in(&import.path, it));
+                // The simulator is a layer of the program, too: a node runs without it.
+                let simulator = (house_of(layer) == Some("hypernode")
+                    && is_in(&import.path, "hypernode_sim"))
+                .then(|| "hypernode::hypernode_sim".to_owned());
+                if sibling.or(simulator.as_ref()).is_some_and(|it| !allowed.contains(it)) {
+                    let (path, line, imported) = (&file.path, import.line, &import.path);
+                    complaints.push(format!("{path}:{line}: {layer} may not import {imported}"));
+                }
             }
         }
+    }
+    let circle = in_circles(layers);
+    if !circle.is_empty() {
+        complaints.push(format!("layers allow each other in a circle: {}", circle.join(", ")));
     }
     complaints
 }
 
-/// First names of all paths that start at the root of the package, and the simulator, with their lines.
-fn imports(code: &str) -> Vec<(usize, String)> {
-    let line_of = |at: usize| code[..at].lines().count().max(1);
-    let sim = code.match_indices("hypernode_sim");
-    let mut found: Vec<_> = sim.map(|(at, _)| (line_of(at), "sim".to_owned())).collect();
-    for (at, _) in code.match_indices("crate::") {
-        let line = line_of(at);
-        let rest = &code[at + "crate::".len()..];
-        let list = match rest.strip_prefix('{') {
-            Some(rest) => first_names(rest),
-            None => vec![first_name(rest)],
-        };
-        found.extend(list.into_iter().filter(|name| !name.is_empty()).map(|name| (line, name)));
-    }
-    found
+fn house_of(module: &str) -> Option<&str> {
+    module.rsplit_once("::").map(|(parent, _)| parent).filter(|parent| HOUSES.contains(parent))
 }
 
-fn first_name(text: &str) -> String {
-    text.trim_start().chars().take_while(|c| c.is_alphanumeric() || *c == '_').collect()
+/// The siblings that the opening comment of a layer names.
+fn allowed(file: &Source, house: &str) -> Option<BTreeSet<String>> {
+    let opening: String = file.text.lines().map_while(|line| line.strip_prefix("//!")).collect();
+    let sentence = opening.split_once(SENTENCE)?.1.split('.').next()?;
+    Some(sentence.split('`').skip(1).step_by(2).map(|name| format!("{house}::{name}")).collect())
 }
 
-/// The names before the first `::` of each path of a group.
-fn first_names(group: &str) -> Vec<String> {
-    let (mut depth, mut start, mut names) = (0, 0, Vec::new());
-    for (at, character) in group.char_indices() {
-        match character {
-            '{' => depth += 1,
-            ',' if depth == 0 => {
-                names.push(first_name(&group[start..at]));
-                start = at + 1;
-            }
-            '}' if depth == 0 => {
-                names.push(first_name(&group[start..at]));
-                break;
-            }
-            '}' => depth -= 1,
-            _ => {}
+/// The paths that are kept for programs written against a release are hidden from rustdoc. Only
+/// the tests of that promise use them.
+pub fn old_paths(files: &[Source]) -> Vec<String> {
+    let mut hidden = Vec::new();
+    for file in files {
+        let Some(name) = module(file) else { continue };
+        for item in file.code.split("#[doc(hidden)]\npub ").skip(1) {
+            let names = match item.strip_prefix("mod ") {
+                Some(item) => paths(item.split([';', ' ']).next().unwrap_or_default()),
+                None => paths(item["use ".len()..].split(';').next().unwrap_or_default()),
+            };
+            let names = names.iter().filter_map(|path| path.rsplit("::").next());
+            hidden.extend(names.map(|last| format!("{name}::{last}")));
         }
     }
-    names
-}
-
-pub fn core_words(files: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
-    for file in files.iter().filter(|file| file.path.starts_with("core/src/")) {
-        for (number, line) in (1..).zip(file.code.lines()) {
-            for (word, why) in CORE_WORDS.iter().filter(|(word, _)| has_word(line, word)) {
-                let path = &file.path;
-                complaints.push(format!("{path}:{number}: {word} in the core: {why}"));
+    for file in files.iter().filter(|file| !file.path.starts_with("tests/released/")) {
+        for import in imports(file) {
+            if hidden.iter().any(|old| is_in(&import.path, old)) {
+                let (path, line, old) = (&file.path, import.line, import.path);
+                complaints.push(format!("{path}:{line}: {old} is an old path: name its folder"));
             }
         }
     }
     complaints
+}
+
+#[test]
+fn import_that_its_folder_does_not_allow_is_reported() {
+    let run = |net: &str, disk: &str, store: &str| {
+        layers(&[
+            Source::new("src/shell.rs", "//! May import: nothing."),
+            Source::new("src/shell/net.rs", net),
+            Source::new("src/shell/disk.rs", disk),
+            Source::new("src/shell/disk/store.rs", store),
+        ])
+        .len()
+    };
+    let (nothing, net) = ("//! May import: nothing. Not `net`.", "//! May import:\n//! `net`.");
+    assert_eq!(run(nothing, net, "use crate::shell::net::tcp;"), 0);
+    assert_eq!(run(nothing, nothing, "use crate::shell::net::tcp;"), 1);
+    assert_eq!(run(nothing, nothing, "fn f() { super::super::net::tcp::f() }"), 1);
+    assert_eq!(run(nothing, nothing, "#[cfg(test)]\nmod tests {\nuse crate::shell::net;\n}"), 0);
+    assert_eq!(run(nothing, nothing, "use hypernode_sim::run;"), 1);
+    assert_eq!(run("//! May import: `disk`.", net, ""), 1);
+}
+
+#[test]
+fn use_of_an_old_path_is_reported() {
+    let shell = "#[doc(hidden)]\npub use disk::{mount, store};\n#[doc(hidden)]\npub mod old;";
+    let run = |path: &str, text: &str| {
+        old_paths(&[Source::new("src/shell.rs", shell), Source::new(path, text)]).len()
+    };
+    assert_eq!(run("src/shell/engine.rs", "use super::{disk::store, mount, old::x};"), 2);
+    assert_eq!(run("tests/it/x.rs", "use hypernode::shell::store::Store;"), 1);
+    assert_eq!(run("tests/released/x.rs", "use hypernode::shell::store::Store;"), 0);
 }

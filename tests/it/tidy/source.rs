@@ -51,14 +51,6 @@ impl Source {
         let places = ["core/src/", "sim/src/", "src/"];
         self.is_rust() && places.iter().any(|place| self.path.starts_with(place))
     }
-
-    /// The layer it belongs to: `types` for `core/src/types.rs` and all below `core/src/types/`. The simulator is a package of one
-    /// layer, so the compiler holds its borders and there is nothing to look at.
-    pub fn layer(&self) -> Option<&str> {
-        let path = self.path.strip_prefix("core/").unwrap_or(&self.path).strip_prefix("src/")?;
-        let first = path.split('/').next()?;
-        Some(first.strip_suffix(".rs").unwrap_or(first))
-    }
 }
 
 /// All files, in the order of their paths.
