@@ -8,8 +8,8 @@
 //! 1. The clocks are compared. If the event is only a wake and nothing is due, that is all. If a new round has begun,
 //!    `begin_round` prepares for it.
 //! 2. The event goes to its machine. If it is a message of a peer, `received` says which one that is.
-//! 3. `settle` lets every machine do what has become possible. It runs after each event, whatever it was, so that no machine
-//!    has to wake another.
+//! 3. `settle` lets every machine do what has become possible, so that no machine has to wake another. It runs after each event
+//!    but a ping or pong that has changed nothing: most events are such.
 //! 4. The effects of all that are returned in order, and [`Node::next_wake`] says when to call again at the latest.
 //!
 //! Where several machines work together, the methods are in `node/`: blocks, seals, votes, messages and so on.
@@ -221,54 +221,67 @@ impl Node {
             // Our record may have waited for a clock that we can trust.
             self.addresses_reviewed = Monotonic(0);
         }
-        if steady && matches!(event, Event::Wake) && now.mono < self.quiet_until {
+        let is_quiet = steady && now.mono < self.quiet_until;
+        if is_quiet && matches!(event, Event::Wake) {
             self.next_wake = self.quiet_until.min(now.mono.plus(WAKE_MS));
             return Vec::new();
         }
+        let is_keep_alive = matches!(&event, Event::Received { message, .. }
+            if matches!(**message, Message::Ping { .. } | Message::Pong { .. }));
+        let standing = (is_quiet && is_keep_alive).then(|| self.peers.standing(now));
         self.begin_round(&mut ctx);
-        match event {
-            Event::Wake => {}
-            Event::Connected { peer, endpoint, dialled, channel } => {
-                self.peers.connected(&mut ctx, peer, endpoint, dialled, channel);
-            }
-            Event::DialFailed { endpoint, why } => self.peers.dial_failed(&mut ctx, endpoint, why),
-            Event::Discovery(discovery) => self.discovered(now, &discovery),
-            Event::Received { peer, message, bytes } => {
-                if self.peers.spend(&mut ctx, peer, &message, bytes) {
-                    self.received(&mut ctx, peer, &message, bytes);
-                }
-            }
-            Event::Disconnected { peer, fault } => {
-                self.peers.disconnected(&mut ctx, peer, fault);
-            }
-            Event::Ledger(news) => self.receive_ledger_news(&mut ctx, &news),
-            Event::LedgerSummary(bytes) => self.ledger.resume(&bytes),
-            Event::Request { id, request } => match request {
-                Request::Submit(tx) => {
-                    let verdict = self.submit(&mut ctx, *tx);
-                    ctx.out.reply(id, Answer::Submitted(verdict));
-                }
-                Request::Vote { decision, is_for } => {
-                    let verdict = self.vote_on(&mut ctx, decision, is_for);
-                    ctx.out.reply(id, Answer::Voted(verdict));
-                }
-                Request::Write(order) => {
-                    let verdict = self.write(&mut ctx, *order);
-                    ctx.out.reply(id, Answer::Written(verdict));
-                }
-                Request::Watch(call) => {
-                    let notices = self.call_watch(&mut ctx, &call);
-                    ctx.out.reply(id, Answer::Watched(notices));
-                }
-            },
+        self.route(&mut ctx, event);
+        if standing.is_some_and(|before| before == self.peers.standing(now)) {
+            self.next_wake = self.quiet_until.min(now.mono.plus(WAKE_MS));
+        } else {
+            self.settle(&mut ctx);
         }
-        self.settle(&mut ctx);
         ctx.out.take(ctx.db.into_batch())
     }
 
     /// When the driver has to send `Wake` if nothing else happens before. It may send it earlier.
     pub fn next_wake(&self) -> Monotonic {
         self.next_wake
+    }
+
+    /// Hands an event to the machine that it is for.
+    fn route(&mut self, ctx: &mut EventContext, event: Event) {
+        match event {
+            Event::Wake => {}
+            Event::Connected { peer, endpoint, dialled, channel } => {
+                self.peers.connected(ctx, peer, endpoint, dialled, channel);
+            }
+            Event::DialFailed { endpoint, why } => self.peers.dial_failed(ctx, endpoint, why),
+            Event::Discovery(discovery) => self.discovered(ctx.now, &discovery),
+            Event::Received { peer, message, bytes } => {
+                if self.peers.spend(ctx, peer, &message, bytes) {
+                    self.received(ctx, peer, &message, bytes);
+                }
+            }
+            Event::Disconnected { peer, fault } => {
+                self.peers.disconnected(ctx, peer, fault);
+            }
+            Event::Ledger(news) => self.receive_ledger_news(ctx, &news),
+            Event::LedgerSummary(bytes) => self.ledger.resume(&bytes),
+            Event::Request { id, request } => match request {
+                Request::Submit(tx) => {
+                    let verdict = self.submit(ctx, *tx);
+                    ctx.out.reply(id, Answer::Submitted(verdict));
+                }
+                Request::Vote { decision, is_for } => {
+                    let verdict = self.vote_on(ctx, decision, is_for);
+                    ctx.out.reply(id, Answer::Voted(verdict));
+                }
+                Request::Write(order) => {
+                    let verdict = self.write(ctx, *order);
+                    ctx.out.reply(id, Answer::Written(verdict));
+                }
+                Request::Watch(call) => {
+                    let notices = self.call_watch(ctx, &call);
+                    ctx.out.reply(id, Answer::Watched(notices));
+                }
+            },
+        }
     }
 
     /// Hands a message of a peer to the machine that it is for.
@@ -337,8 +350,7 @@ impl Node {
         }
     }
 
-    /// Runs after each event and lets every machine do what has become possible. The chain comes first, since the others depend
-    /// on it.
+    /// Lets every machine do what has become possible. The chain comes first, since the others depend on it.
     fn settle(&mut self, ctx: &mut EventContext) {
         let blamed = self.sync.check_headers(ctx, &mut self.peers, &mut self.chain);
         if let Some((peer, reason)) = blamed {
@@ -382,6 +394,7 @@ impl Node {
         due = due.min(self.consensus.due());
         due = self.relay.due().map_or(due, |at| due.min(at));
         due = self.addresses_due().map_or(due, |at| due.min(at));
+        due = self.presence_due().map_or(due, |at| due.min(at.max(now.mono)));
         due = self.requests.due().map_or(due, |at| due.min(at));
         due = due.min(now.mono.plus(self.duty.due_in_ms(now.wall)));
         due = due.min(self.early_due(now));

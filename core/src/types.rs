@@ -22,6 +22,7 @@ pub mod merkle;
 pub mod message;
 pub mod name;
 pub mod network;
+mod order;
 pub(crate) mod peer;
 pub mod peer_record;
 pub mod point;

@@ -184,6 +184,11 @@ impl Presence {
         LifeSign::sign(identity, self.next_time(now), true, false)
     }
 
+    /// When `tick` has something to do next.
+    pub(crate) fn due(&self, peers: &Peers) -> Monotonic {
+        if self.seen == Some(peers.changes()) { self.due } else { Monotonic(0) }
+    }
+
     /// Checks who is connected, searches for those who should be and are not, and reports who is away.
     pub fn tick(&mut self, ctx: &mut EventContext, peers: &Peers, state: &SealedState) {
         let before = std::mem::replace(&mut self.ticked_at, ctx.now.mono);
@@ -192,11 +197,10 @@ impl Presence {
             let absences = self.members.values_mut().filter_map(|it| it.absence.as_mut());
             absences.for_each(|it| it.away_at = it.away_at.max(ctx.now.mono.plus(ANSWER_MS)));
         }
-        let changes = Some(peers.changes());
-        if self.seen == changes && ctx.now.mono < self.due {
+        if ctx.now.mono < self.due(peers) {
             return;
         }
-        self.seen = changes;
+        self.seen = Some(peers.changes());
         for peer in peers.ready().filter(|peer| peer.masternode) {
             if let Some(key) = peer.key {
                 let member = self.members.entry(key).or_default();

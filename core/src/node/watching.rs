@@ -5,7 +5,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::monitor::presence::{Identity, Presence};
 use crate::monitor::watchers::Watchers;
-use crate::types::clock::Now;
+use crate::types::clock::{Monotonic, Now};
 use crate::types::message::{ByeReason, Message};
 use crate::types::watch::{Notice, WatchCall, WatchMessage};
 
@@ -77,9 +77,19 @@ impl Node {
         self.watchers.call(ctx, call, &self.presence, known)
     }
 
-    /// Looks who is missing. While we are catching up with the seals, we do not know whom to expect.
+    /// While we are catching up with the seals, we do not know whom to expect.
+    fn is_watching(&self) -> bool {
+        self.is_masternode() && !self.chain.is_behind()
+    }
+
+    /// When to wake for `watch_members`.
+    pub(super) fn presence_due(&self) -> Option<Monotonic> {
+        self.is_watching().then(|| self.presence.due(&self.peers))
+    }
+
+    /// Looks who is missing.
     pub(super) fn watch_members(&mut self, ctx: &mut EventContext) {
-        if !self.is_masternode() || self.chain.is_behind() {
+        if !self.is_watching() {
             return;
         }
         let sealed = self.chain.sealed().clone();

@@ -169,6 +169,12 @@ impl Peers {
         self.changes
     }
 
+    /// All that a ping or pong can change for other machines: the connections, and whether our
+    /// clock agrees with theirs.
+    pub(crate) fn standing(&self, now: Now) -> (u64, bool, bool) {
+        (self.changes, self.is_clock_ahead(now), self.is_clock_behind(now))
+    }
+
     /// A connection stands. The side that has accepted it greets first. When too many have not said yet who they are, one of them
     /// gives way.
     pub fn connected(

@@ -144,8 +144,11 @@ fn tests(
     prefix.update(&round.0.to_be_bytes());
     prefix.update(&u64::from(slot.0).to_be_bytes());
     let mut taken = BTreeSet::new();
+    // In a small network all pairs are taken long before the last draw.
+    let free = registry.iter().filter(|it| Some(&it.address) != forger).count();
+    let possible = most.min(free * free.saturating_sub(1));
     for draw in 0..10 * most as u64 {
-        if tests.len() == most {
+        if tests.len() == possible {
             break;
         }
         let mut score = prefix.clone();

@@ -13,7 +13,7 @@ use super::key::PublicKey;
 const TEXT_MAX: usize = 35;
 
 /// `prefix ‖ BLAKE2b-160(public key) ‖ BLAKE2b-32(prefix ‖ hash)`, 25 bytes; base58 for people.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Address(pub [u8; 25]);
 
 /// What is wrong with an address.

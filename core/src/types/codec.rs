@@ -38,8 +38,14 @@ impl std::error::Error for CodecError {}
 
 /// The canonical bytes of a value.
 pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
+    encode_after(&[], value)
+}
+
+/// The same, behind some other bytes.
+pub(crate) fn encode_after<T: Serialize>(head: &[u8], value: &T) -> Vec<u8> {
     // With room from the start the buffer need not grow, which would cost more than the encoding.
-    let bytes = Collect(Vec::with_capacity(USUAL));
+    let mut bytes = Collect(Vec::with_capacity(USUAL));
+    bytes.0.extend_from_slice(head);
     postcard::serialize_with_flavor(value, bytes).expect("plain values in memory always encode")
 }
 

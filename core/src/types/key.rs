@@ -20,8 +20,8 @@ use super::hex;
 
 /// How many verified signatures a [`Verifier`] remembers by default. They take about 1.5 MiB.
 const VERIFIED_MAX: usize = 16_384;
-/// How many signatures made here are remembered.
-const SIGNED_MAX: usize = 1024;
+/// How many greetings made here are remembered: those of 32 simulated nodes with each other.
+const GREETINGS_MAX: usize = 2048;
 
 /// What a signature is for; its text is the tag of §1.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -58,7 +58,7 @@ const PEM_BEGIN: &str = "-----BEGIN PRIVATE KEY-----";
 const PEM_END: &str = "-----END PRIVATE KEY-----";
 
 /// Ed25519 public key, 32 bytes.
-#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Clone, Copy, PartialEq, Eq)]
 pub struct PublicKey(pub [u8; 32]);
 
 /// Ed25519 signature, 64 bytes.
@@ -200,8 +200,8 @@ struct Verified {
     known: BTreeSet<Hash>,
     /// The same, oldest first.
     order: VecDeque<Hash>,
-    /// Signatures made here, by key and text.
-    made: BTreeMap<Hash, Signature>,
+    /// The signatures of greetings made here, by key and text.
+    greetings: BTreeMap<(PublicKey, [u8; 41]), Signature>,
 }
 
 impl Default for Verifier {
@@ -213,8 +213,8 @@ impl Default for Verifier {
 impl Verifier {
     /// A verifier that remembers up to `most` signatures.
     pub fn remembering(most: usize) -> Verifier {
-        let (known, order, made) = (BTreeSet::new(), VecDeque::new(), BTreeMap::new());
-        Verifier(Rc::new(RefCell::new(Verified { most, checks: 0, known, order, made })))
+        let (known, order, greetings) = (BTreeSet::new(), VecDeque::new(), BTreeMap::new());
+        Verifier(Rc::new(RefCell::new(Verified { most, checks: 0, known, order, greetings })))
     }
 
     /// Whether `signature` is `key`'s for this purpose, network and content.
@@ -257,8 +257,8 @@ impl Verifier {
         self.0.borrow().known.contains(&Self::name(key, &text, signature))
     }
 
-    /// Signs, and remembers the signature: it is neither made nor checked again. Simulated nodes greet each other thousands
-    /// of times, and signing took half of a run before.
+    /// Signs, and remembers the signature, so that it is not checked. A greeting is not even made
+    /// again: simulated nodes greet each other thousands of times with the same words.
     pub fn sign(
         &self,
         key: &SecretKey,
@@ -266,18 +266,17 @@ impl Verifier {
         network_id: &Hash,
         parts: &[&[u8]],
     ) -> Signature {
-        let text = signed_text(purpose, network_id, parts);
-        let made = hash("signed", &[&key.public().0, &text]);
-        if let Some(signature) = self.0.borrow().made.get(&made) {
-            return *signature;
+        let (public, text) = (key.public(), signed_text(purpose, network_id, parts));
+        let made = self.0.borrow().greetings.get(&(public, text)).copied();
+        let signature = made.unwrap_or_else(|| Signature(*key.0.sk.sign(text, None)));
+        self.remember(Self::name(&public, &text, &signature));
+        if made.is_none() && matches!(purpose, Purpose::Identity) {
+            let greetings = &mut self.0.borrow_mut().greetings;
+            if greetings.len() >= GREETINGS_MAX {
+                greetings.clear();
+            }
+            greetings.insert((public, text), signature);
         }
-        let signature = key.sign(purpose, network_id, parts);
-        self.remember(Self::name(&key.public(), &text, &signature));
-        let mut verified = self.0.borrow_mut();
-        if verified.made.len() >= SIGNED_MAX {
-            verified.made.pop_first();
-        }
-        verified.made.insert(made, signature);
         signature
     }
 

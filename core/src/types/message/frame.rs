@@ -77,47 +77,56 @@ pub fn parse_head(head: [u8; FRAME_HEAD]) -> Result<(u8, usize), FrameError> {
 impl Message {
     /// The whole frame.
     pub fn to_frame(&self) -> Vec<u8> {
-        let body = match self {
-            Message::Hello(hello) => codec::encode(hello),
-            Message::Ping { nonce } => codec::encode(nonce),
-            Message::Pong { nonce, clock } => codec::encode(&(nonce, clock)),
-            Message::Tip(tip) => codec::encode(tip),
-            Message::Have(ids) | Message::Want(ids) => codec::encode(ids),
-            Message::Messages(list) => codec::encode(list),
-            Message::NewBlock { header, ids } => codec::encode(&(header, ids)),
-            Message::WantBodies { request, points } => codec::encode(&(request, points)),
-            Message::Bodies { request, bodies } => codec::encode(&(request, bodies)),
-            Message::Find { request, locator } => codec::encode(&(request, locator)),
-            Message::Intersect { request, point } => codec::encode(&(request, point)),
-            Message::WantHeaders { request, above } => codec::encode(&(request, above)),
-            Message::WantAncestors { request, of } => codec::encode(&(request, of)),
-            Message::Headers { request, headers } => codec::encode(&(request, headers)),
-            Message::Gone { request } => codec::encode(request),
-            Message::Bye(reason) => codec::encode(reason),
-            Message::Proposal(proposal) => codec::encode(proposal),
-            Message::Vote(vote) => codec::encode(vote),
+        // The length in the head is filled in afterwards.
+        let head = [self.kind(), 0, 0, 0, 0];
+        let mut frame = match self {
+            Message::Hello(hello) => codec::encode_after(&head, hello),
+            Message::Ping { nonce } => codec::encode_after(&head, nonce),
+            Message::Pong { nonce, clock } => codec::encode_after(&head, &(nonce, clock)),
+            Message::Tip(tip) => codec::encode_after(&head, tip),
+            Message::Have(ids) | Message::Want(ids) => codec::encode_after(&head, ids),
+            Message::Messages(list) => codec::encode_after(&head, list),
+            Message::NewBlock { header, ids } => codec::encode_after(&head, &(header, ids)),
+            Message::WantBodies { request, points } => {
+                codec::encode_after(&head, &(request, points))
+            }
+            Message::Bodies { request, bodies } => codec::encode_after(&head, &(request, bodies)),
+            Message::Find { request, locator } => codec::encode_after(&head, &(request, locator)),
+            Message::Intersect { request, point } => codec::encode_after(&head, &(request, point)),
+            Message::WantHeaders { request, above } => {
+                codec::encode_after(&head, &(request, above))
+            }
+            Message::WantAncestors { request, of } => codec::encode_after(&head, &(request, of)),
+            Message::Headers { request, headers } => {
+                codec::encode_after(&head, &(request, headers))
+            }
+            Message::Gone { request } => codec::encode_after(&head, request),
+            Message::Bye(reason) => codec::encode_after(&head, reason),
+            Message::Proposal(proposal) => codec::encode_after(&head, proposal),
+            Message::Vote(vote) => codec::encode_after(&head, vote),
             Message::WantVotes { index, view, prepares, commits } => {
-                codec::encode(&(index, view, prepares, commits))
+                codec::encode_after(&head, &(index, view, prepares, commits))
             }
-            Message::Votes(votes) => codec::encode(votes),
-            Message::Prepared(quorum) => codec::encode(quorum),
-            Message::WantSeals { request, after } => codec::encode(&(request, after)),
-            Message::Seals { request, seals } => codec::encode(&(request, seals)),
-            Message::WantState { request, index, part } => codec::encode(&(request, index, part)),
+            Message::Votes(votes) => codec::encode_after(&head, votes),
+            Message::Prepared(quorum) => codec::encode_after(&head, quorum),
+            Message::WantSeals { request, after } => codec::encode_after(&head, &(request, after)),
+            Message::Seals { request, seals } => codec::encode_after(&head, &(request, seals)),
+            Message::WantState { request, index, part } => {
+                codec::encode_after(&head, &(request, index, part))
+            }
             Message::State { request, bytes_total, bytes } => {
-                codec::encode(&(request, bytes_total, bytes))
+                codec::encode_after(&head, &(request, bytes_total, bytes))
             }
-            Message::Addresses(message) => codec::encode(message),
-            Message::Join(request) => codec::encode(request),
-            Message::Joined { verdict, definition } => codec::encode(&(verdict, definition)),
-            Message::Watch(message) => codec::encode(message),
-            Message::Test(message) => codec::encode(message),
+            Message::Addresses(message) => codec::encode_after(&head, message),
+            Message::Join(request) => codec::encode_after(&head, request),
+            Message::Joined { verdict, definition } => {
+                codec::encode_after(&head, &(verdict, definition))
+            }
+            Message::Watch(message) => codec::encode_after(&head, message),
+            Message::Test(message) => codec::encode_after(&head, message),
         };
-        let mut frame = Vec::with_capacity(FRAME_HEAD + body.len());
-        frame.push(self.kind());
-        let length = u32::try_from(body.len()).expect("limits are far below 4 GiB");
-        frame.extend_from_slice(&length.to_be_bytes());
-        frame.extend_from_slice(&body);
+        let length = u32::try_from(frame.len() - FRAME_HEAD).expect("limits are far below 4 GiB");
+        frame[1..FRAME_HEAD].copy_from_slice(&length.to_be_bytes());
         frame
     }
 
