@@ -104,7 +104,7 @@ pub fn endpoint(number: u8) -> Endpoint {
 
 /// The main network with these founders and any clock; each edit replaces a text that must be there.
 pub fn network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
-    let mut text = include_str!("../../config/main.toml").to_owned();
+    let mut text = include_str!("../networks/main.toml").to_owned();
     let usual = [
         ("source = \"ledger\"", "source = \"members\""),
         ("\"synchronised\"", "\"local\""),

@@ -153,12 +153,12 @@ pub struct LedgerRules {
 impl Network {
     /// The main network, compiled in.
     pub fn main() -> Network {
-        Network::parse(include_str!("../../../config/main.toml")).expect("a test parses the file")
+        Network::parse(include_str!("../../networks/main.toml")).expect("a test parses the file")
     }
 
     /// The test network, compiled in.
     pub fn test() -> Network {
-        Network::parse(include_str!("../../../config/test.toml")).expect("a test parses the file")
+        Network::parse(include_str!("../../networks/test.toml")).expect("a test parses the file")
     }
 
     /// A network from the text of its file.

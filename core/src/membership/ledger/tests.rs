@@ -14,7 +14,7 @@ const BLOCK_MS: u64 = 600_000;
 
 /// The main network with depth 2, step 3 and `CONTROLLER`.
 fn network() -> Rc<Network> {
-    let file = include_str!("../../../../config/main.toml");
+    let file = include_str!("../../../networks/main.toml");
     let (head, _) = file.split_once("[ledger]").expect("it has one");
     let rules = format!("depth = 2\nstep = 3\nfirst_height = 1\ncontroller = \"{CONTROLLER}\"\n");
     Rc::new(Network::parse(&format!("{head}[ledger]\n{rules}")).expect("a valid file"))
