@@ -9,11 +9,14 @@ use std::ffi::OsString;
 
 use argh::{ArgsInfo, EarlyExit, FromArgs};
 
+use command_line::CommandLine;
 pub use exit::Exit;
 use failure::{Failure, Outcome};
+use maintain::migrate::way_on;
 use text::output::{Output, note};
 
 mod chain;
+mod command_line;
 mod exit;
 mod failure;
 mod health;
@@ -98,15 +101,22 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
     };
     let mut words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     // What everybody tries first.
-    match words.first_mut() {
-        Some(first @ &mut ("--version" | "-V")) => *first = "version",
-        Some(first @ &mut "-h") => *first = "--help",
-        Some(_) | None => {}
+    if let Some(first @ &mut ("--version" | "-V")) = words.first_mut() {
+        *first = "version";
     }
+    let line = CommandLine::read(Arguments::get_args_info(), &words);
+    let parse = |words: &[&str]| Arguments::from_args(&["hypernode"], words);
+    // What argh takes as it is typed keeps its meaning.
+    let parsed = parse(&words).or_else(|early| match early.status {
+        Ok(()) => Err(early),
+        Err(()) => parse(&line.words()),
+    });
     let mut out = Output::stdout();
-    let (json, outcome) = match Arguments::from_args(&["hypernode"], &words) {
-        Ok(Arguments { command }) => (command.json(), command.run(&mut out)),
-        Err(early) => (words.contains(&"--json"), without_command(&early, &words, &mut out)),
+    let (json, outcome) = match parsed {
+        Ok(Arguments { command }) => {
+            (command.json(), way_on::check(&line).and_then(|()| command.run(&mut out)))
+        }
+        Err(early) => (line.has("--json"), without_command(&early, &line, &mut out)),
     };
     // What was written before a failure is data too.
     let outcome = outcome.and_then(|exit| out.flush().map(|()| exit));
@@ -114,27 +124,24 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
 }
 
 /// Help was asked for, or the arguments make no sense.
-fn without_command(early: &EarlyExit, words: &[&str], out: &mut Output) -> Outcome {
-    let text = early.output.trim_end();
+fn without_command(early: &EarlyExit, line: &CommandLine<'_>, out: &mut Output) -> Outcome {
+    let (text, command) = (early.output.trim_end(), line.command());
     if early.status.is_ok() {
+        let text = if command.is_empty() { &tools::help::text() } else { text };
         return out.line(text).map(|()| Exit::Done);
     }
-    let help = match words.first() {
-        // Those who vote write it at the end.
-        Some(&"members") if text.contains("argument: --config") => {
-            "put it before the next word: hypernode members --config FILE admit …".to_owned()
-        }
+    let help = match command.first() {
         Some(&"write") if text.contains("argument: -") => {
             "put -- before a text that begins with a dash: hypernode write -- -5.3".to_owned()
         }
-        Some(name) if is_command(name) => format!("see `hypernode {name} --help`"),
-        _ => "see `hypernode --help`".to_owned(),
+        Some(_) => format!("see `hypernode {} --help`", command.join(" ")),
+        None => "see `hypernode --help`".to_owned(),
     };
-    Err(Failure::new(Exit::Usage, "usage", complaint(text)).action(help))
-}
-
-fn is_command(name: &str) -> bool {
-    Arguments::get_args_info().commands.iter().any(|command| command.name == name)
+    let message = match command.is_empty() && line.last_argument().is_none() {
+        true => "expected a command".to_owned(),
+        false => complaint(text),
+    };
+    Err(Failure::new(Exit::Usage, "usage", message).action(help))
 }
 
 /// What argh complains about, in our words where its own go round in circles.
@@ -148,7 +155,7 @@ fn complaint(text: &str) -> String {
     let commands = text.strip_prefix("One of the following subcommands must be present:");
     let missing = commands.map(|names| {
         let names: Vec<&str> = names.split_whitespace().filter(|name| *name != "help").collect();
-        format!("a command is due: {}", names.join(", "))
+        format!("expected a command: {}", names.join(", "))
     });
     invalid.or(missing).unwrap_or_else(|| {
         let mut letters = text.chars();

@@ -1,12 +1,13 @@
 //! The commands of the group "Maintain". They look after a node's configuration, key, sign state,
 //! database and program.
 //!
-//! May import: `exit`, `failure`, `text`, `input`.
+//! May import: `exit`, `failure`, `command_line`, `text`, `input`.
 
 pub mod config;
 pub(super) mod db;
 pub(super) mod first_boot;
 pub(super) mod halt;
 pub(super) mod key;
+pub(super) mod migrate;
 pub mod sign_state;
 pub mod update;

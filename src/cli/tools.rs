@@ -4,8 +4,11 @@
 //! May import: `exit`, `failure`, `text`, `input`, `maintain`.
 
 pub(super) mod completions;
+pub(super) mod help;
 pub(super) mod man;
 pub(super) mod pow_ledger;
+#[cfg(test)]
+mod reference;
 pub(super) mod sim;
 pub(super) mod tree;
 pub(super) mod version;

@@ -38,6 +38,19 @@ impl Devnet {
         Devnet { dir, process, _folder: folder }
     }
 
+    /// Goes on with the devnet that stands in a folder.
+    pub fn kept_in(folder: tempfile::TempDir) -> Devnet {
+        let dir = folder.path().to_owned();
+        Devnet { process: devnet(&dir, &["--keep"]), dir, _folder: folder }
+    }
+
+    /// Waits until a node has a seal after genesis.
+    pub fn wait_for_seal_of(&mut self, node: usize) {
+        let has_seal =
+            |net: &Devnet| hypernode(&["seal", "1", "--config", &net.config(node)]).status;
+        self.wait("a seal", |net| has_seal(net).success().then_some(()));
+    }
+
     /// Runs another in the same directory.
     fn again(&mut self, arguments: &[&str]) {
         self.process = devnet(&self.dir, arguments);

@@ -49,11 +49,8 @@ fn bash_completes_commands_options_and_files() {
 #[test]
 fn completions_of_each_shell_have_every_command() {
     let help = good(&["--help"]);
-    let commands = help.split("Commands:").nth(1).unwrap().lines();
-    let commands: Vec<&str> = commands
-        .filter(|line| line.starts_with("  ") && !line.starts_with("   "))
-        .filter_map(|line| line.split_whitespace().next())
-        .collect();
+    let rows = help.split("\n\n").nth(1).unwrap().lines();
+    let commands: Vec<&str> = rows.map(|row| row[13..26].trim()).collect();
     assert!(commands.len() > 20 && commands.contains(&"completions"), "{commands:?}");
     let manual = good(&["man"]).replace("\\-", "-");
     for shell in ["bash", "zsh", "fish"] {
@@ -78,6 +75,8 @@ fn manual_has_everything_from_the_help() {
         "SYNOPSIS",
         "DESCRIPTION",
         "COMMANDS",
+        "GET STARTED",
+        "TOOLS",
         "CONFIGURATION",
         "FILES",
         "ENVIRONMENT",

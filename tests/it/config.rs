@@ -159,3 +159,23 @@ fn peers_may_be_a_list_and_a_switch_may_be_a_boolean() {
     let value = |key: &str| &rows.iter().find(|row| row["key"] == key).unwrap()["value"];
     assert_eq!((value("peers"), value("port_mapping")), (&json!("anna:1, ben:2"), &json!("off")));
 }
+
+#[test]
+fn configuration_is_found_wherever_it_is_named_and_in_the_present_directory() {
+    let folder = tempfile::tempdir().unwrap();
+    fs::write(folder.path().join("hypernode.toml"), "api_socket = \"here.sock\"\n").unwrap();
+    fs::write(folder.path().join("other.toml"), "api_socket = \"other.sock\"\n").unwrap();
+    let is_installed = std::path::Path::new(hypernode::cli::input::config::FILE).exists();
+    for (line, socket) in [
+        ("members admit ben --config other.toml --json", "other.sock"),
+        ("--json --config=other.toml members admit ben", "other.sock"),
+        ("halt --api named.sock --json show", "named.sock"),
+        // An installed node comes first, and says nothing about this test.
+        ("--json peers", if is_installed { "" } else { "here.sock" }),
+    ] {
+        let words: Vec<&str> = line.split(' ').collect();
+        let said = stdout(&command(&words).current_dir(&folder).output().unwrap());
+        assert!(json(&said).to_string().contains(socket), "{line}: {said}");
+    }
+    assert!(bad(2, &["--config", "x", "version"]).contains("unrecognized argument: --config"));
+}

@@ -23,10 +23,13 @@ use raw::{Key, Raw, Source};
 
 pub(in crate::cli) mod fault;
 mod key;
+mod location;
 pub mod raw;
 
 /// The configuration file of an installed node.
 pub const FILE: &str = "/etc/hypernode/hypernode.toml";
+/// Its name in the directory of any other node.
+pub(crate) const NAME: &str = "hypernode.toml";
 /// The Unix socket of an installed node.
 pub const API_SOCKET: &str = "/run/hypernode/api.sock";
 /// The key of an installed node.
@@ -97,7 +100,7 @@ impl Config {
 }
 
 /// The texts that `--config` and the environment give. Without `--config` the file of an installed node counts, if there
-/// is one.
+/// is one, and otherwise that in the present directory.
 #[derive(Debug)]
 pub struct Layers {
     pub raw: Raw,
@@ -119,12 +122,8 @@ impl Layers {
 
     /// The same, with what is right in a file that is wrong elsewhere.
     pub(in crate::cli) fn read_leniently(file: Option<&Path>) -> Result<Layers, Failure> {
-        let default = Path::new(FILE);
-        // One that this user may not even look for is there: reading it says so.
-        let is_there = default.try_exists().unwrap_or(true);
-        // Whoever has made a node with --dir may name that directory.
-        let in_folder = file.filter(|path| path.is_dir()).map(|path| path.join("hypernode.toml"));
-        let file = in_folder.as_deref().or(file).or(is_there.then_some(default));
+        let file = location::choose(file, Path::new(FILE), Path::new(NAME));
+        let file = file.as_deref();
         let mut raw = match file {
             Some(file) => Raw::read(file)?,
             None => Raw::default(),
@@ -160,6 +159,11 @@ impl Layers {
         self.path(Key::DataDir)
     }
 
+    /// The sign state.
+    pub(crate) fn sign_dir(&self) -> PathBuf {
+        self.path(Key::SignDir)
+    }
+
     /// Where the node answers commands.
     pub fn api_socket(&self) -> Result<PathBuf, Failure> {
         let path = self.path(Key::ApiSocket);
@@ -190,7 +194,7 @@ impl Layers {
             contact: self.value(Key::Contact, contact)?,
             is_metered: self.value(Key::Line, is_metered)?,
             data_dir: self.data_dir(),
-            sign_dir: self.path(Key::SignDir),
+            sign_dir: self.sign_dir(),
             api_socket: self.api_socket()?,
             ledger: self.ledger(),
             bounds,

@@ -37,7 +37,7 @@ pub enum Action {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "show")]
 pub struct Show {
-    /// configuration; /etc/hypernode/hypernode.toml otherwise
+    /// configuration; otherwise the installed one, or hypernode.toml in this directory
     #[argh(option)]
     pub config: Option<PathBuf>,
 
@@ -51,7 +51,7 @@ pub struct Show {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "check")]
 pub struct Check {
-    /// configuration; /etc/hypernode/hypernode.toml otherwise
+    /// configuration; otherwise the installed one, or hypernode.toml in this directory
     #[argh(option)]
     pub config: Option<PathBuf>,
 

@@ -7,6 +7,7 @@ use hypernode_core::contract::tables;
 use hypernode_core::types::hash::Hash;
 use serde::Serialize;
 
+use super::migrate::Migrate;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::config::Layers;
@@ -17,7 +18,7 @@ use crate::cli::text::table::Table;
 use crate::shell::disk::store::{Depth, Flaws, Inspection, StoreError, inspect};
 use crate::shell::driver::RunError;
 
-/// Show what is in the database of a stopped node, or check it.
+/// Show what is in the database of a stopped node, check it, or migrate it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "db")]
 pub struct Db {
@@ -31,6 +32,7 @@ pub struct Db {
 pub enum Action {
     Stat(Stat),
     Check(Check),
+    Migrate(Migrate),
 }
 
 /// Show tables with entries and bytes, the size of the database, height and sealed height. The node is stopped; ask a
@@ -124,12 +126,14 @@ impl Db {
     pub fn json(&self) -> bool {
         match &self.action {
             Action::Stat(Stat { json, .. }) | Action::Check(Check { json, .. }) => *json,
+            Action::Migrate(migrate) => migrate.json,
         }
     }
 
     /// Does it.
     pub fn run(self, out: &mut Output) -> Outcome {
         match self.action {
+            Action::Migrate(migrate) => migrate.run(out),
             Action::Stat(Stat { config, data_dir, json }) => {
                 let subject = Subject::look(config, data_dir, Depth::Pages)?;
                 let report = subject.report();

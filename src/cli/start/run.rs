@@ -17,7 +17,7 @@ use crate::shell::telemetry::logging;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "run")]
 pub struct Run {
-    /// configuration; /etc/hypernode/hypernode.toml otherwise
+    /// configuration; otherwise the installed one, or hypernode.toml in this directory
     #[argh(option)]
     pub config: Option<PathBuf>,
 

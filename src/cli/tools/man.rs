@@ -2,10 +2,11 @@
 
 use argh::{ArgsInfo, FromArgs};
 
+use super::help::{self, GROUPS};
 use super::tree::{self, Entry};
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::config::{self};
+use crate::cli::input::config;
 use crate::cli::maintain::config::EXAMPLE;
 use crate::cli::text::output::Output;
 use roff::Page;
@@ -71,9 +72,15 @@ fn whole(entries: &[Entry]) -> String {
          line, errors too: an object `error` with `code`, `message` and `action`. Names are in snake_case, unknown is \
          null. Durations read `500ms`, `2s`, `3m`, `1h`.",
     );
+    page.paragraph(
+        "`--config`, `--api` and `--json` may stand anywhere. Without `--config` a command reads the installed \
+         configuration, or else `hypernode.toml` in the present directory.",
+    );
     page.section("COMMANDS");
-    for entry in commands {
-        describe(&mut page, entry);
+    page.verbatim(&help::overview());
+    for group in &GROUPS {
+        page.section(&group.title.to_uppercase());
+        tree::of_group(commands, group).into_iter().for_each(|entry| describe(&mut page, entry));
     }
     page.section("CONFIGURATION");
     page.paragraph("Every key, with what is built in:");

@@ -1,7 +1,8 @@
-//! All commands in the order of the help: what the man page and the completions of shells are made of.
+//! All commands with their options: what the man page and the completions of shells are made of.
 
 use argh::{ArgsInfo, CommandInfoWithArgs, FlagInfo, FlagInfoKind, Optionality};
 
+use super::help::Group;
 use crate::cli::Arguments;
 
 /// A command and the words that lead to it.
@@ -29,6 +30,12 @@ pub fn entries() -> Vec<Entry> {
     let mut found = Vec::new();
     collect(Vec::new(), Arguments::get_args_info(), &mut found);
     found
+}
+
+/// The commands of a group in the order of the help, each before those below it.
+pub fn of_group<'a>(entries: &'a [Entry], group: &Group) -> Vec<&'a Entry> {
+    let of = |name| entries.iter().filter(move |entry| entry.words.first() == Some(name));
+    group.commands.iter().flat_map(|(name, _)| of(name)).collect()
 }
 
 fn collect(words: Vec<&'static str>, info: CommandInfoWithArgs, found: &mut Vec<Entry>) {

@@ -37,6 +37,7 @@ mod inspect;
 mod layout;
 mod make;
 mod pages;
+pub(crate) mod raw;
 mod reader;
 mod review;
 mod value;

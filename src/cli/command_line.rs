@@ -1,0 +1,159 @@
+//! A command line, read as far as is needed to accept it in the order in which people type it.
+//!
+//! argh takes an option only between the command that declares it and the next command word. But
+//! `--config`, `--api` and `--json` mean the same everywhere, so they are moved to that place.
+//!
+//! May import: nothing else of the commands.
+
+use argh::{CommandInfoWithArgs, FlagInfoKind};
+
+/// The options that may stand anywhere, and whether each takes a value.
+const MOVABLE: [(&str, bool); 3] = [("--config", true), ("--api", true), ("--json", false)];
+
+/// The words of a command line, by the command that they belong to.
+pub struct CommandLine<'a> {
+    /// The program itself, and each command word after it.
+    levels: Vec<Level<'a>>,
+}
+
+struct Level<'a> {
+    name: Option<&'a str>,
+    info: CommandInfoWithArgs,
+    options: Vec<(&'a str, Option<&'a str>)>,
+    /// The other words. A `--` is among them, so they come after the options.
+    rest: Vec<&'a str>,
+}
+
+impl<'a> CommandLine<'a> {
+    /// Never fails: what makes no sense is kept, for argh to complain about.
+    pub fn read(program: CommandInfoWithArgs, words: &[&'a str]) -> CommandLine<'a> {
+        let mut levels = Vec::new();
+        let mut level = Level::new(None, program);
+        let mut movable = Vec::new();
+        let mut words = words.iter().copied();
+        while let Some(word) = words.next() {
+            let (name, joined) = word.split_once('=').map_or((word, None), |(a, b)| (a, Some(b)));
+            let is_movable = MOVABLE.iter().any(|(it, _)| *it == name);
+            let option = match (level.takes_value(name), joined) {
+                (Some(true), _) => joined.or_else(|| words.next()).map(|it| (name, Some(it))),
+                (Some(false), None) => Some((name, None)),
+                (Some(false), Some(_)) | (None, _) => None,
+            };
+            if let Some(option) = option {
+                if is_movable { &mut movable } else { &mut level.options }.push(option);
+            } else if let Some(below) = level.info.commands.iter().find(|it| it.name == word) {
+                let below = Level::new(Some(word), below.command.clone());
+                levels.push(std::mem::replace(&mut level, below));
+            } else if word == "--" {
+                level.rest.push(word);
+                level.rest.extend(&mut words);
+            } else {
+                level.rest.push(if word == "-h" { "--help" } else { word });
+            }
+        }
+        levels.push(level);
+        for option in movable {
+            let owner = levels.iter().rposition(|level| level.declares(option.0));
+            let at = owner.unwrap_or(levels.len() - 1);
+            levels[at].options.push(option);
+        }
+        CommandLine { levels }
+    }
+
+    /// The words in the order in which argh takes them.
+    pub fn words(&self) -> Vec<&'a str> {
+        let mut words = Vec::new();
+        for level in &self.levels {
+            words.extend(level.name);
+            // argh refuses options after a request for help.
+            if !level.rest.first().is_some_and(|it| matches!(*it, "--help" | "help")) {
+                let options = level.options.iter();
+                words.extend(options.flat_map(|(name, value)| [Some(*name), *value]).flatten());
+            }
+            words.extend(&level.rest);
+        }
+        words
+    }
+
+    /// The command words, such as `["db", "stat"]`.
+    pub fn command(&self) -> Vec<&'a str> {
+        self.levels.iter().filter_map(|level| level.name).collect()
+    }
+
+    /// Whether the command has this option, given or not.
+    pub fn declares(&self, option: &str) -> bool {
+        self.levels.iter().any(|level| level.declares(option))
+    }
+
+    /// Whether this option is given.
+    pub fn has(&self, option: &str) -> bool {
+        self.levels.iter().flat_map(|level| &level.options).any(|(name, _)| *name == option)
+    }
+
+    /// The value that is given for an option.
+    pub fn value(&self, option: &str) -> Option<&'a str> {
+        let mut options = self.levels.iter().flat_map(|level| &level.options);
+        options.find(|(name, _)| *name == option).and_then(|(_, value)| *value)
+    }
+
+    /// The last word that is neither command nor option.
+    pub fn last_argument(&self) -> Option<&'a str> {
+        self.levels.last()?.rest.last().copied()
+    }
+}
+
+impl<'a> Level<'a> {
+    fn new(name: Option<&'a str>, info: CommandInfoWithArgs) -> Level<'a> {
+        Level { name, info, options: Vec::new(), rest: Vec::new() }
+    }
+
+    fn declares(&self, option: &str) -> bool {
+        self.info.flags.iter().any(|flag| flag.long == option)
+    }
+
+    /// Nothing if the word is no option here.
+    fn takes_value(&self, word: &str) -> Option<bool> {
+        let own = self.info.flags.iter().find(|flag| flag.long == word && word != "--help");
+        let movable = MOVABLE.iter().find(|(name, _)| *name == word).map(|(_, takes)| *takes);
+        own.map(|flag| matches!(flag.kind, FlagInfoKind::Option { .. })).or(movable)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use argh::ArgsInfo;
+
+    use super::*;
+    use crate::cli::Arguments;
+
+    fn arranged(line: &str) -> String {
+        let words: Vec<&str> = line.split(' ').collect();
+        CommandLine::read(Arguments::get_args_info(), &words).words().join(" ")
+    }
+
+    #[test]
+    fn common_options_go_to_the_command_that_declares_them() {
+        for (typed, expected) in [
+            ("members admit ben --config X --no", "members --config X admit --no ben"),
+            ("db --config X stat", "db stat --config X"),
+            ("--json --api=a=b status", "status --json --api a=b"),
+            ("--config db db check", "db check --config db"),
+            ("--config X status -h", "status --help"),
+        ] {
+            assert_eq!(arranged(typed), expected);
+        }
+    }
+
+    #[test]
+    fn values_and_texts_that_look_like_options_stay_where_they_are() {
+        for line in [
+            "write --topic --json text",
+            "write -- --config X -h",
+            "members parameter dial_count=5",
+            "status --json=yes",
+            "db stat --config",
+        ] {
+            assert_eq!(arranged(line), line);
+        }
+    }
+}

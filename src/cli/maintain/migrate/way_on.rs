@@ -1,0 +1,77 @@
+//! Leads every other command to `db migrate`, before it takes old files for wrong or damaged ones.
+
+use std::path::{Path, PathBuf};
+
+use super::{chain, network, network_file, sign_state};
+use crate::cli::command_line::CommandLine;
+use crate::cli::exit::Exit;
+use crate::cli::failure::Failure;
+use crate::cli::input::config::{Layers, NAME};
+use crate::cli::text::output::note;
+
+/// Fails if the command would use files of the early version.
+pub fn check(line: &CommandLine<'_>) -> Result<(), Failure> {
+    let command = line.command();
+    // The `--config` of `update` is another file.
+    if matches!(command[..], ["db", "migrate"] | ["update", ..]) {
+        return Ok(());
+    }
+    let Some((old, config)) = find(line) else { return Ok(()) };
+    let message = format!("{} is from the early version with database format 1", old.display());
+    let config = config.map_or("FILE".to_owned(), |path| quoted(&path.to_string_lossy()));
+    let action = format!("stop the node, and run `hypernode db migrate --config {config}`");
+    // For `check`, 2 says that something is critical.
+    let exit = if command == ["check"] { Exit::Usage } else { Exit::Configuration };
+    let failure = Failure::new(exit, "old_format", message).action(action);
+    // These read nothing that has changed, and help to find out what is where.
+    if matches!(command[..], ["key", ..] | ["config", "show"]) {
+        note(failure.line());
+        return Ok(());
+    }
+    Err(failure)
+}
+
+/// An old file or directory that the command line names, and the configuration that belongs to it.
+fn find(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathBuf>)> {
+    let path = |option: &str| line.value(option).map(PathBuf::from);
+    if let Some(dir) = path("--data-dir") {
+        return chain::is_old(&dir).then_some((dir, None));
+    }
+    let is_checked = line.command() == ["network", "check"];
+    let checked = line.last_argument().filter(|_| is_checked).map(PathBuf::from);
+    if let Some(file) = path("--network").or(checked) {
+        let is_built_in = ["main", "test"].map(Path::new).contains(&file.as_path());
+        return (!is_built_in && network::is_old(&file)).then_some((file, None));
+    }
+    if line.command() == ["devnet"] && line.has("--keep") {
+        let dir = path("--dir").unwrap_or_else(|| "devnet".into());
+        let configs = (1..).map(|number| dir.join(format!("node-{number}")).join(NAME));
+        return configs.take_while(|it| it.is_file()).find_map(|it| of_node(Some(&it)));
+    }
+    // A node that has a directory of its own keeps its socket beside its configuration.
+    let beside_socket = path("--api").map(|socket| socket.with_file_name(NAME));
+    let config = path("--config").or(beside_socket);
+    // What comes through a pipe can be read only once.
+    let is_plain = config.as_ref().is_none_or(|path| path.is_file() || path.is_dir());
+    (line.declares("--config") && is_plain).then(|| of_node(config.as_deref())).flatten()
+}
+
+fn of_node(config: Option<&Path>) -> Option<(PathBuf, Option<PathBuf>)> {
+    let layers = Layers::read(config).ok()?;
+    let (sign_dir, data_dir) = (layers.sign_dir(), layers.data_dir());
+    // The sign state is migrated last, so the database needs a look only where there is none.
+    let has_old_chain = || !sign_state::is_there(&sign_dir) && chain::is_old(&data_dir);
+    let old = network_file(&layers)
+        .filter(|file| network::is_old(file))
+        .or_else(|| sign_state::is_old(&sign_dir).then(|| sign_dir.clone()))
+        .or_else(|| has_old_chain().then(|| data_dir.clone()))?;
+    Some((old, layers.raw.files().first().cloned()))
+}
+
+/// A path as one word for a shell.
+fn quoted(path: &str) -> String {
+    match path.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
+        true => path.to_owned(),
+        false => format!("'{}'", path.replace('\'', r"'\''")),
+    }
+}

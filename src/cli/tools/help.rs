@@ -1,0 +1,136 @@
+//! The commands in their groups: what `--help`, the man page and the reference list, in this order.
+
+use std::fmt::Write;
+
+/// Commands that serve one purpose.
+pub struct Group {
+    pub title: &'static str,
+    /// Each with a few words: a row of the help has room for 46 letters.
+    pub commands: &'static [(&'static str, &'static str)],
+}
+
+pub const GROUPS: [Group; 7] = [
+    Group {
+        title: "Get started",
+        commands: &[
+            ("devnet", "run a private network on this machine"),
+            ("network", "start a network, show one, or check its file"),
+            ("invite", "print an invitation for a friend"),
+            ("join", "join a network with an invitation"),
+            ("init", "make a node for a network file"),
+            ("run", "run the node"),
+        ],
+    },
+    Group {
+        title: "Health",
+        commands: &[
+            ("status", "show how the node is"),
+            ("check", "check key, disk, clock, port and more"),
+            ("duties", "show the node's slots: next, forged, missed"),
+            ("peers", "list the node's connections"),
+            ("watch", "tell the owner when something is wrong"),
+        ],
+    },
+    Group {
+        title: "Members",
+        commands: &[
+            ("members", "list the members, or vote to change them"),
+            ("rewards", "share a sum among the members"),
+            ("registry", "show who is registered in a PoW ledger"),
+        ],
+    },
+    Group {
+        title: "Records",
+        commands: &[
+            ("write", "write a text that nobody can change"),
+            ("read", "show what members have written"),
+            ("stamp", "make a proof that a file exists now"),
+            ("verify", "check such a proof, without a node"),
+        ],
+    },
+    Group {
+        title: "Chain",
+        commands: &[
+            ("round", "show a round with its jurors and blocks"),
+            ("seal", "show a seal and who signed it"),
+            ("block", "show a block"),
+            ("blocks", "list blocks with what they hold"),
+            ("headers", "list the headers of blocks"),
+            ("heights", "compare the node's tip with its peers'"),
+            ("tx", "show a message by its id"),
+            ("mempool", "list the messages that wait for a block"),
+            ("address", "show, compute or check an address"),
+            ("follow", "print each new block as a line of JSON"),
+            ("clock", "print the round and slot of a time"),
+            ("ping", "ask any node who it is, and for its clock"),
+        ],
+    },
+    Group {
+        title: "Maintain",
+        commands: &[
+            ("config", "show or check the configuration"),
+            ("key", "make, show, export or import the key"),
+            ("sign-state", "show, move or repair what the key has signed"),
+            ("db", "show, check or migrate the database"),
+            ("halt", "show why the node has halted, or let it go on"),
+            ("update", "get newer versions of this program"),
+            ("first-boot", "set a board up from the file on its card"),
+        ],
+    },
+    Group {
+        title: "Tools",
+        commands: &[
+            ("sim", "simulate a network with faults"),
+            ("pow-ledger", "write a PoW ledger for a private network"),
+            ("man", "print the man page"),
+            ("completions", "print completions for bash, zsh or fish"),
+            ("version", "show the version of this program"),
+        ],
+    },
+];
+
+/// A row for each command, with the title of its group before the first.
+pub fn overview() -> String {
+    let mut text = String::new();
+    for group in GROUPS {
+        let mut title = group.title;
+        for (name, summary) in group.commands {
+            writeln!(text, "{title:13}{name:13}{summary}").expect("a string takes all text");
+            title = "";
+        }
+    }
+    text
+}
+
+/// What `hypernode --help` prints.
+pub fn text() -> String {
+    format!(
+        "Usage: hypernode <command> [<args>] [--config FILE | --api SOCKET] [--json]\n\
+         A proof-of-stake masternode for small boards. To try it: hypernode devnet\n\n\
+         {}\n\
+         More about a command: hypernode <command> --help",
+        overview()
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::cli::tools::tree;
+
+    #[test]
+    fn each_command_is_in_one_group() {
+        let listed = GROUPS.iter().flat_map(|group| group.commands).map(|(name, _)| *name);
+        let (mut listed, mut all) = (listed.collect::<Vec<_>>(), tree::entries()[0].commands());
+        listed.sort_unstable();
+        all.sort_unstable();
+        assert_eq!(listed, all);
+    }
+
+    #[test]
+    fn help_fits_two_screens_and_its_rows_fit_a_man_page() {
+        assert!(text().lines().count() <= 2 * 24, "{}", text());
+        assert!(text().lines().all(|line| line.len() <= 80));
+        assert!(overview().lines().all(|line| line.len() <= 72));
+    }
+}
