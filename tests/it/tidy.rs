@@ -8,7 +8,7 @@ mod core_word;
 mod document;
 mod import;
 mod layer;
-mod source;
+pub mod source;
 
 use std::collections::BTreeSet;
 

@@ -70,7 +70,7 @@ fn allowed(file: &Source, house: &str) -> Option<BTreeSet<String>> {
 }
 
 /// The paths that are kept for programs written against a release are hidden from rustdoc. Only
-/// the tests of that promise use them.
+/// `tests/released` uses them.
 pub fn old_paths(files: &[Source]) -> Vec<String> {
     let mut hidden = Vec::new();
     for file in files {
@@ -85,7 +85,7 @@ pub fn old_paths(files: &[Source]) -> Vec<String> {
         }
     }
     let mut complaints = Vec::new();
-    for file in files.iter().filter(|file| !file.path.starts_with("tests/released/")) {
+    for file in files {
         for import in imports(file) {
             if hidden.iter().any(|old| is_in(&import.path, old)) {
                 let (path, line, old) = (&file.path, import.line, import.path);
@@ -124,5 +124,4 @@ fn use_of_an_old_path_is_reported() {
     };
     assert_eq!(run("src/shell/engine.rs", "use super::{disk::store, mount, old::x};"), 2);
     assert_eq!(run("tests/it/x.rs", "use hypernode::shell::store::Store;"), 1);
-    assert_eq!(run("tests/released/x.rs", "use hypernode::shell::store::Store;"), 0);
 }

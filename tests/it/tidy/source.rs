@@ -55,7 +55,14 @@ impl Source {
 
 /// All files, in the order of their paths.
 pub fn repository() -> Vec<Source> {
-    let root = Path::new(env!("CARGO_MANIFEST_DIR"));
+    let mut files = repository_at(Path::new(env!("CARGO_MANIFEST_DIR")));
+    // What releases have written stays as it is.
+    files.retain(|file| !file.path.starts_with("tests/released/"));
+    files
+}
+
+/// The same of any checkout.
+pub fn repository_at(root: &Path) -> Vec<Source> {
     let mut files = Vec::new();
     for name in ROOTS {
         collect(root, name, &mut files);

@@ -1,0 +1,63 @@
+//! The promise to users of release 0.1.0: what they have stored opens whole, and what they have
+//! written against it keeps working. `tests/released/README.md` says how its files were made, and
+//! `tests/system/upgrade` runs the released program itself.
+
+#![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
+
+#[cfg(target_pointer_width = "64")]
+mod answers;
+mod json_keys;
+mod usage;
+
+#[rustfmt::skip]
+#[path = "../released/0.1.0/generic_methods.rs"]
+mod generic_methods;
+#[rustfmt::skip]
+#[path = "../released/one_node.rs"]
+mod one_node;
+#[rustfmt::skip]
+#[path = "../released/0.1.0/paths.rs"]
+mod paths;
+
+use std::fs;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use crate::test_node::copy;
+
+/// A file or directory below `tests/released`.
+pub fn kept(name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/released").join(name)
+}
+
+/// A copy of such a directory to work in. git does not keep the mode that keys must have.
+pub fn copy_of(name: &str, nodes: &[&str]) -> tempfile::TempDir {
+    let folder = tempfile::tempdir().unwrap();
+    copy(&kept(name), folder.path());
+    for node in nodes {
+        let key = folder.path().join(node).join("key.pem");
+        fs::set_permissions(key, fs::Permissions::from_mode(0o600)).unwrap();
+    }
+    folder
+}
+
+/// The checkout of the release, if its lists are to be written.
+#[allow(clippy::disallowed_methods, reason = "the environment says whether to write")]
+fn release() -> Option<PathBuf> {
+    std::env::var_os("RELEASED").map(PathBuf::from)
+}
+
+/// The program under test, or that of the release if its lists are to be written.
+fn program() -> PathBuf {
+    let of_release = release().map(|checkout| checkout.join("target/release/hypernode"));
+    of_release.unwrap_or_else(|| env!("CARGO_BIN_EXE_hypernode").into())
+}
+
+/// The lines that the release has given, where today's code gives `found`.
+fn listed(name: &str, found: &[String]) -> Vec<String> {
+    let path = kept("0.1.0").join(name);
+    if release().is_some() {
+        fs::write(&path, found.join("\n") + "\n").unwrap();
+    }
+    fs::read_to_string(path).unwrap().lines().map(str::to_owned).collect()
+}
