@@ -1,0 +1,47 @@
+# Sourced by .ci/run and .ci/full: how steps are announced, and run side by side.
+# shellcheck shell=bash
+set -euo pipefail
+cd "$(dirname "${BASH_SOURCE[0]}")/.."
+
+# CI works in a new clone. With a target directory that outlives it, dependencies are built only once.
+if [ -n "${CI:-}" ] && [ ! -e target ]; then
+    kept=${XDG_CACHE_HOME:-$HOME/.cache}/hypernode/target
+    mkdir -p "$kept"
+    ln -s "$kept" target
+fi
+
+step() { printf '\n== %s (after %d s)\n' "$*" "$SECONDS"; }
+
+# Installs Debian's packages for the commands that are missing. Scripts that run side by side could not share apt.
+install_missing() {
+    local name missing=()
+    for name in "$@"; do type "$name" >/dev/null 2>&1 || missing+=("$name"); done
+    if [ ${#missing[@]} -gt 0 ] && [ "$(id -u)" = 0 ]; then
+        apt-get -q update >/dev/null
+        apt-get -q -y install --no-install-recommends "${missing[@]}" >/dev/null
+    fi
+}
+
+# Runs each argument as a line of shell, all at once, and then shows what each has said. Fails if one has failed.
+side_by_side() {
+    local logs at failed=0 jobs=() lines=("$@")
+    logs=$(mktemp -d)
+    for at in "${!lines[@]}"; do
+        timeout 30m bash -ec "${lines[at]}"$'\necho "took $SECONDS s"' >"$logs/$at" 2>&1 &
+        jobs+=($!)
+    done
+    for at in "${!lines[@]}"; do
+        wait "${jobs[at]}" || { failed=1; echo "FAILED: ${lines[at]}" >>"$logs/$at"; }
+        printf -- '-- %s\n' "${lines[at]}"
+        cat "$logs/$at"
+    done
+    rm -r "$logs"
+    return "$failed"
+}
+
+# Builds what the scripts run, and names it.
+build_for_scripts() {
+    cargo build --locked --release
+    [ -x target/debug/examples/strangers ] || cargo build --locked --example strangers
+    export HYPERNODE=target/release/hypernode STRANGERS=target/debug/examples/strangers
+}
