@@ -2,7 +2,7 @@
 //!
 //! A ledger of a million rows is made, then read from nothing as a node does it, in a process of its own each time so that
 //! making it does not count; beside it the `sqlite3` command sums up the same file. Both take turns, medians count, and
-//! nothing is asserted: read the ratios, and keep them in `docs/benchmarks.md`.
+//! nothing is asserted: read the ratios, and keep them in `docs/performance.md`.
 
 #![allow(clippy::print_stdout, reason = "a table on the terminal is what this is for")]
 #![allow(clippy::disallowed_methods, reason = "it takes times and its arguments")]

@@ -1,5 +1,5 @@
 //! The core on its disk: gives it events, writes what it asks for, and opens it again after a failure. In which order, and when,
-//! the [`Supervisor`] says (`docs/architecture.md`, the contract, 1, 2 and 8).
+//! the [`Supervisor`] says (`docs/internals/architecture.md`, the contract, 1, 2 and 8).
 //!
 //! Nothing leaves the process here: what is for others comes back as [`Outward`], after all that had to be on disk before it
 //! is. No clock is read.

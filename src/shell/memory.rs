@@ -1,4 +1,4 @@
-//! Memory classes: how much a node may hold on the machine it runs on (ADR 15).
+//! Memory classes: how much a node may hold on the machine it runs on (`docs/internals/architecture.md`).
 //!
 //! Everything whose size others decide has a bound; here they are chosen by the machine, and added up.
 //!

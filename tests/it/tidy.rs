@@ -1,4 +1,4 @@
-//! The rules of the house that no compiler knows (`docs/architecture.md`): layers, sizes, names, heads of files,
+//! The rules of the house that no compiler knows (`docs/internals/architecture.md`): layers, sizes, names, heads of files,
 //! exhaustive matches, and that the documents keep up with the code. Each rule is shown to fail on a bad sample.
 
 mod circle;
@@ -18,7 +18,7 @@ use source::{Source, repository};
 
 type Rule = fn(&[Source]) -> Vec<String>;
 
-const RULES: [(&str, Rule); 15] = [
+const RULES: [(&str, Rule); 17] = [
     ("circles", circle::circles),
     ("layers", layer::layers),
     ("old_paths", layer::old_paths),
@@ -33,6 +33,8 @@ const RULES: [(&str, Rule); 15] = [
     ("dependencies", document::dependencies),
     ("sections", document::sections),
     ("links", document::links),
+    ("cited_pages", document::cited_pages),
+    ("page_lines", document::page_lines),
     ("stops", document::stops),
 ];
 
@@ -95,11 +97,14 @@ fn samples(long: &str) -> Vec<(&str, &str, &str, &str)> {
             "links",
             "docs/x.md",
             "[a](nowhere.md)",
-            "[a](../README.md#b) [b](https://example.org) [c](#d)",
+            "[a](../README.md#limits) [b](https://example.org) [c](#its-d)\n## It's `D`",
         ),
+        ("links", "docs/x.md", "[a](../README.md#nowhere)", "[a](../README.md)"),
+        ("cited_pages", "docs/x.md", "See docs/y.md.", "See docs/x.md."),
+        ("page_lines", "docs/x.md", long, "# X"),
         (
             "stops",
-            "docs/tour.md",
+            "docs/internals/tour.md",
             "| 1 | `src/x.rs`: `gone` | Why? |",
             "| you want | `src/x.rs`: `gone` |",
         ),
@@ -131,12 +136,27 @@ fn undocumented_dependency_and_unknown_section_are_reported() {
     assert_eq!(complaints("| `a` | why |"), Vec::<String>::new());
     assert_eq!(complaints("| `b` | why |").len(), 2);
 
-    let protocol = || Source::new("docs/protocol.md", "## 1 Basics\n## 12 Sync\n");
+    let protocol = || Source::new("docs/protocol.md", "| §1 | Basics |\n| §12 | Sync |\n");
     let cited = |text: &str| {
         document::sections(&[protocol(), Source::new("core/src/types/x.rs", text)]).len()
     };
     assert_eq!(cited("//! §1, and §12.\n"), 0);
     assert_eq!(cited("//! §2, and §13.\n"), 2);
+}
+
+#[test]
+fn every_script_of_the_tests_is_run_by_ci() {
+    let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
+    let ci = [".ci/run", ".ci/full"]
+        .map(|name| std::fs::read_to_string(root.join(name)).unwrap())
+        .concat();
+    let files = repository();
+    let scripts =
+        files.iter().filter(|it| it.path.starts_with("tests/") && it.text.starts_with("#!"));
+    // That one is started by the script whose name it continues.
+    for script in scripts.filter(|script| !script.path.ends_with("-inside")) {
+        assert!(ci.contains(&script.path), "nothing runs {}", script.path);
+    }
 }
 
 #[test]

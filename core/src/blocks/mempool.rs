@@ -2,7 +2,7 @@
 //!
 //! A usual mempool drops a message when a block has taken it in. This one keeps it until no block can hold it any more, and
 //! only marks it as *in the chain*. It is still needed: peers ask for it to complete the same block, and after a
-//! reorganisation it may wait for a block again (`docs/adr/0006-mempool-of-two-rounds.md`).
+//! reorganisation it may wait for a block again (`docs/protocol/07-messages.md`).
 //!
 //! There is at most one message per key, and the first one seen stays. Number and bytes are bounded. When there is no room,
 //! messages in the chain are dropped first, because the database has them, then records, and heartbeats last. A few members that

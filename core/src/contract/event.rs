@@ -1,4 +1,4 @@
-//! The contract between the core and its driver: events go in, effects come out (`docs/architecture.md`).
+//! The contract between the core and its driver: events go in, effects come out (`docs/internals/architecture.md`).
 //!
 //! The core has no socket, file or clock. The driver tells it what has happened ([`Event`]) and then does what the core asks for
 //! ([`Effect`]). It does so for one event at a time: all effects of an event are carried out, in their order, before the next

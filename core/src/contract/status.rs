@@ -1,4 +1,4 @@
-//! The status of a node: one plain value that the CLI, the API, devnet, the metrics and the checks of the simulator all read.
+//! The status of a node: one plain value that the CLI, the API, devnet and the checks of the simulator all read.
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
@@ -345,7 +345,7 @@ pub struct ClockStatus {
     pub behind: bool,
 }
 
-/// The sign state: the last things that our key has signed, and whether we can be sure that there is nothing else (ADR 9).
+/// The sign state: the last things that our key has signed, and whether we can be sure that there is nothing else (`docs/protocol/13-storage.md`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignStatus {
     /// Whether we are sure. If not, nothing is signed.

@@ -1,7 +1,7 @@
 //! Tables of the database, what is in them, and how the core reads and writes (`docs/protocol.md` §13).
 //!
 //! Keys start with a height, a round or an index in big-endian, so that all writing is at the end of a table: a random key
-//! costs an SD card fifty times as much (ADR 3).
+//! costs an SD card fifty times as much (`docs/internals/storage.md`).
 //!
 //! The core has no database. It reads through [`Reader`], the only trait of the core, and what an event writes goes into an
 //! [`Overlay`], which shows reads the database as it will be. At the end of the event the driver writes all of it as one
@@ -45,7 +45,7 @@ pub enum Table {
     Bodies,
     /// height → [`MainRecord`], the best chain.
     Main,
-    /// round ‖ id → message that a client submitted and no block holds yet.
+    /// round ‖ id → message that a client submitted, until its round has expired.
     Pool,
     /// round ‖ slot → [`DutyRecord`], our own slots.
     Duties,

@@ -1,4 +1,4 @@
-//! What the node says about itself: its status, and lists of peers, messages and so on. Commands, API and metrics read them.
+//! What the node says about itself: its status, and lists of peers, messages and so on. Commands and API read them.
 
 use std::rc::Rc;
 

@@ -80,7 +80,7 @@ impl Electorate {
     ///
     /// Voters take turns, so that one who is away cannot hold up view after view. When all had their turn, the next *cycle*
     /// begins. In each cycle they come in the order of H("proposer", beacon ‖ index ‖ cycle ‖ address), lowest first
-    /// (`docs/adr/0028-proposers-take-turns.md`).
+    /// (`docs/protocol/10-seals.md`).
     pub fn proposer(&self, network: &Network, beacon: &Hash, index: u64, view: u32) -> Option<u16> {
         let (view, count) = (view as usize, self.voters.len());
         let cycle = (view.checked_div(count)? as u64).to_be_bytes();

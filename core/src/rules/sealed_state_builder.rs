@@ -14,7 +14,7 @@
 //!
 //! The hard question is who may vote next. The simple rule, everybody who was heard in the last hours, fails twice. An
 //! attacker who keeps the others out of the blocks for some hours would be the only voter left. And after an outage the few
-//! who went on would decide alone. Two rules prevent that (`docs/adr/0016-who-votes.md`):
+//! who went on would decide alone. Two rules prevent that (`docs/protocol/06-plan.md`):
 //!
 //! - Absence is counted in *full seals*, not in hours. A seal is full when voters with more than two thirds of the
 //!   weight were heard since the seal before. While a third or more is silent, no seal is full, and nobody loses anything.

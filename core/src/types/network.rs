@@ -86,7 +86,7 @@ pub struct Constants {
     /// First byte of addresses.
     pub prefix: u8,
     pub clock: ClockSource,
-    /// The fewest messages that a block may hold. Only 0 is safe against hostile jurors (ADR 35).
+    /// The fewest messages that a block may hold. Only 0 is safe against hostile jurors (`docs/protocol/08-blocks.md`).
     pub messages_min: u32,
     /// The fewest different senders of these messages. Only 0 is safe here, too.
     pub senders_min: u32,

@@ -10,7 +10,7 @@
 //! happens then.
 //!
 //! [`SignState::admit`] is the rule. The core asks it before it signs, and whoever writes the file asks it again
-//! (`docs/adr/0007-sign-state-in-the-core.md`).
+//! (`docs/internals/architecture.md`).
 //!
 //! The rule protects only as long as the state is complete. [`ProtectionState`] says whether it is known to be;
 //! `validator/double_sign.rs` finds that out.
@@ -87,7 +87,7 @@ pub struct SignState {
     pub protection: ProtectionState,
 }
 
-/// Whether a sign state is known to hold everything that its key has signed (`docs/adr/0009-sign-state-custody.md`).
+/// Whether a sign state is known to hold everything that its key has signed (`docs/protocol/13-storage.md`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ProtectionState {

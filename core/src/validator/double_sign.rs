@@ -21,7 +21,7 @@
 //! ([`ProtectionState::Waiting`]). In both cases the node first listens for two full rounds, and signs after that.
 //!
 //! Not here: what a sign state allows ([`SignState::admit`]), its file (`shell/disk/sign_state_file.rs`), and which messages and
-//! records are searched (`node/double_sign.rs`). Read first: `docs/adr/0009-sign-state-custody.md`, which lists the states and
+//! records are searched (`node/double_sign.rs`). Read first: `docs/protocol/13-storage.md`, which lists the states and
 //! what ends each.
 
 mod database;

@@ -51,7 +51,7 @@ use expected::Expected;
 const FROM_PERCENT: u64 = 10;
 const UNTIL_PERCENT: u64 = 80;
 /// Up to this part of our slot, and no longer, we wait for the bodies of a better chain, and for peers to share our tip. A hostile
-/// juror can see to it that neither ever happens (`docs/adr/0011-patience-of-a-juror.md`, `0029-forging-although-tips-differ.md`).
+/// juror can see to it that neither ever happens (`docs/protocol/08-blocks.md`).
 const PATIENCE_PERCENT: u64 = 50;
 /// A try that failed is repeated after this part of the slot.
 const RETRY_PERCENT: u64 = 5;

@@ -1,4 +1,4 @@
-//! What operators do after faults that no node can mend alone (`docs/operating.md`).
+//! What operators do after faults that no node can mend alone (`docs/operate/recovery.md`).
 //!
 //! Voters sign a seal and keep its block; then the databases of all who had both are replaced by older copies. Their votes bind them
 //! to a block that nobody has any more, so this index is never sealed again. It takes a network of one or two members. The

@@ -1,4 +1,4 @@
-//! `halt show|clear`: what stopped a node for good, and letting it go on (`docs/operating.md`).
+//! `halt show|clear`: what stopped a node for good, and letting it go on (`docs/operate/halt.md`).
 
 use std::path::{Path, PathBuf};
 

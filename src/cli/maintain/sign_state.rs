@@ -1,4 +1,4 @@
-//! `sign-state show|export|import|wait`: what a key has signed, and whether that is all (`docs/operating.md`).
+//! `sign-state show|export|import|wait`: what a key has signed, and whether that is all (`docs/operate/sign-state.md`).
 //!
 //! Whoever changes it holds its lock: a node that runs is never changed under its feet.
 

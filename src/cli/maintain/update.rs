@@ -1,4 +1,4 @@
-//! `update`: new versions of hypernode, from publishers whom the owner of the machine trusts (ADR 21).
+//! `update`: new versions of hypernode, from publishers whom the owner of the machine trusts (`docs/internals/boards.md`).
 //!
 //! A release is a directory with packages for boards, `release.toml`, which describes them, and signatures of that file. Any web
 //! server, disk or USB stick can hold it, because nothing about the place is trusted. What counts is that most of the publishers

@@ -39,7 +39,7 @@ const STRAY_ROWS_MAX: usize = 10_000;
 const FREE_TEXT_BYTES: usize = 2 * DATA_MAX;
 /// Bytes that SQLite reads of a row: its two free texts, and the other cells, which have some hundred.
 const ROW_BYTES: i32 = 96 * 1024;
-/// What a first read of a million rows may take, with the summary at its end (`docs/benchmarks.md`: 29.5 MiB).
+/// What a first read of a million rows may take, with the summary at its end (`docs/performance.md`).
 pub const MEMORY_BYTES: u64 = 32 * 1024 * 1024;
 /// Heights looked at together when they are out of order, at first and at most; and how long one look should take.
 const WIDTH: u64 = 64;

@@ -9,7 +9,7 @@
 //! - **The file is lost or damaged.** A file without a whole page is an error. It is never taken for an empty state. And
 //!   where there has been a file before, a new one says so ([`UnprovenReason::Missing`]).
 //! - **The file is a copy.** The node with the original may still run, and go on signing. So the file names itself
-//!   ([`Identity`]), and nothing is signed from a copy (`docs/adr/0009-sign-state-custody.md`).
+//!   ([`Identity`]), and nothing is signed from a copy (`docs/protocol/13-storage.md`).
 //!
 //! The file lies outside the chain directory, so that it stays when somebody deletes the chain to start it anew.
 //!

@@ -1,5 +1,5 @@
 //! A mirror of the sign state in the database, to notice when somebody puts back an old sign state
-//! (`docs/adr/0009-sign-state-custody.md`).
+//! (`docs/protocol/13-storage.md`).
 //!
 //! The sign-state file notices by itself when it is a copy, because a copy is another file (`sign_state_file/identity.rs`).
 //! But `cp` and `rsync --inplace` write old bytes over the file itself, which remains the same file. The database lies

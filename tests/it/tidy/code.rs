@@ -26,7 +26,7 @@ pub fn names(files: &[Source]) -> Vec<String> {
         let path = file.path.strip_suffix(".rs").unwrap_or(&file.path);
         if let Some(name) = path.split('/').find(|part| EMPTY_NAMES.contains(part)) {
             let path = &file.path;
-            complaints.push(format!("{path}: {name} says nothing: a noun of the field is due"));
+            complaints.push(format!("{path}: {name} says nothing: take a noun of the field"));
         }
         for (number, line) in (1..).zip(file.code.lines()) {
             if file.is_shipped() && line.contains("fn get_") {

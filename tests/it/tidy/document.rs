@@ -12,7 +12,7 @@ pub fn changelog(files: &[Source]) -> Vec<String> {
     };
     let mut complaints = Vec::new();
     if file.text.lines().filter(|line| *line == "## [Unreleased]").count() != 1 {
-        complaints.push("CHANGELOG.md: one section [Unreleased] is due".to_owned());
+        complaints.push("CHANGELOG.md: one section [Unreleased] is expected".to_owned());
     }
     for name in file.text.lines().filter_map(|line| line.strip_prefix("### ")) {
         if !SECTIONS.contains(&name) {
@@ -52,7 +52,7 @@ pub fn dependencies(files: &[Source]) -> Vec<String> {
     complaints
 }
 
-pub const DEPENDENCIES: &str = "docs/adr/0002-dependencies.md";
+pub const DEPENDENCIES: &str = "docs/internals/dependencies.md";
 
 /// What the packages depend on stands in these.
 const MANIFESTS: [&str; 3] = ["core/Cargo.toml", "sim/Cargo.toml", "Cargo.toml"];
@@ -63,7 +63,7 @@ pub fn sections(files: &[Source]) -> Vec<String> {
     let known: BTreeSet<&str> = protocol
         .iter()
         .flat_map(|file| file.text.lines())
-        .filter_map(|line| line.strip_prefix("## ")?.split(' ').next())
+        .filter_map(|line| line.strip_prefix("| §")?.split(' ').next())
         .collect();
     let mut complaints = Vec::new();
     for file in files.iter().filter(|file| file.is_shipped()) {
@@ -80,18 +80,20 @@ pub fn sections(files: &[Source]) -> Vec<String> {
     complaints
 }
 
-/// Links between documents lead to files of the repository.
+/// Links between documents lead to files of the repository, and to headings in them.
 pub fn links(files: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     for file in files.iter().filter(|file| file.path.ends_with(".md")) {
         let folder = file.path.rsplit_once('/').map_or("", |(folder, _)| folder);
-        for link in file.text.split("](").skip(1).filter_map(|rest| rest.split(')').next()) {
-            let target = link.split('#').next().unwrap_or("");
-            if target.is_empty() || target.contains("://") {
-                continue;
-            }
+        let links = file.text.split("](").skip(1).filter_map(|rest| rest.split(')').next());
+        for link in links.filter(|link| !link.contains("://")) {
+            let (target, anchor) = link.split_once('#').unwrap_or((link, ""));
             let path = Path::new(env!("CARGO_MANIFEST_DIR")).join(folder).join(target);
-            if !path.exists() {
+            let text = match target {
+                "" => file.text.clone(),
+                _ => std::fs::read_to_string(&path).unwrap_or_default(),
+            };
+            if !path.exists() || !anchor.is_empty() && !anchors(&text).any(|it| it == anchor) {
                 complaints.push(format!("{}: the link to {link} leads nowhere", file.path));
             }
         }
@@ -99,10 +101,45 @@ pub fn links(files: &[Source]) -> Vec<String> {
     complaints
 }
 
+/// The anchors of a page's headings, as GitHub makes them.
+fn anchors(text: &str) -> impl Iterator<Item = String> {
+    let prose = text.split("```").step_by(2).flat_map(str::lines);
+    prose.filter(|line| line.starts_with('#')).map(|line| {
+        let title = line.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
+        title.chars().filter(|it| it.is_alphanumeric() || "-_".contains(*it)).collect()
+    })
+}
+
+/// The pages that comments and scripts name are there.
+pub fn cited_pages(files: &[Source]) -> Vec<String> {
+    let mut complaints = Vec::new();
+    for file in files.iter().filter(|file| !file.path.starts_with("tests/it/tidy")) {
+        for rest in file.text.split("docs/").skip(1) {
+            let is_of_path = |it: &char| it.is_alphanumeric() || "/-_.".contains(*it);
+            let cited: String = rest.chars().take_while(is_of_path).collect();
+            let page = format!("docs/{}", cited.trim_end_matches('.'));
+            if page.ends_with(".md") && !files.iter().any(|file| file.path == page) {
+                complaints.push(format!("{}: there is no {page}", file.path));
+            }
+        }
+    }
+    complaints
+}
+
+/// A page has one topic. Only the reference of the API is long.
+pub fn page_lines(files: &[Source]) -> Vec<String> {
+    let pages = files.iter().filter(|it| it.path.ends_with(".md") && !it.path.ends_with("/api.md"));
+    let long = pages.filter(|page| page.text.lines().count() > PAGE_LINES_MAX);
+    long.map(|page| format!("{}: more than {PAGE_LINES_MAX} lines: split it by topic", page.path))
+        .collect()
+}
+
+const PAGE_LINES_MAX: usize = 200;
+
 /// The stops of the tour are there: each is a row "| number | `file`: `function`, … | question |".
 pub fn stops(files: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
-    let Some(tour) = files.iter().find(|file| file.path == "docs/tour.md") else {
+    let Some(tour) = files.iter().find(|file| file.path == "docs/internals/tour.md") else {
         return complaints;
     };
     for row in tour.text.lines() {

@@ -35,7 +35,7 @@ impl Chain {
     pub(super) fn adopt(&mut self, db: &mut Overlay, change: &mut Change) -> bool {
         let Some(seal) = self.finality.next else { return false };
         // The best chain has gone back to the block of every certified seal, so this one is on it. The exception are seals
-        // below a listed checkpoint that nothing has confirmed yet (ADR 12).
+        // below a listed checkpoint that nothing has confirmed yet (`docs/protocol/12-sync.md`).
         let is_followed = self.is_main(&seal.point(), db) && !self.main_leaves(&seal, db);
         let stored = tables::seal(db, seal.index).filter(|_| is_followed);
         let Some(stored) = stored else {

@@ -188,7 +188,6 @@ mod tests {
         assert!(node.chain.tree.get(&early[0].header.hash()).is_some());
     }
 
-    /// The campaign found this with seed 34433.
     #[test]
     fn early_blocks_come_back_after_a_restart_although_the_chain_is_empty() {
         let mut node = SingleNode::new(fixture::network(4, &[("slots = 19", "slots = 3")]));

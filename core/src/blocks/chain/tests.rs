@@ -362,7 +362,7 @@ fn best_chain_grows_although_heavier_forks_take_all_places() {
 }
 
 /// In a quiet round the first block takes all heartbeats. If the other jurors could not forge without messages, the honest chain
-/// would have one forger, and two hostile jurors could replace it with a fork that leaves heartbeats out (ADR 35).
+/// would have one forger, and two hostile jurors could replace it with a fork that leaves heartbeats out (`docs/protocol/08-blocks.md`).
 #[test]
 fn fork_of_two_jurors_loses_against_a_quiet_round_of_the_main_network() {
     let network = fixture::network(7, &[]);

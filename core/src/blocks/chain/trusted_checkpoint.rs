@@ -1,4 +1,4 @@
-//! Catching up to a trusted checkpoint (`docs/protocol.md` §2, §12; ADR 12 tells why it is done in this way).
+//! Catching up to a trusted checkpoint (`docs/protocol.md` §2, §12).
 //!
 //! A certificate proves only that somebody had the keys of the voters of that time. Voters of long ago have left, and may
 //! have sold or lost their keys. Whoever has enough of them can certify another past, and a newcomer that verifies one

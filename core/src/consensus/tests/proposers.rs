@@ -1,4 +1,4 @@
-//! Voters take turns as proposer (`docs/adr/0028-proposers-take-turns.md`).
+//! Voters take turns as proposer (`docs/protocol/10-seals.md`).
 
 use std::collections::BTreeSet;
 

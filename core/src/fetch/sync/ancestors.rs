@@ -1,4 +1,4 @@
-//! Fetching the block that has a prepare quorum, when it is on a fork that we do not know (`docs/protocol.md` §12, ADR 30).
+//! Fetching the block that has a prepare quorum, when it is on a fork that we do not know (`docs/protocol.md` §12).
 //!
 //! Voters that have committed to a block are locked on it, and vote for no other. If they are more than a third, that block is the
 //! only one that can be sealed. But after a network split, everybody may have gone over to a better chain. A voter that was on the

@@ -1,4 +1,4 @@
-//! Fetching the chain of a member that is not on the way to our target (`docs/protocol.md` §12, ADR 32).
+//! Fetching the chain of a member that is not on the way to our target (`docs/protocol.md` §12).
 //!
 //! `bodies.rs` fetches one chain at a time, the target, and chooses it by the weight of its headers. That alone is not enough. After an
 //! outage, a hostile juror can sign ever new chains through the missed slots, all heavier than the honest one, and keep their bodies

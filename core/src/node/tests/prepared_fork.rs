@@ -204,8 +204,8 @@ fn answer(fork: &[Block], question: &Message) -> Option<Message> {
     Some(Message::Bodies { request: *request, bodies: vec![Vec::new(); points.len()] })
 }
 
-/// In the simulated network of seed 79408, two voters were locked on the last block of a long fork. The third never got that block,
-/// and sealing stopped.
+/// Two voters are locked on the last block of a long fork. Suppose that the third never got that block,
+/// and sealing would stop.
 #[test]
 fn prepared_block_is_fetched_with_a_fork_of_any_length() {
     for length in [1, ANCESTORS_MAX, 2 * ANCESTORS_MAX + 5] {

@@ -1,4 +1,4 @@
-//! Operators list a checkpoint after a history that the seed draws (`docs/operating.md`, "When voters are gone for good").
+//! Operators list a checkpoint after a history that the seed draws (`docs/operate/recovery.md`, "When voters are gone for good").
 //!
 //! `recovery.rs` goes through these steps once, in a network that is otherwise well. But operators take them when things have gone
 //! wrong: their chains have empty rounds and forks, and they may choose any round that is not sealed. A drawn plan of faults comes to

@@ -1,4 +1,4 @@
-//! A backup of database and sign state, put back after the host has signed more ([ADR 9](docs/adr/0009-sign-state-custody.md)):
+//! A backup of database and sign state, put back after the host has signed more (`docs/protocol/13-storage.md`):
 //! a copy is known to be one, and signs nothing until its owner says so and two rounds of listening have passed. So is one
 //! that was written over the file itself, by what the database has seen.
 

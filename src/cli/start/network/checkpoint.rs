@@ -1,4 +1,4 @@
-//! `network checkpoint`: what to list in the network file when voters are gone for good (`docs/operating.md`).
+//! `network checkpoint`: what to list in the network file when voters are gone for good (`docs/operate/recovery.md`).
 
 use std::path::PathBuf;
 

@@ -339,7 +339,7 @@ fn catching_up_to_a_listed_checkpoint_continues_after_a_restart() {
     }
 }
 
-/// With an empty round after the listed block, the node called its database damaged and did not start (seed 23720).
+/// With an empty round after the listed block, the node must start, and not call its database damaged.
 #[test]
 fn node_starts_with_a_listed_checkpoint_whatever_rounds_have_blocks_above_it() {
     // Each bit says whether one of the four rounds after the listed block has blocks.

@@ -128,7 +128,7 @@ fn block_above_a_certified_seal_is_followed_after_a_restart_with_many_heavier_fo
     assert_eq!(node.chain.tip().point, good.header.point());
 }
 
-/// A start reads only the forks of the last two rounds into memory. The simulator found this with seed 106696.
+/// A start reads only the forks of the last two rounds into memory.
 #[test]
 fn old_fork_is_followed_after_a_restart_when_a_seal_cuts_the_best_chain_short() {
     let (mut other, seal, good) = before_a_late_seal();
