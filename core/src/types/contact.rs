@@ -108,7 +108,7 @@ impl fmt::Display for ContactError {
                 "a contact is mailto: with a mail address, or https:// with a page that takes a text",
             ),
             ContactError::Mail => {
-                f.write_str("behind mailto: one mail address is due, such as anna@example.org")
+                f.write_str("expected one mail address after mailto:, such as anna@example.org")
             }
             ContactError::Characters => write!(
                 f,

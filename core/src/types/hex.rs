@@ -18,7 +18,7 @@ impl fmt::Display for HexError {
         match self {
             HexError::Digit(at) => write!(f, "character {} is not a hex digit", at + 1),
             HexError::Length { found, expected } => {
-                write!(f, "{found} hex digits, {expected} are due")
+                write!(f, "{found} hex digits, expected {expected}")
             }
             HexError::Odd => f.write_str("an odd number of hex digits"),
         }

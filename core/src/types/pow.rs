@@ -243,7 +243,7 @@ impl<'de> Deserialize<'de> for PowAddress {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<PowAddress, D::Error> {
         if deserializer.is_human_readable() {
             let text = String::deserialize(deserializer)?;
-            let error = || serde::de::Error::custom("56 lower-case hex digits are due");
+            let error = || serde::de::Error::custom("expected 56 lower-case hex digits");
             PowAddress::parse(&text).ok_or_else(error)
         } else {
             <[u8; 28]>::deserialize(deserializer).map(PowAddress)

@@ -65,7 +65,7 @@ impl Address {
             (Some(key), None) => (of_key(key, &network)?, None),
             (None, Some(text)) => (check(text, &network)?, Some("valid")),
             _ => {
-                let message = "either a public key or --check with an address is due";
+                let message = "expected either a public key or --check with an address";
                 return Err(Failure::usage(message));
             }
         };
@@ -81,7 +81,7 @@ impl Address {
 impl Address {
     fn ask(&self, out: &mut Output) -> Outcome {
         let (Some(address), None) = (&self.subject, &self.check) else {
-            let message = "an address is due, or --network with a public key or --check";
+            let message = "expected an address, or --network with a public key or --check";
             return Err(Failure::usage(message));
         };
         let is_key = matches!(address.len(), 64 | 128) && hex::decode(address).is_ok();
@@ -107,7 +107,7 @@ fn of_key(key: &str, network: &Network) -> Result<String, Failure> {
         hex::decode(key).map_err(|error| wrong("not a public key".into()).because(&error))?;
     if !matches!(bytes.len(), 32 | 64) {
         let found = bytes.len();
-        return Err(wrong(format!("not a public key: 32 or 64 bytes are due, not {found}")));
+        return Err(wrong(format!("not a public key: expected 32 or 64 bytes, not {found}")));
     }
     Ok(Parsed::of_bytes(&bytes, network.prefix()).to_string())
 }

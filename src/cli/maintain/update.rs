@@ -230,7 +230,7 @@ impl Check {
         }
         let urgent = match found.release.urgency {
             Urgency::Normal => "",
-            Urgency::Security => ", which mends a security fault",
+            Urgency::Security => ", which fixes a security fault",
         };
         let (new, this) = (found.release.version, found.machine.version);
         out.line(format_args!("there is hypernode {new}{urgent}; this is {this}"))?;

@@ -237,7 +237,7 @@ fn orders(vote: Vote, api: &Api) -> Result<Vec<VoteOrder>, Failure> {
     Ok(match vote {
         Vote::Admit(Admit { no, weight, who }) => {
             if !(1..=3).contains(&weight) {
-                return Err(Failure::usage("--weight: 1, 2 or 3 is due"));
+                return Err(Failure::usage("--weight: expected 1, 2 or 3"));
             }
             let order = |(name, public_key)| VoteOrder {
                 decision: WantedDecision::Admit { name, public_key, weight },
@@ -256,7 +256,7 @@ fn orders(vote: Vote, api: &Api) -> Result<Vec<VoteOrder>, Failure> {
             let parts = parts.and_then(|(name, value)| Some((name, value.parse().ok()?)));
             let Some((name, value)) = parts else {
                 return Err(Failure::usage(
-                    "a name and a number are due, such as messages_max=900",
+                    "expected a name and a number, such as messages_max=900",
                 ));
             };
             let name = name.to_owned();

@@ -11,7 +11,7 @@ pub fn whole(text: &str) -> Result<u64, String> {
 /// A whole number of at least 1.
 pub fn positive(text: &str) -> Result<u64, String> {
     match whole(text)? {
-        0 => Err("at least 1 is due".to_owned()),
+        0 => Err("expected at least 1".to_owned()),
         number => Ok(number),
     }
 }

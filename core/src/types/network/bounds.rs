@@ -17,19 +17,19 @@ pub fn wrong(key: &'static str, why: impl Into<String>) -> Bound {
 /// Checks the parameters that a network begins with, or that a listed checkpoint brings.
 pub fn check_parameters(parameters: &Parameters) -> Bound {
     if !(1..=1000).contains(&parameters.messages_max) {
-        return wrong("parameters.messages_max", "1 to 1000 are due");
+        return wrong("parameters.messages_max", "expected 1 to 1000");
     }
     if parameters.activity_rounds == 0 {
-        return wrong("parameters.activity_rounds", "at least 1 round is due");
+        return wrong("parameters.activity_rounds", "expected at least 1 round");
     }
     if !(parameters.activity_rounds..=VOTING_ROUNDS_MAX).contains(&parameters.voting_rounds) {
-        return wrong("parameters.voting_rounds", "activity_rounds to 10000 are due");
+        return wrong("parameters.voting_rounds", "expected activity_rounds to 10000");
     }
     if parameters.tests_per_slot > 100 {
         return wrong("parameters.tests_per_slot", "at most 100 are possible");
     }
     if !(1..=64).contains(&parameters.dial_count) {
-        return wrong("parameters.dial_count", "1 to 64 are due");
+        return wrong("parameters.dial_count", "expected 1 to 64");
     }
     if parameters.record_bytes > RECORD_BYTES_MAX {
         return wrong(

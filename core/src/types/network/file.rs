@@ -219,19 +219,19 @@ pub fn is_name(name: &str) -> bool {
 
 fn check_identity(file: &NetworkFile) -> Bound {
     if !is_name(&file.name) {
-        return wrong("name", format!("1 to {NAME_MAX} letters, digits or dashes are due"));
+        return wrong("name", format!("expected 1 to {NAME_MAX} letters, digits or dashes"));
     }
     if file.origin > ORIGIN_MAX {
         return wrong("origin", "later than the year 9999");
     }
     if !(1..=86_400).contains(&file.slot_seconds) {
-        return wrong("slot_seconds", "1 to 86400 are due");
+        return wrong("slot_seconds", "expected 1 to 86400");
     }
     if !(1..=SLOTS_MAX).contains(&file.slots) {
-        return wrong("slots", format!("1 to {SLOTS_MAX} are due"));
+        return wrong("slots", format!("expected 1 to {SLOTS_MAX}"));
     }
     if !(1..=SLOTS_MAX).contains(&file.seal_slots) {
-        return wrong("seal_slots", format!("1 to {SLOTS_MAX} are due"));
+        return wrong("seal_slots", format!("expected 1 to {SLOTS_MAX}"));
     }
     if file.founders.len() > REGISTRY_MAX {
         return wrong("founders", format!("at most {REGISTRY_MAX} are possible"));
@@ -290,7 +290,7 @@ fn check_constants(constants: &Constants, parameters: &Parameters) -> Bound {
         return wrong("constants.senders_min", "more than messages_max");
     }
     if !(1..=16).contains(&constants.test_kinds.len()) {
-        return wrong("constants.test_kinds", "1 to 16 kinds are due");
+        return wrong("constants.test_kinds", "expected 1 to 16 kinds");
     }
     if constants.forge_peers_min > parameters.dial_count {
         return wrong("constants.forge_peers_min", "more than dial_count");
@@ -302,16 +302,16 @@ fn check_ledger(file: &NetworkFile) -> Bound {
     let ledger = match (&file.ledger, file.source) {
         (None, Source::Members) => return Ok(()),
         (Some(_), Source::Members) => return wrong("ledger", "only for source = \"ledger\""),
-        (None, Source::Ledger) => return wrong("source", "a table [ledger] is due with it"),
+        (None, Source::Ledger) => return wrong("source", "needs a table [ledger]"),
         (Some(ledger), Source::Ledger) => ledger,
     };
     let controller = &ledger.controller;
     let hex = controller.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     if controller.len() != 56 || !hex {
-        return wrong("ledger.controller", "56 lower-case hex digits are due");
+        return wrong("ledger.controller", "expected 56 lower-case hex digits");
     }
     if ledger.step == 0 {
-        return wrong("ledger.step", "at least 1 is due");
+        return wrong("ledger.step", "expected at least 1");
     }
     if ledger.depth.saturating_add(ledger.step) > LEDGER_SPAN_MAX as u64 {
         return wrong("ledger.depth", "with the step more than 4096 blocks");

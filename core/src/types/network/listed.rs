@@ -122,7 +122,7 @@ pub fn check(entry: &Entry, before: Option<&Entry>, (first, prefix): (Round, u8)
     }
     if let Some(parameters) = &entry.parameters {
         if entry.electorate.is_empty() {
-            return wrong("checkpoint.parameters", "an electorate is due with them");
+            return wrong("checkpoint.parameters", "they need an electorate");
         }
         check_parameters(parameters)?;
     }

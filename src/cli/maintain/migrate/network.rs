@@ -206,7 +206,10 @@ mod tests {
     fn successor_has_the_same_id_in_every_version_however_the_file_was_saved() {
         for text in [OLD.to_owned(), format!("\u{feff}{}", OLD.replace('\n', "\r\n"))] {
             let id = migrated(&text).unwrap().successor.id();
-            assert_eq!(id.to_string(), "PINNED");
+            assert_eq!(
+                id.to_string(),
+                "cd55d8c89482de4d3cb5761d0d2c8f026ef6e431afbb48d248b4ef6766e3f3e8"
+            );
         }
     }
 

@@ -146,7 +146,7 @@ impl Settings {
             return Err("trial: the node needs some time to start".to_owned());
         }
         if keys.is_empty() || keys.len() > KEYS_MAX {
-            return Err(format!("keys: 1 to {KEYS_MAX} keys are due"));
+            return Err(format!("keys: expected 1 to {KEYS_MAX} keys"));
         }
         let parse = |key: &String| {
             PublicKey::from_base64(key).map_err(|_| {

@@ -126,7 +126,7 @@ impl Report {
             None => self.no_answer.clone().unwrap_or_default(),
         };
         let policy = match self.policy {
-            None if self.problem.is_some() => "none, until the settings are mended",
+            None if self.problem.is_some() => "none, until the settings are corrected",
             None => "no publisher is trusted: there is no /etc/hypernode-update.toml",
             Some(_) if self.paused => "paused, until `sudo hypernode update resume`",
             Some(Policy::Auto) => "installed by themselves",

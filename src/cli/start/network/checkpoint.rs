@@ -55,7 +55,7 @@ impl Checkpoint {
             if !is_setting {
                 let names = Parameter::ALL.map(Parameter::name).join(", ");
                 let message =
-                    format!("--parameter {setting}: NAME=NUMBER is due; there are {names}");
+                    format!("--parameter {setting}: expected NAME=NUMBER; there are {names}");
                 return Err(Failure::usage(message));
             }
             path += &format!("&{setting}");

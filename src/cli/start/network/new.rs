@@ -183,7 +183,7 @@ impl New {
             ClockSource::Local => "local",
         };
         if ms(self.slot) % 1000 > 0 {
-            return Err(Failure::usage("--slot: whole seconds are due"));
+            return Err(Failure::usage("--slot: expected whole seconds"));
         }
         let text = format!(
             "name = {}\norigin = {origin}\nslot_seconds = {}\nslots = {}\nseal_slots = 1\nsource = \"members\"\n\
@@ -224,7 +224,7 @@ impl FromStr for OtherMember {
     type Err = String;
 
     fn from_str(text: &str) -> Result<OtherMember, String> {
-        let (name, key) = text.split_once('=').ok_or("NAME=PUBLIC-KEY is due")?;
+        let (name, key) = text.split_once('=').ok_or("expected NAME=PUBLIC-KEY")?;
         let name = typed(name).map_err(|error| format!("{name:?}: {error}"))?;
         let public_key = key.parse().map_err(|_| {
             format!(

@@ -359,7 +359,7 @@ fn checkpoint(context: &ApiContext, query: &str) -> Answered {
     let settings: Vec<(Parameter, u32)> = Parameter::ALL.into_iter().filter_map(setting).collect();
     let due = |name: &str| {
         let round = query.get(name).copied().map(Round);
-        round.ok_or_else(|| ApiError::bad("bad_query", format!("{name} is due")))
+        round.ok_or_else(|| ApiError::bad("bad_query", format!("the parameter {name} is missing")))
     };
     let (round, seen_since) = (due("round")?, due("seen_since")?);
     let engine = context.engine.borrow();
