@@ -134,7 +134,7 @@ fn usage_errors_end_with_2_and_help_with_0() {
         &["verison"],
         &["clock"],
         &["clock", "--network"],
-        &["clock", "--network", "main", "--at=5"],
+        &["clock", "--network", "main", "--json=5"],
         &["clock", "--network", "main", "--at", "+5"],
         &["clock", "--network", "main", "--at", "-5"],
         &["address", "--network", "main"],
@@ -148,7 +148,7 @@ fn usage_errors_end_with_2_and_help_with_0() {
     ] {
         bad(2, arguments);
     }
-    for arguments in [&["clock", "--json"], &["--json", "version"]] {
+    for arguments in [&["clock", "--json"], &["--json", "block"]] {
         assert_eq!(bad_json(2, arguments)["code"], "usage");
     }
     for (arguments, line) in [

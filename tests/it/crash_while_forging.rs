@@ -29,10 +29,8 @@ use crate::disk;
 use crate::sample::Sample;
 use crate::test_node::{TestNode, copy, duty};
 
-/// A node has seven tenths of it to crash, start again and try again.
-const SLOT_SECONDS: u64 = 10;
-/// For making and starting all networks before their first round, on a machine that is busy with other tests.
-const SETUP_SECONDS: u64 = 40;
+/// A node has seven tenths of a slot to crash, start again and try again. A slow machine gets more.
+const SLOT_SECONDS_MIN: u64 = 10;
 /// One more than a slot has points to crash at: four for a message on disk, four for a signature, four for a block.
 const CRASH_POINTS: u64 = 13;
 /// Their places in the network file: the node under test, with the most tickets; its peer; one that is started late;
@@ -60,6 +58,20 @@ enum Outcome {
     NoCrash,
 }
 
+/// The clock of all networks, in seconds.
+#[derive(Clone, Copy)]
+struct Timing {
+    /// When round 0 begins.
+    origin: u64,
+    slot: u64,
+}
+
+impl Timing {
+    fn now() -> Timing {
+        Timing { origin: wall_ms() / 1000, slot: SLOT_SECONDS_MIN }
+    }
+}
+
 /// A network with a node that is to crash, and a peer that sees what comes of it.
 struct TestNetwork {
     sample: Sample,
@@ -69,9 +81,8 @@ struct TestNetwork {
 }
 
 impl TestNetwork {
-    /// Starts a network whose round 0 begins at `origin`.
-    fn start(folder: &Path, name: &str, number: u64, origin: u64) -> TestNetwork {
-        let sample = network(name, number, origin);
+    fn start(folder: &Path, name: &str, number: u64, timing: Timing) -> TestNetwork {
+        let sample = network(name, number, timing);
         let dir = folder.join(number.to_string());
         let node = |place: usize| {
             TestNode::new(dir.join(place.to_string()), &sample.network, &sample.keys()[place])
@@ -156,22 +167,47 @@ impl TestNetwork {
 
 /// A name with which the node under test is the juror of all slots of round 0.
 ///
-/// The search can take seconds. Ports do not change the draw, so one name serves all networks of this origin.
-fn name_with_one_juror(origin: u64) -> String {
+/// The search can take seconds. Ports do not change the draw, so one name serves all networks of this timing.
+fn name_with_one_juror(timing: Timing) -> String {
     let is_ours = |name: &String| {
-        let sample = network(name, 0, origin);
+        let sample = network(name, 0, timing);
         (0..3).all(|slot| sample.juror(0, slot).public() == sample.keys()[NODE].public())
     };
     (0..).map(|attempt: u32| format!("crash-{attempt}")).find(is_ours).unwrap()
 }
 
-/// A network whose round 0 begins at `origin`. Each `number` has a port of its own.
-fn network(name: &str, number: u64, origin: u64) -> Sample {
+/// A clock that leaves this machine the time that it needs just now, and the name that goes with it.
+/// What it needs is measured, by starting as many networks once before.
+fn timing_for_this_machine() -> (Timing, String) {
+    let (folder, began) = (tempfile::tempdir().unwrap(), Timing::now());
+    let start = |number| TestNetwork::start(folder.path(), "rehearsal", number, began);
+    let mut networks: Vec<TestNetwork> = (1..=CRASH_POINTS + 1).map(start).collect();
+    for network in &mut networks {
+        network.node.wait("an answer", |_| true);
+        network.peer.wait("an answer", |_| true);
+    }
+    drop(networks);
+    let needed = Timing::now().origin + 1 - began.origin;
+    let (setup, slot) = (3 * needed + 5, SLOT_SECONDS_MIN.max(3 * needed));
+    // The name depends on the origin, and the search for it may use up what was left for the setup.
+    let mut search = 2;
+    loop {
+        let timing = Timing { origin: Timing::now().origin + search + setup, slot };
+        let name = name_with_one_juror(timing);
+        if Timing::now().origin + setup <= timing.origin {
+            return (timing, name);
+        }
+        search *= 2;
+    }
+}
+
+/// Each `number` has a port of its own.
+fn network(name: &str, number: u64, timing: Timing) -> Sample {
     let [_, _, high, low] = std::process::id().to_be_bytes();
     let place = format!("127.{high}.{low}.");
     let port = format!(":{}", 4_100 + number);
     let (origin, seconds) =
-        (format!("origin = {origin}"), format!("slot_seconds = {SLOT_SECONDS}"));
+        (format!("origin = {}", timing.origin), format!("slot_seconds = {}", timing.slot));
     let name = format!("name = \"{name}\"");
     let edits = [
         ("name = \"sample\"", name.as_str()),
@@ -200,18 +236,16 @@ fn wall_ms() -> u64 {
 }
 
 /// Waits until forging may begin in a slot.
-fn wait_for_slot(origin: u64, slot: Slot) {
-    let at = (origin + u64::from(slot.0) * SLOT_SECONDS) * 1000 + SLOT_SECONDS * 100;
+fn wait_for_slot(timing: Timing, slot: Slot) {
+    let at = (timing.origin + u64::from(slot.0) * timing.slot) * 1000 + timing.slot * 100;
     wait_for("the slot", || (wall_ms() >= at).then_some(()));
 }
 
 #[test]
 fn node_killed_at_any_write_of_its_slot_signs_no_second_block() {
     let folder = tempfile::tempdir().unwrap();
-    // All networks are made and started before it.
-    let origin = wall_ms() / 1000 + SETUP_SECONDS;
-    let name = name_with_one_juror(origin);
-    let start = |number| TestNetwork::start(folder.path(), &name, number, origin);
+    let (timing, name) = timing_for_this_machine();
+    let start = |number| TestNetwork::start(folder.path(), &name, number, timing);
     let mut networks: Vec<TestNetwork> = (1..=CRASH_POINTS).map(start).collect();
     let mut restored = start(CRASH_POINTS + 1);
     for network in networks.iter_mut().chain([&mut restored]) {
@@ -229,7 +263,7 @@ fn node_killed_at_any_write_of_its_slot_signs_no_second_block() {
         network.wait_until_shared();
     }
 
-    wait_for_slot(origin, CRASH_SLOT);
+    wait_for_slot(timing, CRASH_SLOT);
     let crashes: Vec<_> = networks.iter_mut().map(TestNetwork::forge_until_crash).collect();
     for (network, _) in networks.iter_mut().zip(&crashes).filter(|(_, crash)| crash.is_some()) {
         network.node.start();
@@ -245,7 +279,7 @@ fn node_killed_at_any_write_of_its_slot_signs_no_second_block() {
         .collect();
     check_restored_node(&mut restored, only, &mut late);
 
-    wait_for_slot(origin, Slot(2));
+    wait_for_slot(timing, Slot(2));
     for (network, (_, block)) in networks.iter_mut().zip(&ends) {
         network.check_next_slot(*block);
     }
@@ -292,7 +326,7 @@ fn check_restored_node(network: &mut TestNetwork, only: BlockHash, late: &mut Te
 #[test]
 fn node_with_truncated_sign_state_does_not_start() {
     let folder = tempfile::tempdir().unwrap();
-    let sample = network("damaged", 0, wall_ms() / 1000);
+    let sample = network("damaged", 0, Timing::now());
     let key = &sample.keys()[NODE];
     let mut node = TestNode::new(folder.path().join("node"), &sample.network, key);
     let sign_dir = node.sign_state().parent().unwrap().to_owned();

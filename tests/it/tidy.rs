@@ -153,8 +153,10 @@ fn every_script_of_the_tests_is_run_by_ci() {
     let files = repository();
     let scripts =
         files.iter().filter(|it| it.path.starts_with("tests/") && it.text.starts_with("#!"));
-    // That one is started by the script whose name it continues.
-    for script in scripts.filter(|script| !script.path.ends_with("-inside")) {
+    // One is started by the script whose name it continues, and one writes golden files.
+    for script in scripts
+        .filter(|script| !script.path.ends_with("-inside") && !script.path.contains("/golden/"))
+    {
         assert!(ci.contains(&script.path), "nothing runs {}", script.path);
     }
 }

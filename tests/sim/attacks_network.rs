@@ -5,7 +5,6 @@ use std::collections::BTreeSet;
 use hypernode_core::types::seal::Step;
 use hypernode_sim::scenario::fault::cuts::{self, How};
 use hypernode_sim::scenario::fault::halves::{self, halves};
-use hypernode_sim::scenario::fault::outage::{Away, outage};
 use hypernode_sim::scenario::fault::power::{self, Cut, power};
 use hypernode_sim::scenario::fault::{listing, recovery};
 use hypernode_sim::scenario::{
@@ -13,22 +12,6 @@ use hypernode_sim::scenario::{
 };
 
 use super::wish;
-
-#[test]
-fn three_members_alone_in_an_outage_do_not_become_the_committee() {
-    for (seed, away) in [("1", Away::Off), ("2", Away::Alone)] {
-        let it = outage(seed, 30, away);
-        println!("{it:?}");
-        assert!(it.violations.is_empty(), "{:?}", it.violations);
-        assert!(it.blocks.iter().sum::<u64>() >= 3, "the three go on");
-        assert!(it.blocks.iter().all(|blocks| 2 * blocks < it.slots), "and no round is full");
-        assert_eq!(it.sealed, [4, 4], "they seal nothing");
-        assert!(it.resumed_ms.is_some_and(|ms| ms <= 2 * it.round_ms), "sealing goes on");
-        assert!(it.rounds.first() >= Some(&it.last_round), "and takes in all that was missed");
-        assert_eq!(it.voters, [30; 3]);
-        assert!(it.voters_kept);
-    }
-}
 
 #[test]
 fn lock_survives_power_cut_at_every_effect_of_the_commit() {

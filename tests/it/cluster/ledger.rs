@@ -1,8 +1,8 @@
 //! A devnet whose HNs are registered on a PoW ledger: people join and leave while it runs, the ledger rolls back, stands
 //! still, lags, is missing, differs. Blocks and seals go on throughout, and all nodes agree.
 
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
 use rusqlite::Connection;
@@ -11,42 +11,47 @@ use super::*;
 
 /// Blocks of the ledger come this fast; four of them in the shortest slot would do as well.
 const BLOCK: Duration = Duration::from_millis(500);
-/// The late ledger is copied after so many blocks. That has to happen more than once in a round: registry changes need its node, and
-/// with fewer copies it can miss the moment of the seal for many rounds in a row.
-const COPY_EVERY: u32 = 3;
 
 /// Mines on ledgers, until it is dropped.
 struct Miner {
-    paused: Arc<AtomicBool>,
+    /// Locked while it mines.
+    paused: Arc<Mutex<bool>>,
+    copy_held: Arc<AtomicBool>,
     ended: Arc<AtomicBool>,
     thread: Option<JoinHandle<()>>,
 }
 
 impl Miner {
-    /// Each round of it mines a block on each of these, then copies the first to `copy` now and then.
+    /// Each round of it mines a block on each of these, then copies the first to `copy`, unless that is held back.
     fn start(ledgers: Vec<PathBuf>, copy: Option<PathBuf>) -> Miner {
-        let (paused, ended) = (Arc::new(AtomicBool::new(false)), Arc::new(AtomicBool::new(false)));
-        let (pause, end) = (paused.clone(), ended.clone());
+        let (paused, ended) = (Arc::new(Mutex::new(false)), Arc::new(AtomicBool::new(false)));
+        let copy_held = Arc::new(AtomicBool::new(false));
+        let (pause, held, end) = (paused.clone(), copy_held.clone(), ended.clone());
         let thread = std::thread::spawn(move || {
-            let mut count = 0;
             while !end.load(Ordering::Relaxed) {
-                if !pause.load(Ordering::Relaxed) {
+                let is_paused = pause.lock().expect("nobody has panicked");
+                if !*is_paused {
                     for ledger in &ledgers {
                         pow(ledger, "mine", &[]);
                     }
-                    if let Some(copy) = copy.as_ref().filter(|_| count % COPY_EVERY == 0) {
+                    if let Some(copy) = copy.as_ref().filter(|_| !held.load(Ordering::Relaxed)) {
                         copy_ledger(&ledgers[0], copy);
                     }
-                    count += 1;
                 }
+                drop(is_paused);
                 std::thread::sleep(BLOCK);
             }
         });
-        Miner { paused, ended, thread: Some(thread) }
+        Miner { paused, copy_held, ended, thread: Some(thread) }
     }
 
+    fn hold_copy_back(&self, is_held: bool) {
+        self.copy_held.store(is_held, Ordering::Relaxed);
+    }
+
+    /// No block is on its way when this returns.
     fn pause(&self, paused: bool) {
-        self.paused.store(paused, Ordering::Relaxed);
+        *self.paused.lock().expect("nobody has panicked") = paused;
     }
 }
 
@@ -207,7 +212,7 @@ fn devnet_with_ledgers(drop_ins: &[(usize, &str)]) -> Devnet {
     net
 }
 
-/// Five founders with a ledger that grows by itself. The fourth has an older copy of it, and the fifth has none.
+/// Five founders with a ledger that grows by itself. The fourth has a copy of it, and the fifth has none.
 fn devnet_with_late_ledger() -> (Devnet, PathBuf, Miner) {
     let mut net = devnet_with_ledgers(&[(4, "ledger = \"../late.db\""), (5, "ledger = \"\"")]);
     let (ledger, late) = (net.ledger(), net.dir.join("late.db"));
@@ -239,7 +244,13 @@ fn registrations_follow_a_ledger_that_two_of_five_lack() {
     let (mut net, ledger, miner) = devnet_with_late_ledger();
     let sixth = Newcomer::start(&net, 6);
     let before = net.wait_until_answering(1)["round"].as_u64().expect("a number");
+    // While the copy is old, three of five have the registration. That is not enough, and seals go on.
+    miner.hold_copy_back(true);
+    net.wait_for_seals(0);
     sixth.register(&ledger);
+    assert_eq!(net.wait_for_seals(2)["ledger"]["registered"], 6);
+    assert_eq!(net.wait_until_answering(6)["masternode"], false);
+    miner.hold_copy_back(false);
     let sealed = net.wait_for_masternode(sixth.number, true);
     let forged = net.wait("a block of the sixth", |net| {
         net.ask(6).filter(|status| status["duties"]["forged"].as_u64() > Some(0))
@@ -268,8 +279,7 @@ fn registrations_follow_a_ledger_that_rolls_back_and_stalls() {
     sixth.register(&ledger);
     net.wait_for_masternode(6, true);
     miner.pause(true);
-    // And two more: a block may be on its way.
-    let blocks = height(&ledger) - before + 2;
+    let blocks = height(&ledger) - before;
     pow(&ledger, "rollback", &["--blocks", &blocks.to_string()]);
     miner.pause(false);
     net.wait_for_masternode(6, false);
@@ -305,7 +315,6 @@ fn two_differing_ledgers_of_five_only_delay_registry_changes() {
     assert_eq!(net.ask(6).expect("it answers")["masternode"], false, "60 % are not enough");
     // Once they are the same it is in force.
     miner.pause(true);
-    std::thread::sleep(2 * BLOCK);
     copy_ledger(&ledger, &other);
     miner.pause(false);
     net.wait_for_masternode(6, true);

@@ -62,15 +62,18 @@ fn sealing_goes_on_without_one_node_of_five_and_waits_for_two() {
         let mut missing: Vec<&str> =
             open["missing"].as_array()?.iter().filter_map(Value::as_str).collect();
         missing.sort_unstable();
-        (open["late"] == true && missing == absent).then_some(status)
+        let is_said = status["reasons"].as_array()?.iter().any(|it| it["code"] == "votes_missing");
+        (open["late"] == true && missing == absent && is_said).then_some(status)
     });
     let open = &status["seal"]["open"];
     assert_eq!((&open["voted_percent"], &open["needed_percent"]), (&60.into(), &67.into()));
-    let reasons = status["reasons"].as_array().expect("there is one");
-    assert!(reasons.iter().any(|reason| reason["code"] == "votes_missing"), "{reasons:?}");
-    let shown = hypernode(&["status", "--config", &net.config(1)]);
-    let screen = String::from_utf8_lossy(&shown.stdout);
-    assert!(screen.contains("sealing needs 67 %, has 60 %; seal "), "{screen}");
+    // In each new view the three have to vote again.
+    let screen = net.wait("the same on the screen", |net| {
+        let shown = hypernode(&["status", "--config", &net.config(1)]).stdout;
+        String::from_utf8(shown)
+            .ok()
+            .filter(|it| it.contains("sealing needs 67 %, has 60 %; seal "))
+    });
     let shown = screen.lines().find(|line| line.contains("missing: ")).expect("it names them");
     assert_eq!(shown.matches("node-").count(), absent.len(), "{shown}");
     assert!(screen.lines().all(|line| line.chars().count() <= 80), "{screen}");
@@ -91,9 +94,8 @@ fn sealing_goes_on_without_one_node_of_five_and_waits_for_two() {
     net.signal(Signal::TERM);
     let output = net.finish();
     let summary = json(&output);
-    // But for the round in which it ended.
-    let rounds = number(&summary["rounds"]);
-    assert!(number(&summary["sealed_rounds"]) + 1 >= rounds, "no round is left out: {summary}");
+    // Up to the round that was waited for. The summary does not count round 0.
+    assert!(number(&summary["sealed_rounds"]) + 1 >= round, "no round is left out: {summary}");
     assert!(
         number(&summary["seal_delay_max_ms"]) >= number(&summary["seal_delay_ms"]),
         "{summary}"

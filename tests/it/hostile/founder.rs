@@ -28,11 +28,9 @@ const BLOCKS: u64 = 1_000;
 fn founder_that_withholds_announced_data_stops_nobody() {
     let mut target = Target::start(5, &WEIGHTS, FOUNDER, 0);
     target.attack("messages that never come", |attack| {
-        let mut founder = founder(attack);
-        for number in 0..ANNOUNCEMENTS {
-            let ids = (0..IDS_MAX as u64).map(|it| any_id(number * IDS_MAX as u64 + it)).collect();
-            founder.send(&Message::Have(ids));
-        }
+        let ids: Vec<TxId> = (0..ANNOUNCEMENTS * IDS_MAX as u64).map(any_id).collect();
+        let mut founder =
+            founder_that_sends(attack, ids.chunks(IDS_MAX).map(|it| Message::Have(it.to_vec())));
         let wants = said(&mut founder).into_iter().filter(|it| matches!(it, Message::Want(_)));
         assert_eq!(wants.count(), UNANSWERED_MAX);
         let peers = attack.target.node().peers().peers;
@@ -42,7 +40,7 @@ fn founder_that_withholds_announced_data_stops_nobody() {
     });
     target.attack("blocks that never come", |attack| {
         let mut founder = founder(attack);
-        let mut slots = BTreeSet::new();
+        let (mut slots, mut wants) = (BTreeSet::new(), 0);
         wait_for("slots of the founder", || {
             let (status, round, slot) = now(attack)?;
             if is_his(attack, round, slot) && slots.insert((round, slot)) {
@@ -52,20 +50,19 @@ fn founder_that_withholds_announced_data_stops_nobody() {
                     founder.send(&Message::NewBlock { header, ids });
                 }
             }
-            (slots.len() >= 3).then_some(())
+            // A block that comes after the next one is asked for by nobody.
+            wants += said(&mut founder).iter().filter(|it| matches!(it, Message::Want(_))).count();
+            (slots.len() >= 3 && wants > 0).then_some(())
         });
-        let wants = said(&mut founder).into_iter().filter(|it| matches!(it, Message::Want(_)));
-        assert!((1..=UNANSWERED_MAX).contains(&wants.count()));
+        assert!(wants <= UNANSWERED_MAX, "{wants}");
         founder
     });
     target.attack("blocks from the future", |attack| {
-        let mut founder = founder(attack);
         let (status, round, _) = wait_for("a round", || now(attack));
-        for number in 0..BLOCKS {
-            let later = Round(round.0 + 2 + number);
-            let header = header(attack, &status, later, Slot(0), 0, &[]);
-            founder.send(&Message::NewBlock { header, ids: Vec::new() });
-        }
+        // So far ahead that the first is still early when the last is signed.
+        let later = (0..BLOCKS).map(|number| Round(round.0 + 1_000 + number));
+        let headers = later.map(|round| header(attack, &status, round, Slot(0), 0, &[]));
+        let mut founder = founder_that_sends(attack, headers.map(empty_block));
         said(&mut founder);
         let peers = attack.target.node().peers().peers;
         let early = peers.iter().map(|peer| u64::from(peer.early_blocks)).max();
@@ -75,14 +72,11 @@ fn founder_that_withholds_announced_data_stops_nobody() {
         founder
     });
     target.attack("blocks in slots of others", |attack| {
-        let mut founder = founder(attack);
         let (status, round, slot) = wait_for("a slot of another", || {
             now(attack).filter(|(_, round, slot)| !is_his(attack, *round, *slot))
         });
-        for number in 0..BLOCKS {
-            let header = header(attack, &status, round, slot, number, &[]);
-            founder.send(&Message::NewBlock { header, ids: Vec::new() });
-        }
+        let headers = (0..BLOCKS).map(|number| header(attack, &status, round, slot, number, &[]));
+        let mut founder = founder_that_sends(attack, headers.map(empty_block));
         said(&mut founder);
         let refused = attack.target.node().status().unwrap().refused_blocks;
         assert!(refused.values().sum::<u64>() >= BLOCKS, "{refused:?}");
@@ -94,6 +88,20 @@ fn founder(attack: &Attack<'_>) -> Stranger {
     let stranger =
         Stranger::handshake(connect(attack.from, attack.at()), attack.network()).unwrap();
     stranger.greet(&attack.target.sample.keys()[FOUNDER]).unwrap()
+}
+
+/// The messages are made before it connects: meanwhile it could answer no ping.
+fn founder_that_sends(attack: &Attack<'_>, messages: impl Iterator<Item = Message>) -> Stranger {
+    let messages: Vec<Message> = messages.collect();
+    let mut founder = founder(attack);
+    for message in &messages {
+        founder.send(message);
+    }
+    founder
+}
+
+fn empty_block(header: SignedHeader) -> Message {
+    Message::NewBlock { header, ids: Vec::new() }
 }
 
 fn any_id(number: u64) -> TxId {

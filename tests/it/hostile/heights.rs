@@ -25,7 +25,7 @@ const FOUNDER: usize = 3;
 /// How often each of those tries who have nothing.
 const TIMES: u32 = 20;
 
-/// A chain of one founder alone, made as it is asked for.
+/// A chain of one founder alone. It is made before it is asked for: a node does not wait long.
 struct Chain {
     headers: Vec<SignedHeader>,
     heights: BTreeMap<BlockHash, usize>,
@@ -35,15 +35,15 @@ struct Chain {
 impl Chain {
     fn new(sample: &Sample) -> Chain {
         let start = genesis(&sample.network);
-        Chain { headers: Vec::new(), heights: BTreeMap::from([(start.hash, 0)]), next: (0, 0) }
+        let heights = BTreeMap::from([(start.hash, 0)]);
+        let mut chain = Chain { headers: Vec::new(), heights, next: (0, 0) };
+        (0..WINDOW_MAX + HEADERS_MAX).for_each(|_| chain.add(sample));
+        chain
     }
 
     /// The headers above a point of it.
-    fn above(&mut self, sample: &Sample, point: &Point) -> Vec<SignedHeader> {
+    fn above(&self, point: &Point) -> Vec<SignedHeader> {
         let from = self.heights[&point.hash];
-        while self.headers.len() < from + HEADERS_MAX {
-            self.add(sample);
-        }
         self.headers[from..from + HEADERS_MAX].to_vec()
     }
 
@@ -125,12 +125,12 @@ fn peer_that_claims_a_million_blocks_is_bounded_and_listed() {
     });
     target.attack("a million headers, without a body", |attack| {
         let sample = &attack.target.sample;
-        let mut chain = Chain::new(sample);
+        let chain = Chain::new(sample);
         let founder = &sample.keys()[FOUNDER];
         let (mut stranger, mut request, mut above) = promise(attack, founder);
         let mut taken = 0;
         loop {
-            let headers = chain.above(sample, &above);
+            let headers = chain.above(&above);
             taken += headers.len();
             stranger.send(&Message::Headers { request, headers });
             // It asks for more, or for bodies when it has enough headers.

@@ -12,7 +12,8 @@ use super::{copy_of, listed, program};
 use crate::cluster::wait_for;
 
 /// What is asked while the node is stopped. After `=` the values must be those of the release,
-/// because they are what is stored. After `~` only keys and their types must be.
+/// because they are what is stored. After `~` only keys and their types must be. After `?` the
+/// exit code or HTTP status may differ, too: it says whether the node has missed its peers yet.
 const STOPPED: &str = "
     = db check --config node
     ~ db stat --config node
@@ -51,7 +52,7 @@ const RUNNING: &str = r#"
     = tx --config node $ID
     = rewards --config node --from 1 --to 3 --amount 10
     ~ seal --config node 1
-    ~ status --config node
+    ? status --config node
     ~ duties --config node
     ~ round --config node 1
     ~ members --config node
@@ -60,7 +61,7 @@ const RUNNING: &str = r#"
     ~ heights --config node
     ~ mempool --config node
     ~ address --config node $ADDRESS
-    ~ invite --config node --address example.org
+    ~ invite --config node --address example.org:6969
     ~ stamp --config node --renew contract.txt.proof
     = verify --network network.toml contract.txt contract.txt.proof
     = GET /v1/records
@@ -73,7 +74,7 @@ const RUNNING: &str = r#"
     = GET /v1/txs/$ID
     = GET /v1/proofs/$ID?height=$HEIGHT
     ~ GET /v1/records/1
-    ~ GET /health
+    ? GET /health
     ~ GET /v1/status
     ~ GET /v1/peers
     ~ GET /v1/halt
@@ -196,7 +197,8 @@ fn files_of_the_release_are_read_whole_and_answers_keep_their_keys() {
     for (old, new) in released.iter().zip(&today) {
         let [old, new] = [old, new].map(|line| serde_json::from_str::<Value>(line).unwrap());
         let question = old["question"].as_str().unwrap();
-        assert_eq!((&new["question"], &new["code"]), (&old["question"], &old["code"]), "{new}");
+        assert_eq!(new["question"], question);
+        assert!(question.starts_with('?') || new["code"] == old["code"], "{old} is now {new}");
         compare(&old["answer"], &new["answer"], question.starts_with('='), question, &mut found);
     }
     assert!(found.is_empty(), "{found:#?}");
