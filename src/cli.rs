@@ -116,7 +116,7 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
         Ok(Arguments { command }) => {
             (command.json(), way_on::check(&line).and_then(|()| command.run(&mut out)))
         }
-        Err(early) => (line.has("--json"), without_command(&early, &line, &mut out)),
+        Err(early) => (line.wants_json, without_command(&early, &line, &mut out)),
     };
     // What was written before a failure is data too.
     let outcome = outcome.and_then(|exit| out.flush().map(|()| exit));
@@ -158,7 +158,7 @@ fn complaint(text: &str) -> String {
         format!("expected a command: {}", names.join(", "))
     });
     invalid.or(missing).unwrap_or_else(|| {
-        let mut letters = text.chars();
+        let mut letters = text.strip_suffix("'.").map_or(text, |_| &text[..text.len() - 1]).chars();
         letters.next().map_or(String::new(), |first| first.to_lowercase().chain(letters).collect())
     })
 }

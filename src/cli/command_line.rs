@@ -14,6 +14,8 @@ const MOVABLE: [(&str, bool); 3] = [("--config", true), ("--api", true), ("--jso
 pub struct CommandLine<'a> {
     /// The program itself, and each command word after it.
     levels: Vec<Level<'a>>,
+    /// Whether `--json` is given, also to a command that is mistyped.
+    pub wants_json: bool,
 }
 
 struct Level<'a> {
@@ -35,6 +37,7 @@ impl<'a> CommandLine<'a> {
             let (name, joined) = word.split_once('=').map_or((word, None), |(a, b)| (a, Some(b)));
             let is_movable = MOVABLE.iter().any(|(it, _)| *it == name);
             let option = match (level.takes_value(name), joined) {
+                (Some(true), Some("")) => None,
                 (Some(true), _) => joined.or_else(|| words.next()).map(|it| (name, Some(it))),
                 (Some(false), None) => Some((name, None)),
                 (Some(false), Some(_)) | (None, _) => None,
@@ -52,12 +55,15 @@ impl<'a> CommandLine<'a> {
             }
         }
         levels.push(level);
+        let wants_json = movable.contains(&("--json", None));
+        // Where a command word is missing or mistyped, that is what argh is to complain about.
+        let last = Some(levels.len() - 1).filter(|last| levels[*last].info.commands.is_empty());
         for option in movable {
-            let owner = levels.iter().rposition(|level| level.declares(option.0));
-            let at = owner.unwrap_or(levels.len() - 1);
-            levels[at].options.push(option);
+            if let Some(at) = levels.iter().rposition(|level| level.declares(option.0)).or(last) {
+                levels[at].options.push(option);
+            }
         }
-        CommandLine { levels }
+        CommandLine { levels, wants_json }
     }
 
     /// The words in the order in which argh takes them.
@@ -138,6 +144,7 @@ mod tests {
             ("db --config X stat", "db stat --config X"),
             ("--json --api=a=b status", "status --json --api a=b"),
             ("--config db db check", "db check --config db"),
+            ("db info --config X", "db info"),
             ("--config X status -h", "status --help"),
         ] {
             assert_eq!(arranged(typed), expected);
@@ -152,6 +159,7 @@ mod tests {
             "members parameter dial_count=5",
             "status --json=yes",
             "db stat --config",
+            "status --config=",
         ] {
             assert_eq!(arranged(line), line);
         }

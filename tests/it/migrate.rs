@@ -130,6 +130,16 @@ fn damaged_row_is_written_out_as_it_is_and_reported() {
 }
 
 #[test]
+fn owner_is_warned_of_a_copied_and_of_a_missing_sign_state() {
+    let dir = old_devnet();
+    let knows_birth = fs::metadata(dir.path()).unwrap().created().is_ok();
+    assert_eq!(migrate(&dir, "node-1")["warnings"].to_string().contains("is a copy"), knows_birth);
+    fs::remove_file(dir.path().join("node-2/sign/sign-state")).unwrap();
+    assert!(stderr(&run(&dir, "run --config node-2")).contains("db migrate"));
+    assert!(migrate(&dir, "node-2")["warnings"].to_string().contains("sign-state wait"));
+}
+
+#[test]
 fn every_other_command_names_the_migration_and_changes_nothing() {
     let dir = old_devnet();
     let before = files(dir.path());

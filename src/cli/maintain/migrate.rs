@@ -27,8 +27,10 @@ use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::config::Layers;
 use crate::cli::input::config::raw::{Key, Source};
-use crate::cli::input::secret;
+use crate::cli::input::{file, secret};
+use crate::cli::text::number::count;
 use crate::cli::text::output::{Output, note};
+use crate::shell::disk::sign_state_file::SignStateFile;
 use chain::{Export, OldDatabase};
 use network::OldNetwork;
 use sign_state::OldSignState;
@@ -84,7 +86,11 @@ fn migrate(layers: &Layers) -> Result<Report, Failure> {
         Some(old) => old.successor.clone(),
         None => layers.network()?,
     };
-    let key = secret::read(&layers.key())?.public();
+    let key = secret::read(&layers.key()).map_err(|failure| match failure.exit() {
+        Exit::Missing => failure.action("restore it from your backup: a new key is no founder's"),
+        _ => failure,
+    })?;
+    let key = key.public();
     let old_sign_state = OldSignState::lock(&layers.sign_dir(), key)?;
     let is_old = old_network.is_some() || old_sign_state.is_some();
     let old_database = OldDatabase::lock(&layers.data_dir(), is_old)?;
@@ -99,10 +105,10 @@ fn migrate(layers: &Layers) -> Result<Report, Failure> {
     if let Some(database) = old_database {
         let export = database.export()?;
         if export.damaged > 0 {
-            let (count, file) = (export.damaged, export.file.display());
+            let (places, file) = (count(export.damaged as u64, "place"), export.file.display());
             report
                 .warnings
-                .push(format!("the old database is damaged in {count} places; {file} lists them"));
+                .push(format!("the old database is damaged in {places}; {file} lists them"));
         }
         report.chain = Some(export);
         report.kept.push(database.put_aside()?);
@@ -117,6 +123,10 @@ fn migrate(layers: &Layers) -> Result<Report, Failure> {
     if let Some(old) = old_sign_state {
         report.kept.push(old.replace(network.id())?);
         report.warnings.extend(old.warning());
+    } else if report.migrated && SignStateFile::look(&layers.sign_dir()).is_err() {
+        let why =
+            "the sign state is missing or damaged: run `hypernode sign-state wait` before the node";
+        report.warnings.push(why.to_owned());
     }
     Ok(report)
 }
@@ -130,7 +140,7 @@ fn network_file(layers: &Layers) -> Option<PathBuf> {
 fn untie(layers: &Layers) -> Result<Option<PathBuf>, Failure> {
     let source = layers.raw.setting(Key::LivesWith).map(|setting| &setting.source);
     let Some(Source::Line(path, number)) = source else { return Ok(None) };
-    let text = crate::cli::input::file::read(path, u64::from(u32::MAX), "configuration")?;
+    let text = file::read(path, u64::from(u32::MAX), "configuration")?;
     let lines = (1..).zip(text.split_inclusive('\n'));
     let text: String = lines.filter(|(at, _)| at != number).map(|(_, line)| line).collect();
     files::replace_text(path, "format-1", &text).map(Some)
@@ -142,12 +152,12 @@ fn say(report: &Report, out: &mut Output) -> Result<(), Failure> {
         return out.line(format_args!("nothing to migrate: network {network}, id {network_id}"));
     }
     if let Some(Export { file, blocks, seals, .. }) = &report.chain {
-        out.line(format_args!("old chain    {}: {blocks} blocks, {seals} seals", file.display()))?;
+        let (blocks, seals) = (count(*blocks, "block"), count(*seals, "seal"));
+        out.line(format_args!("old chain    {}: {blocks}, {seals}", file.display()))?;
     }
     for path in report.kept.iter().map(PathBuf::as_path).map(Path::display) {
         out.line(format_args!("kept         {path}"))?;
     }
     out.line(format_args!("new network  {network}, id {network_id}"))?;
-    out.line("Each founder migrates, and must see this id. Then start the nodes: they listen for")?;
-    out.line("two rounds before they sign.")
+    out.line("Each founder migrates, and must see this id. Then start the nodes.")
 }

@@ -83,11 +83,9 @@ pub fn unwritable(path: &Path, error: &io::Error) -> Failure {
 /// A lock of the old node could not be taken.
 pub fn not_locked(dir: &Path, error: LockError) -> Failure {
     match error {
-        LockError::Held { .. } => {
-            Failure::new(Exit::Later, "in_use", format!("{} is in use", dir.display()))
-                .because(&error)
-                .action("stop the node, and migrate again")
-        }
+        LockError::Held { .. } => Failure::new(Exit::Later, "in_use", dir.display().to_string())
+            .because(&error)
+            .action("stop the node, and migrate again"),
         LockError::Io(error) => {
             file::refused("file", format!("{} cannot be locked", dir.display()), &error)
         }

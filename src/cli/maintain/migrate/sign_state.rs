@@ -31,6 +31,7 @@ pub struct OldSignState {
     format: u32,
     key: PublicKey,
     protection: ProtectionState,
+    is_copy: bool,
     _lock: Lock,
 }
 
@@ -41,7 +42,8 @@ struct OldContent {
     /// Index, view, step, value and lock.
     vote: Option<OldVote>,
     standing: Standing,
-    _place: Option<u64>,
+    /// When the file that it was written to was made, in nanoseconds.
+    born: Option<u64>,
 }
 
 type OldVote = (u64, u32, u32, Option<Hash>, Option<(u32, Hash)>);
@@ -78,19 +80,14 @@ pub fn is_old(dir: &Path) -> bool {
     newest(dir).is_some()
 }
 
-/// Whether a directory has a sign state of any format.
-pub fn is_there(dir: &Path) -> bool {
-    dir.join(FILE).exists()
-}
-
 /// The format and content of the newer page, of those that are whole and old.
-fn newest(dir: &Path) -> Option<(u32, Head, Standing)> {
+fn newest(dir: &Path) -> Option<(u32, OldContent)> {
     let mut bytes = Vec::new();
     File::open(dir.join(FILE)).ok()?.take(2 * PAGE_BYTES as u64).read_to_end(&mut bytes).ok()?;
-    bytes.chunks_exact(PAGE_BYTES).filter_map(decode).max_by_key(|(_, head, _)| head.sequence)
+    bytes.chunks_exact(PAGE_BYTES).filter_map(decode).max_by_key(|(_, it)| it.head.sequence)
 }
 
-fn decode(page: &[u8]) -> Option<(u32, Head, Standing)> {
+fn decode(page: &[u8]) -> Option<(u32, OldContent)> {
     let (body, checksum) = page.split_last_chunk()?;
     let rest = body.strip_prefix(b"hn-sign\n")?;
     let (format, rest) = rest.split_first_chunk()?;
@@ -98,8 +95,10 @@ fn decode(page: &[u8]) -> Option<(u32, Head, Standing)> {
     let bytes = rest.get(..usize::try_from(u32::from_be_bytes(*length)).ok()?)?;
     match u32::from_be_bytes(*format) {
         _ if hash("sign-state", &[body]).0 != *checksum => None,
-        1 => codec::decode(bytes, PAGE_BYTES).ok().map(|head| (1, head, Standing::Proven)),
-        2 => codec::decode(bytes, PAGE_BYTES).ok().map(|it: OldContent| (2, it.head, it.standing)),
+        1 => codec::decode(bytes, PAGE_BYTES).ok().map(|head| {
+            (1, OldContent { head, vote: None, standing: Standing::Proven, born: None })
+        }),
+        2 => codec::decode(bytes, PAGE_BYTES).ok().map(|content| (2, content)),
         _ => None,
     }
 }
@@ -112,7 +111,9 @@ impl OldSignState {
         }
         let lock = Lock::acquire(&dir.join("sign-state.lock"));
         let lock = lock.map_err(|error| files::not_locked(dir, error))?;
-        let Some((format, head, standing)) = newest(dir) else { return Ok(None) };
+        let Some((format, OldContent { head, standing, born, .. })) = newest(dir) else {
+            return Ok(None);
+        };
         let path = dir.join(FILE);
         if head.key != key {
             let message = format!("{} belongs to another key, {}", path.display(), head.key);
@@ -130,7 +131,10 @@ impl OldSignState {
             | Standing::Waiting => None,
         };
         let protection = reason.map_or(ProtectionState::New, ProtectionState::Unproven);
-        Ok(Some(OldSignState { path, format, key, protection, _lock: lock }))
+        let here = File::open(&path).and_then(|file| Identity::of(&file));
+        let is_copy =
+            matches!((here, born), (Ok(Identity::Born(here)), Some(born)) if here != born);
+        Ok(Some(OldSignState { path, format, key, protection, is_copy, _lock: lock }))
     }
 
     /// Writes that of the new network in its place. Returns where the old file is kept.
@@ -144,10 +148,15 @@ impl OldSignState {
         })
     }
 
-    /// Why the node will not sign by itself.
+    /// What its owner must know before the node runs.
     pub fn warning(&self) -> Option<String> {
-        let ProtectionState::Unproven(reason) = self.protection else { return None };
-        Some(format!("this node still signs nothing: {reason}; see `hypernode sign-state show`"))
+        if let ProtectionState::Unproven(reason) = self.protection {
+            return Some(format!(
+                "this node still signs nothing: {reason}; see `hypernode sign-state show`"
+            ));
+        }
+        let copy = "this node is a copy: never run the original or another copy beside it, or the key signs twice";
+        self.is_copy.then(|| copy.to_owned())
     }
 }
 
@@ -160,10 +169,10 @@ mod tests {
 
     #[test]
     fn key_that_was_retired_by_the_newer_page_stays_retired() {
-        let (_, mut head, _) = decode(&OLD[..PAGE_BYTES]).unwrap();
+        let (_, OldContent { mut head, .. }) = decode(&OLD[..PAGE_BYTES]).unwrap();
         head.sequence += 1;
         let (key, standing) = (head.key, Standing::Unproven(Doubt::Retired));
-        let content = codec::encode(&OldContent { head, vote: None, standing, _place: None });
+        let content = codec::encode(&OldContent { head, vote: None, standing, born: None });
         let length = u32::try_from(content.len()).unwrap().to_be_bytes();
         let mut page = [&OLD[..12], &length, &content].concat();
         page.resize(PAGE_BYTES - 32, 0);

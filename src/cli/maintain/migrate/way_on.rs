@@ -8,6 +8,7 @@ use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::cli::input::config::{Layers, NAME};
 use crate::cli::text::output::note;
+use crate::shell::disk::sign_state_file::SignStateFile;
 
 /// Fails if the command would use files of the early version.
 pub fn check(line: &CommandLine<'_>) -> Result<(), Failure> {
@@ -48,9 +49,17 @@ fn find(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathBuf>)> {
         let configs = (1..).map(|number| dir.join(format!("node-{number}")).join(NAME));
         return configs.take_while(|it| it.is_file()).find_map(|it| of_node(Some(&it)));
     }
-    // A node that has a directory of its own keeps its socket beside its configuration.
-    let beside_socket = path("--api").map(|socket| socket.with_file_name(NAME));
-    let config = path("--config").or(beside_socket);
+    if let Some(socket) = path("--api") {
+        // A node that has a directory of its own keeps its socket beside its configuration.
+        let config = socket.with_file_name(NAME);
+        let own = Layers::read(Some(&config)).ok()?.api_socket().ok()?;
+        return (own.file_name() == socket.file_name()).then(|| of_node(Some(&config))).flatten();
+    }
+    // With a file of its own, `key` reads no configuration.
+    if line.command().first() == Some(&"key") && line.last_argument().is_some() {
+        return None;
+    }
+    let config = path("--config");
     // What comes through a pipe can be read only once.
     let is_plain = config.as_ref().is_none_or(|path| path.is_file() || path.is_dir());
     (line.declares("--config") && is_plain).then(|| of_node(config.as_deref())).flatten()
@@ -59,8 +68,8 @@ fn find(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathBuf>)> {
 fn of_node(config: Option<&Path>) -> Option<(PathBuf, Option<PathBuf>)> {
     let layers = Layers::read(config).ok()?;
     let (sign_dir, data_dir) = (layers.sign_dir(), layers.data_dir());
-    // The sign state is migrated last, so the database needs a look only where there is none.
-    let has_old_chain = || !sign_state::is_there(&sign_dir) && chain::is_old(&data_dir);
+    // The sign state is migrated last, so the database needs a look only where that cannot be read.
+    let has_old_chain = || SignStateFile::look(&sign_dir).is_err() && chain::is_old(&data_dir);
     let old = network_file(&layers)
         .filter(|file| network::is_old(file))
         .or_else(|| sign_state::is_old(&sign_dir).then(|| sign_dir.clone()))
