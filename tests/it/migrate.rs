@@ -130,13 +130,15 @@ fn damaged_row_is_written_out_as_it_is_and_reported() {
 }
 
 #[test]
-fn owner_is_warned_of_a_copied_and_of_a_missing_sign_state() {
+fn owner_is_warned_of_a_copy_and_of_what_is_missing() {
     let dir = old_devnet();
     let knows_birth = fs::metadata(dir.path()).unwrap().created().is_ok();
     assert_eq!(migrate(&dir, "node-1")["warnings"].to_string().contains("is a copy"), knows_birth);
     fs::remove_file(dir.path().join("node-2/sign/sign-state")).unwrap();
     assert!(stderr(&run(&dir, "run --config node-2")).contains("db migrate"));
     assert!(migrate(&dir, "node-2")["warnings"].to_string().contains("sign-state wait"));
+    fs::remove_dir_all(dir.path().join("node-3/data")).unwrap();
+    assert!(migrate(&dir, "node-3")["warnings"].to_string().contains("no old chain"));
 }
 
 #[test]

@@ -112,6 +112,11 @@ fn migrate(layers: &Layers) -> Result<Report, Failure> {
         }
         report.chain = Some(export);
         report.kept.push(database.put_aside()?);
+    } else if is_old && !chain::was_put_aside(&layers.data_dir()) {
+        let dir = layers.data_dir();
+        report
+            .warnings
+            .push(format!("no old chain is written out: there is none in {}", dir.display()));
     }
     if report.migrated {
         report.kept.extend(untie(layers)?);

@@ -91,6 +91,11 @@ pub fn is_old(data_dir: &Path) -> bool {
     raw::marks(&data_dir.join("chain")).is_ok_and(|marks| marks.format == Some(1))
 }
 
+/// Whether an earlier run has dealt with it.
+pub fn was_put_aside(data_dir: &Path) -> bool {
+    files::with_suffix(&data_dir.join("chain"), "format-1").exists()
+}
+
 impl OldDatabase {
     /// Nothing if the directory has no old database. Where the rest of the node `is_old`, one that
     /// cannot be read is an error: the new node could not start beside it.
