@@ -1,10 +1,14 @@
-//! Simulations that take ten seconds or more each. `.ci/run` runs them, and a plain `cargo test` does
+//! The simulations that take longest. `.ci/run` runs them, and a plain `cargo test` does
 //! not: `cargo test --test long-sim`.
+
+mod attacks_scripted;
+mod wish;
 
 use std::collections::BTreeSet;
 
 use hypernode_sim::scenario::fault::outage::{Away, outage};
 use hypernode_sim::{ByzantineVotes, Mix, Options, run, scenario};
+use wish::wish;
 
 #[test]
 fn three_members_alone_in_an_outage_do_not_become_the_committee() {
