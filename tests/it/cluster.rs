@@ -39,12 +39,20 @@ impl Devnet {
     }
 
     /// Goes on with the devnet that stands in a folder.
+    #[cfg_attr(
+        target_pointer_width = "32",
+        allow(dead_code, reason = "the databases have 64 bits")
+    )]
     pub fn kept_in(folder: tempfile::TempDir) -> Devnet {
         let dir = folder.path().to_owned();
         Devnet { process: devnet(&dir, &["--keep"]), dir, _folder: folder }
     }
 
     /// Waits until a node has a seal after genesis.
+    #[cfg_attr(
+        target_pointer_width = "32",
+        allow(dead_code, reason = "the databases have 64 bits")
+    )]
     pub fn wait_for_seal_of(&mut self, node: usize) {
         let has_seal =
             |net: &Devnet| hypernode(&["seal", "1", "--config", &net.config(node)]).status;

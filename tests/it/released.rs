@@ -31,6 +31,7 @@ pub fn kept(name: &str) -> PathBuf {
 }
 
 /// A copy of such a directory to work in. git does not keep the mode that keys must have.
+#[cfg_attr(target_pointer_width = "32", allow(dead_code, reason = "the databases have 64 bits"))]
 pub fn copy_of(name: &str, nodes: &[&str]) -> tempfile::TempDir {
     let folder = tempfile::tempdir().unwrap();
     copy(&kept(name), folder.path());
