@@ -56,7 +56,7 @@ impl NewNode {
             None => Ok(PathBuf::from(installed)),
         };
         let mut node = NewNode {
-            config: place("hypernode.toml", config::FILE)?,
+            config: place(config::NAME, config::FILE)?,
             key: place("key.pem", config::KEY_FILE)?,
             data_dir: place("data", config::DATA_DIR)?,
             sign_dir: place("sign", config::SIGN_DIR)?,

@@ -47,13 +47,13 @@ fn find(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathBuf>)> {
     if line.command() == ["devnet"] && line.has("--keep") {
         let dir = path("--dir").unwrap_or_else(|| "devnet".into());
         let configs = (1..).map(|number| dir.join(format!("node-{number}")).join(NAME));
-        return configs.take_while(|it| it.is_file()).find_map(|it| of_node(Some(&it)));
+        return configs.take_while(|it| it.is_file()).find_map(|it| of_config(Some(&it)));
     }
     if let Some(socket) = path("--api") {
         // A node that has a directory of its own keeps its socket beside its configuration.
-        let config = socket.with_file_name(NAME);
-        let own = Layers::read(Some(&config)).ok()?.api_socket().ok()?;
-        return (own.file_name() == socket.file_name()).then(|| of_node(Some(&config))).flatten();
+        let layers = Layers::read(Some(&socket.with_file_name(NAME))).ok()?;
+        let is_its_own = layers.api_socket().ok()?.file_name() == socket.file_name();
+        return is_its_own.then(|| of_node(&layers)).flatten();
     }
     // With a file of its own, `key` reads no configuration.
     if line.command().first() == Some(&"key") && line.last_argument().is_some() {
@@ -62,18 +62,22 @@ fn find(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathBuf>)> {
     let config = path("--config");
     // What comes through a pipe can be read only once.
     let is_plain = config.as_ref().is_none_or(|path| path.is_file() || path.is_dir());
-    (line.declares("--config") && is_plain).then(|| of_node(config.as_deref())).flatten()
+    (line.declares("--config") && is_plain).then(|| of_config(config.as_deref())).flatten()
 }
 
-fn of_node(config: Option<&Path>) -> Option<(PathBuf, Option<PathBuf>)> {
-    let layers = Layers::read(config).ok()?;
-    let (sign_dir, data_dir) = (layers.sign_dir(), layers.data_dir());
-    // The sign state is migrated last, so the database needs a look only where that cannot be read.
-    let has_old_chain = || SignStateFile::look(&sign_dir).is_err() && chain::is_old(&data_dir);
-    let old = network_file(&layers)
-        .filter(|file| network::is_old(file))
-        .or_else(|| sign_state::is_old(&sign_dir).then(|| sign_dir.clone()))
-        .or_else(|| has_old_chain().then(|| data_dir.clone()))?;
+fn of_config(config: Option<&Path>) -> Option<(PathBuf, Option<PathBuf>)> {
+    of_node(&Layers::read(config).ok()?)
+}
+
+fn of_node(layers: &Layers) -> Option<(PathBuf, Option<PathBuf>)> {
+    // The sign state is migrated last: where it is today's, so is the database.
+    let of_state = || {
+        let (sign_dir, data_dir) = (layers.sign_dir(), layers.data_dir());
+        SignStateFile::look(&sign_dir).err()?;
+        let old_sign_dir = sign_state::is_old(&sign_dir).then_some(sign_dir);
+        old_sign_dir.or_else(|| chain::is_old(&data_dir).then_some(data_dir))
+    };
+    let old = network_file(layers).filter(|file| network::is_old(file)).or_else(of_state)?;
     Some((old, layers.raw.files().first().cloned()))
 }
 

@@ -17,7 +17,7 @@ use super::mine::{self, LEDGER_FILE};
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::cli::input::choice;
-use crate::cli::input::config::PORT;
+use crate::cli::input::config::{NAME, PORT};
 use crate::cli::input::file;
 use crate::cli::input::secret;
 use crate::cli::maintain::sign_state;
@@ -57,7 +57,7 @@ pub struct Member {
 impl Member {
     /// What its `run` is started with.
     pub fn config(&self) -> PathBuf {
-        self.dir.join("hypernode.toml")
+        self.dir.join(NAME)
     }
 
     /// Where it answers.
