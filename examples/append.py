@@ -81,8 +81,17 @@ def main():
     if len(sys.argv) not in (2, 3):
         sys.exit(__doc__)
     topic, node = sys.argv[1], Node(*sys.argv[2:])
+    numbers, at = [], 0
     try:
-        numbers = [node.write(topic, line.rstrip("\n")) for line in sys.stdin if line.strip()]
+        for at, line in enumerate(sys.stdin.buffer, 1):
+            # Windows puts a mark in front, and a carriage return at the end.
+            text = line.decode("utf-8-sig").rstrip("\r\n")
+            if text:
+                numbers.append(node.write(topic, text))
+    except (Refused, UnicodeDecodeError) as why:
+        why = why if isinstance(why, Refused) else "it is no text in UTF-8"
+        sys.exit(f"line {at} and those after it are not written: {why}")
+    try:
         if numbers:
             last = node.wait(numbers[-1])
             print(f"{len(numbers)} lines are written, the last one as record {last['number']} in block {last['height']}")

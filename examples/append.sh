@@ -7,17 +7,29 @@ socket=${2:-/run/hypernode/api.sock}
 
 [ -S "$socket" ] || { echo "$socket: there is no node" >&2 && exit 1; }
 
-# Quotes and backslashes have a meaning in JSON, and a record is no place for tabs and other control characters.
-escape() { printf '%s' "$1" | tr -d '\000-\037' | sed 's/[\\"]/\\&/g'; }
+# Quotes, backslashes and control characters have a meaning in JSON.
+escape() {
+    printf '%s\n' "$1" | LC_ALL=C sed 's/[\\"]/\\&/g' |
+        LC_ALL=C awk '{ for (code = 1; code < 32; code++) gsub(sprintf("%c", code), sprintf("\\\\u%04x", code)); print }'
+}
 
-while IFS= read -r line; do
+number=0 result=0 return=$(printf '\r') mark=$(printf '\357\273\277')
+# The last line may lack its end.
+while IFS= read -r line || [ -n "$line" ]; do
+    number=$((number + 1))
+    # Windows puts these around lines.
+    line=${line%"$return"} && line=${line#"$mark"}
     [ -n "$line" ] || continue
     key=$(cat /proc/sys/kernel/random/uuid)
-    body="{\"topic\": \"$topic\", \"content\": \"$(escape "$line")\"}"
-    until status=$(curl -s -o /dev/null -w '%{http_code}' --unix-socket "$socket" -H "Idempotency-Key: $key" -d "$body" http://node/v1/records) &&
-        [ "$status" = 200 ]; do
-        # 4xx but for 429 (quota): the node will never take this line.
-        case $status in 429) ;; 4*) echo "refused ($status): $line" >&2 && break ;; esac
+    body="{\"topic\": \"$(escape "$topic")\", \"content\": \"$(escape "$line")\"}"
+    while :; do
+        answer=$(curl -s -w ' %{http_code}' --unix-socket "$socket" -H "Idempotency-Key: $key" -d "$body" http://node/v1/records)
+        case ${answer##* } in
+        200) break ;;
+        429) ;; # The quota: there is room again later.
+        4*) printf 'line %s is not written: %s\n' $number "${answer% *}" >&2 && result=1 && break ;;
+        esac
         sleep 1
     done
 done
+exit $result

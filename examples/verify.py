@@ -163,18 +163,33 @@ class Reader:
         return leaf, place[:2]
 
 
+PARTS = ("network", "listed", "message", "in-block", "block", "writer", "in-history", "seal")
+
+
 def lines_of(text):
-    """The name and the bytes of each line."""
-    title, *lines = text.split("\n")
-    need(title == "hypernode-proof/1" and lines and lines.pop() == "", "this is no proof, or its end is missing")
-    for line in lines:
-        name, _, value = line.partition(" ")
-        try:
-            data = bytes.fromhex(value)
-        except ValueError:
-            data = b""
-        need(data and data.hex() == value, "a line has something else than hex digits")
-        yield name, Reader(data)
+    """The name and the bytes of each part. A mail may have broken the lines, quoted them, and put a greeting around them."""
+    words = re.split("[\\s>=\xad\u200b-\u200f\u2060\ufeff]+", text)
+    need("hypernode-proof/1" in words, "this is no proof: no line says hypernode-proof/1")
+    lines = []
+    for word in words[words.index("hypernode-proof/1") + 1:]:
+        if word in PARTS:
+            lines.append((word, []))
+        elif lines and re.fullmatch("[0-9a-fA-F]+", word):
+            lines[-1][1].append(word)
+        else:
+            break
+    for name, pieces in lines:
+        digits = "".join(pieces)
+        line = Reader(bytes.fromhex(digits[:len(digits) // 2 * 2]))
+        # A word after the proof may look like a piece of it, such as "Ada". So the last part may end where one of its last pieces does.
+        strays = range(5) if pieces is lines[-1][1] else [0]
+        line.ends = [len("".join(pieces[:len(pieces) - count])) / 2 for count in strays]
+        yield name, line
+
+
+def plain(text):
+    """A text that does nothing to a terminal."""
+    return "".join(it if it.isprintable() else f"\\u{{{ord(it):x}}}" for it in text)
 
 
 def check(content, text, network, listed):
@@ -185,7 +200,7 @@ def check(content, text, network, listed):
         need(lines and lines[0][0] == name, f"the line {name!r} is not where it belongs")
         line = lines.pop(0)[1]
         value = read(line)
-        need(line.at == len(line.data), f"the line {name!r} is too long")
+        need(line.at in line.ends, f"the line {name!r} is too long")
         return value
 
     def has(name):
@@ -276,6 +291,7 @@ def main():
     if len(sys.argv) not in (4, 5):
         sys.exit(__doc__)
     file, proof, *ids = sys.argv[1:]
+    ids = [it.strip().lower() for it in ids]
     hasher = hashlib.blake2b(digest_size=32)
     try:
         with open(file, "rb") as data:
@@ -283,9 +299,8 @@ def main():
                 hasher.update(piece)
         with open(proof, "rb") as text:
             text = text.read(PROOF_MAX)
-        # Windows puts a mark in front, and other ends to the lines.
-        text = text.decode("utf-16" if text[:2] in (b"\xff\xfe", b"\xfe\xff") else "utf-8-sig")
-        text = "".join(line.rstrip() + "\n" for line in text.splitlines())
+        # Only the ASCII matters. Without its zeros, UTF-16 from Windows is that, too.
+        text = text.decode("utf-16") if text[:2] in (b"\xff\xfe", b"\xfe\xff") else text.replace(b"\0", b"").decode(errors="replace")
     except (OSError, ValueError) as why:
         sys.exit(f"cannot read: {why}")
     if not all(re.fullmatch("[0-9a-f]{64}", it) for it in ids):
@@ -295,7 +310,7 @@ def main():
         said, seal = check("blake2b-256 " + hasher.hexdigest(), text, network, listed)
     except (Wrong, ValueError) as why:
         sys.exit(f"not proven: {why}")
-    print(f"{file} {said}")
+    print(plain(f"{file} {said}"))
     print(f"Old keys may have been stolen since. To be sure, ask a member whom you trust what `hypernode seal {seal['index']}` shows:"
           f" the id must be {seal['id'].hex()}")
 

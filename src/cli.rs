@@ -99,6 +99,7 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
         note("hypernode: arguments are text in UTF-8");
         return Exit::Usage;
     };
+    let arguments = with_home(arguments);
     let mut words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     // What everybody tries first.
     if let Some(first @ &mut ("--version" | "-V")) = words.first_mut() {
@@ -108,8 +109,8 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
     let parse = |words: &[&str]| Arguments::from_args(&["hypernode"], words);
     // What argh takes as it is typed keeps its meaning.
     let parsed = parse(&words).or_else(|early| match early.status {
-        Ok(()) => Err(early),
-        Err(()) => parse(&line.words()),
+        Ok(()) if !line.has_help_as_argument() => Err(early),
+        Ok(()) | Err(()) => parse(&line.words()),
     });
     let mut out = Output::stdout();
     let (json, outcome) = match parsed {
@@ -121,6 +122,27 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
     // What was written before a failure is data too.
     let outcome = outcome.and_then(|exit| out.flush().map(|()| exit));
     outcome.unwrap_or_else(|failure| tell(&failure, json, &mut out))
+}
+
+/// Puts the home directory in the place of `~`, but not into the text of a record.
+fn with_home(mut arguments: Vec<String>) -> Vec<String> {
+    let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
+    if !words.iter().any(|word| word.contains("~/")) {
+        return arguments;
+    }
+    let is_text = CommandLine::read(Arguments::get_args_info(), &words).command() == ["write"];
+    let names_node = |word: &str| word.starts_with("--config") || word.starts_with("--api");
+    for at in 0..arguments.len() {
+        if !is_text
+            || names_node(&arguments[at])
+            || at > 0 && matches!(&*arguments[at - 1], "--config" | "--api")
+        {
+            if let Some(word) = input::home::in_argument(&arguments[at]) {
+                arguments[at] = word;
+            }
+        }
+    }
+    arguments
 }
 
 /// Help was asked for, or the arguments make no sense.

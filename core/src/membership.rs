@@ -6,3 +6,4 @@
 pub mod ballot;
 pub mod join_requests;
 pub mod ledger;
+pub mod past;

@@ -19,6 +19,7 @@
 
 mod blocks;
 mod certificates;
+mod clients;
 mod dialling;
 mod double_sign;
 #[cfg(test)]
@@ -44,7 +45,7 @@ use crate::blocks::chain::Chain;
 use crate::blocks::mempool::Mempool;
 use crate::blocks::relay::Relay;
 use crate::consensus::Consensus;
-use crate::contract::event::{Answer, Effect, Event, Outbox, PeerId, Request};
+use crate::contract::event::{Effect, Event, Outbox, PeerId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::note::ClockDistrust;
 use crate::contract::tables::{Overlay, Reader};
@@ -56,12 +57,14 @@ use crate::finality::halt::Halt;
 use crate::membership::ballot::BallotKeeper;
 use crate::membership::join_requests::JoinRequests;
 use crate::membership::ledger::LedgerFollower;
+use crate::membership::past;
 use crate::monitor::member_tests::MemberTests;
 use crate::monitor::presence::Presence;
 use crate::monitor::watchers::Watchers;
 use crate::p2p::address_book::AddressBook;
 use crate::p2p::peers::Peers;
 use crate::p2p::reachability::Reachability;
+use crate::records::index::RecordIndex;
 use crate::records::own_records::OwnRecords;
 use crate::rules::plan::Plans;
 use crate::rules::sealed::Anchor;
@@ -112,11 +115,18 @@ pub struct Node {
     join_requests: JoinRequests,
     ballot: BallotKeeper,
     own_records: OwnRecords,
+    record_index: RecordIndex,
     presence: Presence,
     watchers: Watchers,
     member_tests: MemberTests,
     evidence: EvidenceKeeper,
     conflicts: ConflictKeeper,
+    /// Whether our key is or was registered, as far as the seals that we hold show it.
+    was_member: bool,
+    /// Whether we have had all blocks at some time since the start.
+    has_caught_up: bool,
+    /// See `Request::ForgeAlone`: the last seal when our operator asked for it.
+    forges_alone_after: Option<u64>,
     /// The present round, once an event has come in it.
     round: Option<Round>,
     /// The anchor of the plan from which we have taken our dial list.
@@ -176,6 +186,10 @@ impl Node {
             join_requests: JoinRequests::open(db),
             ballot: BallotKeeper::open(key.public(), db),
             own_records: OwnRecords::open(db),
+            record_index: RecordIndex::open(db),
+            was_member: past::was_member(db, &network, chain.sealed().seal.index, &own),
+            has_caught_up: false,
+            forges_alone_after: None,
             presence: Presence::default(),
             watchers: Watchers::open(key.public(), setup.contact, now.mono, db),
             member_tests: MemberTests::new(own, setup.is_metered, seed),
@@ -263,24 +277,10 @@ impl Node {
             }
             Event::Ledger(news) => self.receive_ledger_news(ctx, &news),
             Event::LedgerSummary(bytes) => self.ledger.resume(&bytes),
-            Event::Request { id, request } => match request {
-                Request::Submit(tx) => {
-                    let verdict = self.submit(ctx, *tx);
-                    ctx.out.reply(id, Answer::Submitted(verdict));
-                }
-                Request::Vote { decision, is_for } => {
-                    let verdict = self.vote_on(ctx, decision, is_for);
-                    ctx.out.reply(id, Answer::Voted(verdict));
-                }
-                Request::Write(order) => {
-                    let verdict = self.write(ctx, *order);
-                    ctx.out.reply(id, Answer::Written(verdict));
-                }
-                Request::Watch(call) => {
-                    let notices = self.call_watch(ctx, &call);
-                    ctx.out.reply(id, Answer::Watched(notices));
-                }
-            },
+            Event::Request { id, request } => {
+                let answer = self.answer_client(ctx, request);
+                ctx.out.reply(id, answer);
+            }
         }
     }
 
@@ -343,6 +343,8 @@ impl Node {
             Message::Seals { request, seals } => self.sealed(ctx, from, *request, seals, bytes),
             Message::Addresses(message) => self.receive_addresses(ctx, from, message),
             Message::Join(request) => self.join(ctx, from, request),
+            Message::Revoked(list) => self.receive_revocations(ctx, from, list),
+            Message::Sending(sending) => self.receive_sending(from, *sending),
             Message::Watch(message) => self.receive_watch(ctx, from, message),
             Message::Test(message) => self.receive_test(ctx, from, message),
             // Nodes ask for neither: states are for later, and only commands ask to join.
@@ -369,6 +371,7 @@ impl Node {
         self.send_ballot(ctx);
         self.send_records(ctx);
         self.settle_votes(ctx);
+        self.record_index.tick(&mut ctx.db, self.chain.sealed(), ctx.now.mono);
         self.answer_request(ctx);
         self.announce_tip(ctx);
         self.relay.tick(ctx, &self.mempool, &mut self.peers);
@@ -395,6 +398,8 @@ impl Node {
         due = self.relay.due().map_or(due, |at| due.min(at));
         due = self.addresses_due().map_or(due, |at| due.min(at));
         due = self.presence_due().map_or(due, |at| due.min(at.max(now.mono)));
+        due =
+            self.record_index.due(self.chain.sealed()).map_or(due, |at| due.min(at.max(now.mono)));
         due = self.requests.due().map_or(due, |at| due.min(at));
         due = due.min(now.mono.plus(self.duty.due_in_ms(now.wall)));
         due = due.min(self.early_due(now));
@@ -452,6 +457,8 @@ impl Node {
             verifier: &self.verifier,
             key: &self.key,
             distrust: self.timekeeper.distrust(),
+            forges_alone: self.forges_alone_after == Some(self.chain.sealed().seal.index)
+                && self.chain.tip().point.height == self.sealed_height(),
             signing_blocked: self.signing_blocked(ctx),
             settled: ctx.now.mono.since(self.started) >= self.network.clock.slot_ms,
         };

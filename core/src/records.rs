@@ -3,5 +3,6 @@
 //!
 //! May import: `types`, `rules`, `contract`, `blocks`, `finality`.
 
+pub mod index;
 pub mod own_records;
 pub mod proofs;

@@ -31,6 +31,7 @@ pub mod record;
 pub mod rng;
 pub mod seal;
 pub mod sign;
+pub mod text;
 pub mod tx;
 pub mod version;
 pub mod watch;

@@ -91,6 +91,8 @@ impl Traffic {
             | Message::Addresses(_)
             | Message::Join(_)
             | Message::Joined { .. }
+            | Message::Sending(_)
+            | Message::Revoked(_)
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => 0,

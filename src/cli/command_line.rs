@@ -5,6 +5,8 @@
 //!
 //! May import: nothing else of the commands.
 
+use std::path::Path;
+
 use argh::{CommandInfoWithArgs, FlagInfoKind};
 
 /// The options that may stand anywhere, and whether each takes a value.
@@ -72,13 +74,21 @@ impl<'a> CommandLine<'a> {
         for level in &self.levels {
             words.extend(level.name);
             // argh refuses options after a request for help.
-            if !level.rest.first().is_some_and(|it| matches!(*it, "--help" | "help")) {
+            let is_argument = level.has_help_as_argument();
+            if is_argument || !level.rest.first().is_some_and(|it| matches!(*it, "--help" | "help"))
+            {
                 let options = level.options.iter();
                 words.extend(options.flat_map(|(name, value)| [Some(*name), *value]).flatten());
             }
+            words.extend(is_argument.then_some("--"));
             words.extend(&level.rest);
         }
         words
+    }
+
+    /// Whether the word `help` is a text or a name here, where argh would take it for a question.
+    pub fn has_help_as_argument(&self) -> bool {
+        self.levels.last().is_some_and(Level::has_help_as_argument)
     }
 
     /// The command words, such as `["db", "stat"]`.
@@ -113,6 +123,15 @@ impl<'a> Level<'a> {
         Level { name, info, options: Vec::new(), rest: Vec::new() }
     }
 
+    /// `help` alone stays a question, unless the command takes any word, or a file has that name.
+    fn has_help_as_argument(&self) -> bool {
+        let takes_words = self.info.commands.is_empty() && !self.info.positionals.is_empty();
+        let takes_any = matches!(self.name, Some("write" | "admit" | "decline" | "drop" | "gone"));
+        let is_meant = takes_any || self.rest.len() > 1 || Path::new("help").is_file();
+        let has_dash = self.rest.iter().any(|word| word.starts_with('-'));
+        takes_words && self.rest.contains(&"help") && !has_dash && is_meant
+    }
+
     fn declares(&self, option: &str) -> bool {
         self.info.flags.iter().any(|flag| flag.long == option)
     }
@@ -144,6 +163,9 @@ mod tests {
             ("db --config X stat", "db stat --config X"),
             ("--json --api=a=b status", "status --json --api a=b"),
             ("--config db db check", "db check --config db"),
+            ("write please help me --wait", "write --wait -- please help me"),
+            ("members drop help --config X", "members --config X drop -- help"),
+            ("block help --config X", "block help"),
             ("db info --config X", "db info"),
             ("--config X status -h", "status --help"),
         ] {

@@ -5,6 +5,7 @@
 use std::borrow::Cow;
 use std::error::Error;
 
+use hypernode_core::types::text::plain;
 use serde::Serialize;
 
 use super::exit::Exit;
@@ -56,6 +57,12 @@ impl Failure {
         self
     }
 
+    /// Puts in front what has happened before.
+    pub fn after(mut self, what: &str) -> Failure {
+        self.message = format!("{}: {}", one_line(what), self.message);
+        self
+    }
+
     /// Says what to do about it.
     pub fn action(mut self, action: impl Into<String>) -> Failure {
         self.action = Some(one_line(&action.into()));
@@ -77,9 +84,14 @@ impl Failure {
         self.action.as_deref()
     }
 
+    /// Whether it has this code.
+    pub fn is(&self, code: &str) -> bool {
+        self.code == code
+    }
+
     /// Whether there is no node to ask.
     pub fn is_not_running(&self) -> bool {
-        self.code == "not_running"
+        self.is("not_running")
     }
 
     /// The same failure where another exit code is due.
@@ -109,7 +121,7 @@ impl Failure {
 /// Errors of parsers may span lines; ours are one line each. Text from outside must not control a terminal.
 fn one_line(text: &str) -> String {
     let lines = text.lines().map(str::trim).filter(|line| !line.is_empty());
-    lines.collect::<Vec<_>>().join(" ").replace(char::is_control, "")
+    plain(&lines.collect::<Vec<_>>().join(" ")).into_owned()
 }
 
 #[cfg(test)]

@@ -3,6 +3,7 @@
 //!
 //! May import: `exit`, `failure`, `text`, `input`, `chain`, `maintain`.
 
+mod alerts;
 pub(super) mod check;
 pub(super) mod duties;
 pub(super) mod peers;

@@ -2,6 +2,7 @@
 //!
 //! May import: `exit`, `failure`, `text`, `input`.
 
+mod order;
 pub(super) mod read;
 pub(super) mod stamp;
 pub(super) mod verify;

@@ -4,6 +4,7 @@
 //! May import: `host`.
 
 pub mod directory;
+pub(crate) mod draft;
 pub mod file_permissions;
 pub mod key_file;
 pub mod ledger;

@@ -400,11 +400,11 @@ fn node_says_why_it_does_not_start() {
     assert!(bad(77, &run).contains("0644"));
     for (line, said) in [
         ("log = \"loud\"", "log: \"loud\" is not error, warn"),
-        ("map_size = \"1GB\"", "map_size: "),
+        ("map_size = \"big\"", "map_size: "),
         ("lives_with = -1", "lives_with: "),
         ("log = true", "log: the value must be a text in quotes"),
         ("datadir = \"x\"", "\"data_dir\""),
-        ("listen = \"127.0.0.1:+1\"", "duplicate"),
+        ("listen = \"127.0.0.1:+1\"", "there twice"),
     ] {
         write(&node(line));
         let error = bad(78, &run);

@@ -13,12 +13,16 @@ use std::time::{Duration, Instant};
 use rustix::process::{Pid, Signal, kill_process};
 use serde_json::Value;
 
+mod alerts;
 mod commands;
+mod exactly_once;
 mod joining;
 mod ledger;
 mod members;
 mod records;
 mod seals;
+mod standing;
+mod village;
 
 /// Far longer than anything here takes, also on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(120);

@@ -78,7 +78,7 @@ fn all_configuration_errors_are_reported_at_once_with_their_lines() {
         "netwrok = \"main\"",
         "log = \"loud\"",
         "listen = ",
-        "map_size = \"1GB\"",
+        "map_size = \"big\"",
         "data_dir = true",
         "map_size = \"1GiB\"",
         "network = \"nowhere.toml\"",
@@ -92,9 +92,9 @@ fn all_configuration_errors_are_reported_at_once_with_their_lines() {
         (1, "error: unknown key \"netwrok\"; the nearest known key is \"network\""),
         (2, "error: log: \"loud\" is not error, warn, info, debug or trace; "),
         (3, "error: "),
-        (4, "error: map_size: \"1GB\" is neither auto nor a size such as 512MiB or 1GiB; "),
+        (4, "error: map_size: \"big\" is neither auto nor a size such as 512MiB or 1GiB; "),
         (5, "error: data_dir: the value must be a text in quotes; "),
-        (6, "error: duplicate key"),
+        (6, "error: this key or section is there twice"),
         (7, "error: network: network file "),
     ] {
         let found =

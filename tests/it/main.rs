@@ -18,6 +18,7 @@ mod golden;
 mod halt;
 mod history;
 mod hostile;
+mod input;
 mod migrate;
 mod power;
 mod property;

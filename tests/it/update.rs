@@ -263,7 +263,7 @@ fn settings_name_publishers_and_a_place() {
         (format!("source = \"/\"\nkeys = [{key:?}, {other:?}]"), "stands there twice"),
         ("source = \"/\"\nkeys = [\"RWQ…\", \"RWT…\"]".to_owned(), "no public key of minisign"),
         (format!("source = \"ftp://x\"\nkeys = [{key:?}]"), "https://"),
-        (format!("source = \"/\"\nkey = [{key:?}]"), "unknown field"),
+        (format!("source = \"/\"\nkey = [{key:?}]"), "unknown key"),
     ] {
         place.settings(&text);
         let said = bad(78, &words(&place.arguments("check")));

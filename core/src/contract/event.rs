@@ -21,12 +21,13 @@ use crate::types::decision::Decision;
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{Hash, TxId};
 use crate::types::host_port::HostName;
+use crate::types::invitation::OpenInvitation;
 use crate::types::key::PublicKey;
 use crate::types::message::{ByeReason, Message};
 pub use crate::types::peer::PeerId;
 use crate::types::sign::SignRecord;
 use crate::types::tx::Tx;
-use crate::types::watch::{Notice, WatchCall};
+use crate::types::watch::{Notice, SendingReport, WatchCall};
 
 /// A request from outside the peer protocol, numbered by the shell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -81,6 +82,24 @@ pub enum Request {
     Write(Box<WriteOrder>),
     /// Say what there is to write to the owners of members that are away.
     Watch(Box<WatchCall>),
+    /// Take note of what the client that writes to owners can send. The answer is an empty `Watched`.
+    Sending(Box<SendingReport>),
+    /// Do something about invitations. The answer is `Voted`.
+    Invitation(Box<InvitationOrder>),
+    /// Forge one block above the last seal, even without peers. A checkpoint needs such a block, and the last member of a network has no
+    /// peer. The answer is `Voted`.
+    ForgeAlone,
+}
+
+/// What an operator does about invitations.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum InvitationOrder {
+    /// Remember that we have made this one, so that it can be revoked without its text.
+    Remember(OpenInvitation),
+    /// These of ours can no longer be used, and the requests that were made with them are over.
+    Revoke(Vec<OpenInvitation>),
+    /// Stop showing the request that was made with this one-time key.
+    Decline(PublicKey),
 }
 
 /// What a client wants to have written.

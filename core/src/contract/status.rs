@@ -18,6 +18,10 @@ use crate::types::point::Point;
 use crate::types::seal::Step;
 use crate::types::sign::{BlockRecord, UnprovenReason, VoteRecord};
 
+mod owner;
+
+pub use owner::{AlertStatus, Standing};
+
 /// The state of a node at a moment. In JSON, what is not known is null.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Status {
@@ -30,6 +34,15 @@ pub struct Status {
     pub applicants: Vec<Name>,
     /// Whether this node is a registered masternode. If not, it is an observer and only follows the chain.
     pub masternode: bool,
+    /// Null if the node is of a version that does not tell it.
+    #[serde(default)]
+    pub standing: Option<Standing>,
+    /// Voters that are no longer registered, and whose votes seals still need: their names or addresses, at most 16.
+    #[serde(default)]
+    pub leaving: Vec<String>,
+    /// Who would tell the owner of this node when something is wrong.
+    #[serde(default)]
+    pub alerts: Option<AlertStatus>,
     pub time: Timestamp,
     pub uptime_ms: u64,
     /// Null before the network's origin.

@@ -17,7 +17,7 @@ use crate::rules::figures::Figures;
 use crate::rules::sealed::STATE_BYTES_MAX;
 use crate::rules::state::Undo;
 use crate::types::block::BlockBody;
-use crate::types::checkpoint::Checkpoint;
+use crate::types::checkpoint::{Checkpoint, Registered};
 use crate::types::clock::{Height, Round, Slot};
 use crate::types::codec;
 use crate::types::evidence::{Offence, OffenceKind};
@@ -69,7 +69,7 @@ pub enum Table {
     JoinRequests,
     /// number → [`OrderedRecord`](crate::records::own_records::OrderedRecord), what our clients want to have written.
     Outbox,
-    /// number → height of the block that holds this record of ours, or held it before it was undone.
+    /// number → height of the block that holds this record of ours, or held it before it was undone. Also what [`Extra`] lists.
     OwnRecords,
     /// public key → [`Watched`](crate::monitor::watchers::Watched), a member whose owner wants to be told; with our own key what we ask of others.
     Watched,
@@ -77,6 +77,31 @@ pub enum Table {
     Figures,
     /// height of the last block ‖ level → root over the 2^level blocks that end with it (`history.rs`).
     History,
+}
+
+/// Further rows in [`Table::OwnRecords`], by the first byte of their keys. The value of each is one number. They have no tables of their
+/// own, because every version that reads format 4 must accept the database.
+#[derive(Debug, Clone, Copy)]
+#[repr(u8)]
+pub(crate) enum Extra {
+    /// Nothing → the height up to which `RecordBlock` is complete.
+    Indexed = b'd',
+    /// One-time key of an invitation that this node has made → until when it can be used.
+    Invitation = b'i',
+    /// Height of a sealed block with records → that of the one before, or 0. These are the last rows of the table.
+    RecordBlock = b'r',
+}
+
+impl Extra {
+    /// The key of a row.
+    pub(crate) fn key(self, rest: &[u8]) -> Vec<u8> {
+        [&[self as u8], rest].concat()
+    }
+
+    /// The rest of a key, if it is of this kind.
+    pub(crate) fn rest(self, key: &[u8]) -> Option<&[u8]> {
+        key.strip_prefix(&[self as u8])
+    }
 }
 
 impl Table {
@@ -324,6 +349,12 @@ pub fn body(db: &dyn Reader, point: &Point) -> Option<Vec<Tx>> {
 /// A seal whose certificate we hold, or that the network file lists.
 pub fn seal(db: &dyn Reader, index: u64) -> Option<StoredSeal> {
     parse(&db.get(Table::Seals, &index_key(index))?)
+}
+
+/// The registry as a seal had it, and the index of the seal that brought it. Nothing while it was that of the founders.
+pub fn registry_at(db: &dyn Reader, index: u64) -> Option<(u64, Vec<Registered>)> {
+    let at = seal(db, index)?.registry_at;
+    Some((at, seal(db, at)?.seal.registry?))
 }
 
 /// The newest seal; nothing before the first.

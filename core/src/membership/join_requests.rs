@@ -21,9 +21,11 @@ use crate::types::clock::Timestamp;
 use crate::types::hash::Hash;
 use crate::types::invitation::{INVITATION_MS, JoinRequest, JoinVerdict};
 use crate::types::key::{PublicKey, Verifier};
-use crate::types::message::Message;
+use crate::types::message::{Message, REVOCATIONS_MAX};
 use crate::types::name::Name;
 use crate::types::network::Network;
+
+mod revocations;
 
 /// The most requests that are kept.
 pub const REQUESTS_MAX: usize = 32;
@@ -38,7 +40,8 @@ pub struct JoinRequests {
 pub struct Invited {
     pub request: JoinRequest,
     pub inviter: PublicKey,
-    /// Whether the sender has become a member. Then we only remember that the invitation is used up.
+    /// Whether the request is over: its sender has become a member, or our operator has declined it, or the invitation was revoked. Then we
+    /// only remember that the invitation is used up.
     pub is_admitted: bool,
 }
 
@@ -61,10 +64,14 @@ impl JoinRequests {
         self.requests.values().filter(|it| !it.is_admitted)
     }
 
-    /// Sends a member all open requests.
+    /// Sends a member all open requests, and the revocations.
     pub fn greet(&self, ctx: &mut EventContext, peer: &Peer) {
         for Invited { request, .. } in self.list() {
             ctx.out.send(peer.id, Message::Join(Box::new(*request)));
+        }
+        let revoked: Vec<_> = self.revocations().take(REVOCATIONS_MAX).collect();
+        if !revoked.is_empty() {
+            ctx.out.send(peer.id, Message::Revoked(revoked));
         }
     }
 
@@ -80,11 +87,14 @@ impl JoinRequests {
         (peers, network, verifier): (&Peers, &Network, &Verifier),
     ) -> JoinVerdict {
         let is_member = state.registered(&network.address_of(&request.applicant)).is_some();
-        if let Some(held) = self.requests.get(&request.invitation) {
+        // Only who has made an invitation can revoke it.
+        let counts =
+            |it: &&Invited| it.revocation().is_none() || request.voucher.may_be_of(&it.inviter);
+        if let Some(held) = self.requests.get(&request.invitation).filter(counts) {
             return match held.request.applicant == request.applicant {
                 true if is_member => JoinVerdict::Member,
-                true => stands(held.request.name, state),
-                false => JoinVerdict::Used,
+                true if !held.is_admitted => stands(held.request.name, state),
+                true | false => JoinVerdict::Used,
             };
         }
         // Members may pass a request on for as long as it is kept.
@@ -93,8 +103,7 @@ impl JoinRequests {
         if ctx.now.wall >= until.plus(grace) {
             return JoinVerdict::Expired;
         }
-        // Nobody can invite for longer than a week, or his requests would stay for ever. The hour is for clocks that differ.
-        let is_far = until > ctx.now.wall.plus(INVITATION_MS + 2 * 60 * 60 * 1000);
+        let is_far = is_far(until, ctx.now.wall);
         let is_registered = |key: &PublicKey| state.registered(&network.address_of(key)).is_some();
         let members = keys.filter(|key| request.voucher.may_be_of(key) && is_registered(key));
         let inviter = inviter(ctx, request, members, &network.id(), verifier);
@@ -169,6 +178,11 @@ fn inviter(
     })?;
     ctx.budget.spend(1);
     request.is_signed(network_id, verifier).then_some(inviter)
+}
+
+/// Nobody can invite for longer than a week, or his requests would stay for ever. The hour is for clocks that differ.
+fn is_far(until: Timestamp, now: Timestamp) -> bool {
+    until > now.plus(INVITATION_MS + 2 * 60 * 60 * 1000)
 }
 
 fn stands(name: Name, state: &SealedState) -> JoinVerdict {

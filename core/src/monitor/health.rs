@@ -23,6 +23,7 @@ use crate::types::name::title;
 use crate::types::sign::UnprovenReason;
 
 mod hints;
+mod standing;
 #[cfg(test)]
 mod tests;
 
@@ -138,6 +139,8 @@ pub fn judge(status: &Status) -> Verdict {
             reason.health = Health::Starting;
         }
     }
+    // While blocks are fetched, the newest seal here may be older than a later admission.
+    reasons.extend(standing::lost(status).filter(|_| !is_fetching(status)));
     Verdict::new(reasons)
 }
 
@@ -150,6 +153,25 @@ pub fn why_unsigned(status: &Status) -> Option<String> {
     let reason =
         halted(status).or_else(|| sign_state(status)).or_else(outdated).or_else(|| clock(status));
     reason.map(|reason| reason.text)
+}
+
+/// The codes of reasons that keep seals from coming, or from reaching this node.
+const NO_SEALS: [&str; 8] = [
+    "votes_missing",
+    "no_seal",
+    "no_blocks",
+    "no_peers",
+    "sealed_ahead",
+    "prepared_ahead",
+    "halted",
+    "storage",
+];
+
+/// Why no seal can be expected at present, if that is so.
+pub fn why_no_seal(verdict: &Verdict) -> Option<&str> {
+    let reason =
+        NO_SEALS.iter().find_map(|code| verdict.reasons.iter().find(|it| it.code == *code));
+    reason.map(|reason| reason.text.as_str())
 }
 
 /// Advice for the owner of a key whose sign state may lack signatures.
@@ -445,5 +467,8 @@ fn silent(open: &OpenSeal, own: &str) -> String {
     };
     let silent: Vec<String> =
         open.missing_members().map(|(name, address)| title(name, address)).collect();
-    format!("not heard: {}{more}; tell their operators", silent.join(", "))
+    format!(
+        "not heard: {}{more}; tell their operators, or see `hypernode members gone --help` if they will never come back",
+        silent.join(", ")
+    )
 }

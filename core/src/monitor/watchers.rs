@@ -30,8 +30,11 @@ use crate::types::key::PublicKey;
 use crate::types::message::Message;
 use crate::types::network::Network;
 use crate::types::watch::{
-    Entrusted, Notice, Occasion, Told, WATCHERS_MAX, WatchCall, WatchMessage,
+    Entrusted, Notice, Occasion, Sending, SendingReport, Told, WATCHERS_MAX, WatchCall,
+    WatchMessage,
 };
+
+mod senders;
 
 /// How much longer each watcher waits than the one before it.
 const TURN_MS: u64 = 60_000;
@@ -60,6 +63,11 @@ pub struct Watched {
 /// Our watchers, and the members that we watch.
 pub struct Watchers {
     own: PublicKey,
+    /// That of our own owner. Our request has it only if other members may write to it.
+    contact: Option<Contact>,
+    /// What our client can send, and what other members can send to our owner.
+    report: Option<SendingReport>,
+    senders: BTreeMap<PublicKey, Sending>,
     /// The members that we watch. Under our own key is what we want of our watchers.
     watched: BTreeMap<PublicKey, Watched>,
     /// Messages that somebody should send, and since when.
@@ -128,9 +136,13 @@ impl Watchers {
             Some((PublicKey(key.try_into().ok()?), tables::parse::<Watched>(&value)?))
         });
         let mut watched: BTreeMap<PublicKey, Watched> = watched.collect();
-        watched.entry(own).or_default().request.contact = contact;
+        watched.entry(own).or_default().request.contact =
+            contact.clone().filter(Contact::is_public);
         Watchers {
             own,
+            contact,
+            report: None,
+            senders: BTreeMap::new(),
             watched,
             owed: BTreeMap::new(),
             statements: BTreeMap::new(),
@@ -143,6 +155,11 @@ impl Watchers {
     /// The request that this node sends to its own watchers.
     pub fn own_request(&self) -> &Entrusted {
         &self.watched[&self.own].request
+    }
+
+    /// Where our own owner wants to be told.
+    pub fn contact(&self) -> Option<&Contact> {
+        self.contact.as_ref()
     }
 
     /// The statement of the watcher that has sent the last test message to our owner.
@@ -180,7 +197,19 @@ impl Watchers {
             return Vec::new();
         }
         self.client_until = Some(ctx.now.mono.plus(CLIENT_MS));
-        if presence.cut_off().is_some() { Vec::new() } else { self.notices(ctx, presence) }
+        let mut notices = Vec::from_iter(self.own_test(presence, ctx.now.wall));
+        if presence.cut_off().is_none() {
+            notices.extend(self.notices(ctx, presence));
+        }
+        notices
+    }
+
+    /// The test message to our own owner, if no other member may send it.
+    fn own_test(&self, presence: &Presence, now: Timestamp) -> Option<Notice> {
+        let contact = self.contact.clone().filter(|contact| !contact.is_public())?;
+        let (occasion, at, is_leaving) = self.watched[&self.own].due(&self.own, presence, now)?;
+        let notice = Notice { member: self.own, contact, occasion, at, is_leaving };
+        (occasion == Occasion::Test).then_some(notice)
     }
 
     /// The messages that our client should send now: those that are due, if it is our turn.
@@ -218,9 +247,8 @@ impl Watchers {
         (peers, identity): (&Peers, Identity<'_>),
     ) {
         let now = ctx.now.wall;
-        let Some(watched) = self.watched.get_mut(&member).filter(|_| member != self.own) else {
-            return;
-        };
+        let is_for_us = member != self.own || occasion == Occasion::Test;
+        let Some(watched) = self.watched.get_mut(&member).filter(|_| is_for_us) else { return };
         let (day, count) = watched.sent;
         watched.sent = if now < day.plus(DAY_MS) { (day, count + 1) } else { (now, 1) };
         let told = Told::sign(identity, member, occasion, now);
@@ -297,6 +325,7 @@ impl Watchers {
             ctx.db.delete(Table::Watched, key.0.to_vec());
         }
         self.statements.retain(|key, _| is_member(key));
+        self.senders.retain(|key, _| is_member(key));
         let own = self.watched.entry(self.own).or_default();
         own.request.watchers.retain(is_member);
     }
@@ -305,6 +334,9 @@ impl Watchers {
     pub fn greet(&self, ctx: &mut EventContext, peers: &Peers, member: &PublicKey) {
         self.entrust(ctx, peers, &[*member]);
         let Some(peer) = peers.member(member) else { return };
+        if self.has_client(ctx.now.mono) {
+            self.tell_sending(ctx, peer, member);
+        }
         let others = self.watched.iter().filter(|(of, _)| **of != self.own);
         let last = others.filter_map(|(_, watched)| watched.last_told());
         for told in last.filter(|told| ctx.now.wall < told.at.plus(DAY_MS)) {
@@ -325,7 +357,11 @@ impl Watchers {
                 self.choose(ctx, presence, peers);
             }
         }
-        self.has_client(ctx.now.mono)
+        let has_client = self.has_client(ctx.now.mono);
+        if !has_client && self.client_until.take().is_some() {
+            self.report = None;
+        }
+        has_client
     }
 
     /// Keeps the watchers that are not away, and adds connected members that can send messages. New ones are taken in an order that is always
@@ -338,12 +374,13 @@ impl Watchers {
             watchers = own.watchers.iter().copied().filter(is_there).collect();
             let connected =
                 peers.ready().filter(|peer| peer.masternode).filter_map(|peer| peer.key);
-            let able = connected.filter(|key| presence.can_tell(key) && !watchers.contains(key));
+            let able = connected
+                .filter(|key| self.reaches_owner(key, presence) && !watchers.contains(key));
             let mut able: Vec<PublicKey> = able.collect();
             able.sort_by_key(|key| hash("watcher", &[&self.own.0, &key.0]));
             watchers.extend(able);
-            // Watchers whose client has stopped give way to others that can send messages.
-            watchers.sort_by_key(|key| !presence.can_tell(key));
+            // Watchers that cannot reach our owner any more are replaced by others that can.
+            watchers.sort_by_key(|key| !self.reaches_owner(key, presence));
             watchers.truncate(WATCHERS_MAX);
         }
         if own.watchers == watchers {

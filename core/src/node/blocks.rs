@@ -13,6 +13,7 @@ use crate::blocks::chain::{Change, HeaderVerdict};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::note::Note;
+use crate::membership::past;
 use crate::p2p::peers::Peer;
 use crate::rules::refusal::Refusal;
 use crate::rules::validity::FUTURE_MS;
@@ -330,7 +331,9 @@ impl Node {
             let undone = u32::try_from(change.undone.len()).unwrap_or(u32::MAX);
             ctx.out.note(Note::TipChanged { tip: best.point, round, slot, undone });
         }
-        if !change.sealed.is_empty() {
+        if let Some((first, last)) = change.sealed.first().zip(change.sealed.last()) {
+            let seals = (first.index.saturating_sub(1), last.index);
+            self.was_member = self.was_member || past::was_registered(&ctx.db, seals, &self.own);
             let state = &self.chain.sealed().clone().state;
             self.address_book.retain(ctx, state);
             self.join_requests.retain(ctx, state, &self.network);

@@ -1,14 +1,20 @@
 //! Lets people in who are no members yet: makes invitations for our operator, and takes requests to join (`docs/protocol.md` §5).
 
+use std::collections::BTreeSet;
+
 use super::Node;
-use crate::contract::event::PeerId;
+use crate::contract::event::{InvitationOrder, PeerId};
 use crate::contract::event_context::EventContext;
-use crate::membership::join_requests::Invited;
+use crate::contract::tables::Reader;
+use crate::membership::join_requests::{Invited, JoinRequests};
+use crate::rules::refusal::Refusal;
 use crate::types::clock::Now;
 use crate::types::decision::Decision;
-use crate::types::invitation::{INVITATION_MS, JoinRequest, JoinVerdict, Voucher};
+use crate::types::invitation::{
+    INVITATION_MS, JoinRequest, JoinVerdict, OpenInvitation, Revocation, Voucher,
+};
 use crate::types::key::PublicKey;
-use crate::types::message::Message;
+use crate::types::message::{Message, REVOCATIONS_MAX};
 use crate::types::name::Name;
 use crate::types::network::Source;
 use crate::types::point::SealRef;
@@ -16,6 +22,8 @@ use crate::types::point::SealRef;
 /// The longest definition of a network that is told to somebody who joins, in bytes. It must fit into a frame of the usual size.
 /// More than 1,000 founders do not fit.
 const DEFINITION_MAX: usize = 60_000;
+/// How many signatures of revocations one event verifies.
+const REVOCATION_CHECKS_MAX: usize = 16;
 
 impl Node {
     /// Invites whoever gets the secret half of this one-time key. Nothing if we are no member, or if a PoW ledger says who
@@ -50,6 +58,10 @@ impl Node {
 
     /// Whether our operator has voted to admit the owner of a key.
     pub fn is_for_admitting(&self, key: &PublicKey) -> bool {
+        self.vote_to_admit(key).is_some()
+    }
+
+    fn vote_to_admit(&self, key: &PublicKey) -> Option<Decision> {
         let address = self.network.address_of(key);
         let admits = |decision: &Decision| match decision {
             Decision::Admit { member, .. } => *member == address,
@@ -58,7 +70,7 @@ impl Node {
             | Decision::Void { .. }
             | Decision::Unvoid { .. } => false,
         };
-        self.ballot.decisions().iter().any(admits)
+        self.ballot.decisions().into_iter().find(admits)
     }
 
     /// Somebody wants to join. A request that comes from himself waits in the queue for strangers. One that a member passes on is judged
@@ -103,12 +115,120 @@ impl Node {
             return JoinVerdict::NotInvited;
         };
         let known = (&self.peers, &*self.network, &self.verifier);
+        let keys = self.possible_inviters(&request.voucher, peer.key).into_iter();
+        self.join_requests.received(ctx, peer, request, &sealed.state, keys, known)
+    }
+
+    /// The keys of members that may have signed a voucher. `sender` is the peer that has passed it on.
+    fn possible_inviters(&self, voucher: &Voucher, sender: Option<PublicKey>) -> Vec<PublicKey> {
+        let state = self.sealed_state();
         // A member that has been away for long is heard in no block, and one that has just been admitted is not heard yet.
-        let heard = sealed.state.heard.iter().map(|heard| heard.public_key);
+        let heard = state.heard.iter().map(|heard| heard.public_key);
         let keys = heard.chain(self.address_book.keys().values().copied());
         // The record of a new member takes a moment, too, and it may invite at once.
-        let keys = keys.chain([self.key.public()]).chain(peer.key);
-        self.join_requests.received(ctx, peer, request, &sealed.state, keys, known)
+        let keys = keys.chain([self.key.public()]).chain(sender);
+        let is_member = |key: &PublicKey| state.registered(&self.network.address_of(key)).is_some();
+        let keys: BTreeSet<_> =
+            keys.filter(|key| voucher.may_be_of(key) && is_member(key)).collect();
+        keys.into_iter().collect()
+    }
+
+    /// Our own invitations that can still be used, or whose requests are open.
+    pub fn open_invitations(&self, db: &dyn Reader, now: Now) -> Vec<OpenInvitation> {
+        self.join_requests.open_of(&self.key.public(), db, now.wall)
+    }
+
+    /// Who has asked to join with an invitation.
+    pub fn applicant_of(&self, invitation: &PublicKey) -> Option<PublicKey> {
+        self.join_requests.applicant(invitation)
+    }
+
+    /// Does what our operator wants about invitations.
+    pub(super) fn handle_invitation(
+        &mut self,
+        ctx: &mut EventContext,
+        order: InvitationOrder,
+    ) -> Result<(), Refusal> {
+        if !self.takes_requests() || !self.may_send() {
+            return Err(Refusal::Unregistered);
+        }
+        match order {
+            InvitationOrder::Remember(invitation) => JoinRequests::remember(ctx, invitation),
+            InvitationOrder::Decline(invitation) => {
+                self.withdraw_admission(ctx, &invitation)?;
+                self.join_requests.decline(&mut ctx.db, &invitation);
+            }
+            InvitationOrder::Revoke(invitations) => return self.revoke(ctx, &invitations),
+        }
+        Ok(())
+    }
+
+    fn revoke(
+        &mut self,
+        ctx: &mut EventContext,
+        invitations: &[OpenInvitation],
+    ) -> Result<(), Refusal> {
+        let (own, id, mut made) = (self.key.public(), self.network.id(), Vec::new());
+        for invitation in invitations.iter().take(REVOCATIONS_MAX) {
+            self.withdraw_admission(ctx, &invitation.key)?;
+            let revocation = Revocation::sign(&self.key, *invitation, &id, &self.verifier);
+            if self.join_requests.takes(&revocation, &own, ctx.now.wall) {
+                self.join_requests.revoke(&mut ctx.db, revocation, own);
+                made.push(revocation);
+            }
+        }
+        self.pass_on(ctx, made, None);
+        let is_done = invitations.iter().all(|it| self.join_requests.is_revoked(&it.key));
+        if is_done { Ok(()) } else { Err(Refusal::PoolFull) }
+    }
+
+    /// Takes back our vote for whoever has asked to join with this invitation.
+    fn withdraw_admission(
+        &mut self,
+        ctx: &mut EventContext,
+        invitation: &PublicKey,
+    ) -> Result<(), Refusal> {
+        let vote = self.applicant_of(invitation).and_then(|key| self.vote_to_admit(&key));
+        vote.map_or(Ok(()), |decision| self.vote_on(ctx, decision, false))
+    }
+
+    /// A member passes revocations on. It sends them again in each round, so one event checks only a few.
+    pub(super) fn receive_revocations(
+        &mut self,
+        ctx: &mut EventContext,
+        from: PeerId,
+        list: &[Revocation],
+    ) {
+        let Some(sender) = self.peers.get(from).filter(|peer| peer.masternode).map(|it| it.key)
+        else {
+            return;
+        };
+        let (mut taken, mut checks) = (Vec::new(), 0);
+        for revocation in list {
+            if self.join_requests.is_revoked(&revocation.invitation) || !self.takes_requests() {
+                continue;
+            }
+            for inviter in self.possible_inviters(&revocation.voucher, sender) {
+                let is_new = self.join_requests.takes(revocation, &inviter, ctx.now.wall);
+                if !is_new || checks == REVOCATION_CHECKS_MAX || !self.peers.charge(ctx, from, 0) {
+                    continue;
+                }
+                checks += 1;
+                ctx.budget.spend(1);
+                if revocation.is_signed(&inviter, &self.network.id(), &self.verifier) {
+                    self.join_requests.revoke(&mut ctx.db, *revocation, inviter);
+                    taken.push(*revocation);
+                }
+            }
+        }
+        self.pass_on(ctx, taken, Some(from));
+    }
+
+    fn pass_on(&self, ctx: &mut EventContext, revoked: Vec<Revocation>, from: Option<PeerId>) {
+        if !revoked.is_empty() {
+            let members = self.peers.ready().filter(|it| it.masternode && Some(it.id) != from);
+            ctx.out.broadcast(members.map(|peer| peer.id).collect(), Message::Revoked(revoked));
+        }
     }
 
     /// Whether members decide who joins.

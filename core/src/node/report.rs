@@ -5,21 +5,23 @@ use std::rc::Rc;
 use super::Node;
 use crate::contract::event::PeerId;
 use crate::contract::status::{
-    BannedPeer, ClockStatus, EndedPeer, PeerCounts, PeerStatus, PoolEntry, Status, TipStatus,
-    UnreachedMember, UpdateStatus,
+    BannedPeer, ClockStatus, EndedPeer, PeerCounts, PeerStatus, PoolEntry, Standing, Status,
+    TipStatus, UnreachedMember, UpdateStatus,
 };
-use crate::contract::tables::Reader;
+use crate::contract::tables::{self, Reader};
 use crate::p2p::peers::MemberAddresses;
+use crate::records::index::RecordIndex;
 use crate::records::proofs;
 use crate::rules::decisions::{self, Ballots};
 use crate::rules::names::Names;
 use crate::rules::plan::Plan;
 use crate::rules::proof::Proof;
-use crate::rules::sealed::SealedState;
+use crate::rules::sealed::{Heard, SealedState};
 use crate::types::address::Address;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot};
 use crate::types::hash::TxId;
 use crate::types::key::PublicKey;
+use crate::types::name::title;
 use crate::types::network::{Listed, Parameter};
 use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
@@ -27,6 +29,7 @@ use crate::validator::duty;
 
 /// How many pieces of evidence are listed.
 const EVIDENCE_SHOWN_MAX: usize = 64;
+const LEAVING_SHOWN_MAX: usize = 16;
 
 /// When the node has last made progress, and since when it is apart from others. `monitor/health.rs` judges from this whether
 /// the node is stuck or on a fork of its own.
@@ -57,6 +60,11 @@ impl Node {
         proofs::prove(db, &self.network, &self.chain.sealed().checkpoint, (height, id))
     }
 
+    /// Which blocks hold records.
+    pub fn record_index(&self) -> &RecordIndex {
+        &self.record_index
+    }
+
     /// Up to here nothing changes any more: the height of the newest seal that we have adopted.
     pub fn sealed_height(&self) -> Height {
         self.chain.sealed().checkpoint.height
@@ -73,6 +81,9 @@ impl Node {
             public_key: self.key.public(),
             applicants: self.applicants(),
             masternode: self.is_masternode(),
+            standing: Some(self.standing()),
+            leaving: self.leaving(),
+            alerts: Some(self.watchers.status(now, &self.presence, self.names())),
             time: now.wall,
             uptime_ms: now.mono.since(self.started),
             slot_ms: self.network.clock.slot_ms,
@@ -173,6 +184,19 @@ impl Node {
         self.chain.listing(round, seen_since, settings, db)
     }
 
+    /// The checkpoint with which all members but these go on, when these are gone for good. Every node computes the same one, whenever it
+    /// is asked: it seals the first round with blocks after the last seal. Nothing until that round is over.
+    pub fn listing_without(&self, gone: &[Address], now: Now, db: &dyn Reader) -> Option<Listed> {
+        let height = self.sealed_height().next();
+        let first = tables::header(db, &Point { height, hash: tables::main_hash(db, height)? })?;
+        let round = first.header.header.round;
+        let state = self.sealed_state();
+        let stays =
+            |hn: &Heard| !gone.contains(&hn.address) && state.may_send(&hn.address, &self.network);
+        let is_over = self.network.clock.is_finished(round, now.wall);
+        is_over.then(|| self.chain.listing_of(round, stays, &[], db)).flatten()
+    }
+
     /// What people call the members.
     pub fn names(&self) -> Names<'_> {
         Names { network: &self.network, state: Some(self.sealed_state()) }
@@ -213,6 +237,21 @@ impl Node {
         self.mempool.waiting_tx(id)
     }
 
+    fn standing(&self) -> Standing {
+        let state = self.sealed_state();
+        match (state.registered(&self.own), state.member(&self.own)) {
+            (Some(_), _) => Standing::Member,
+            (None, Some(_)) => Standing::StillNeeded,
+            (None, None) if self.was_member => Standing::Former,
+            (None, None) => Standing::Observer,
+        }
+    }
+
+    fn leaving(&self) -> Vec<String> {
+        let leaving = self.sealed_state().leaving.iter().take(LEAVING_SHOWN_MAX);
+        leaving.map(|hn| title(self.names().at(&hn.address), &hn.address.to_string())).collect()
+    }
+
     /// Whether this version is too old for the rounds to come.
     fn update_status(&self, now: Now) -> Option<UpdateStatus> {
         let state = self.sealed_state();
@@ -239,7 +278,7 @@ impl Node {
     }
 
     /// Whether we lack blocks that others have.
-    fn is_behind(&self, now: Monotonic) -> bool {
+    pub(super) fn is_behind(&self, now: Monotonic) -> bool {
         self.chain.is_behind() || self.chain.expects_bodies(now) || self.sync.is_running()
     }
 

@@ -92,6 +92,8 @@ impl Node {
             | Message::State { .. }
             | Message::Addresses(_)
             | Message::Joined { .. }
+            | Message::Sending(_)
+            | Message::Revoked(_)
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => {}

@@ -7,7 +7,7 @@ use crate::monitor::presence::{Identity, Presence};
 use crate::monitor::watchers::Watchers;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::message::{ByeReason, Message};
-use crate::types::watch::{Notice, WatchCall, WatchMessage};
+use crate::types::watch::{Notice, Sending, WatchCall, WatchMessage};
 
 impl Node {
     /// Who is there, as far as this node knows.
@@ -26,7 +26,7 @@ impl Node {
         self.is_masternode().then(|| Message::Watch(Box::new(WatchMessage::LifeSign(sign()))))
     }
 
-    fn identity(&self) -> Identity<'_> {
+    pub(super) fn identity(&self) -> Identity<'_> {
         (&self.key, &self.network, &self.verifier)
     }
 
@@ -68,6 +68,14 @@ impl Node {
         };
         if !is_right {
             self.peers.ban(ctx, from, ByeReason::Invalid);
+        }
+    }
+
+    /// A peer says what it can send to our owner.
+    pub(super) fn receive_sending(&mut self, from: PeerId, sending: Sending) {
+        let member = self.peers.get(from).filter(|peer| peer.masternode).and_then(|peer| peer.key);
+        if let Some(member) = member {
+            self.watchers.heard_sending(member, sending);
         }
     }
 

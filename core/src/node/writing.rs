@@ -4,7 +4,10 @@ use super::Node;
 use crate::blocks::chain::Change;
 use crate::contract::event::{WriteOrder, WriteRefusal};
 use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::tables;
+use crate::records::own_records;
 use crate::types::clock::{Now, Round};
+use crate::types::point::Point;
 use crate::types::tx::{Body, Tx, TxKey};
 
 /// A chain whose last block is older than so many rounds may lack records of ours.
@@ -17,14 +20,41 @@ impl Node {
         ctx: &mut EventContext,
         order: WriteOrder,
     ) -> Result<u64, WriteRefusal> {
-        if !self.may_send() {
+        self.recognise_order(ctx, &order);
+        // What was accepted stays accepted, whatever has happened to the node since.
+        if let Some(answer) = self.own_records.repeated(&order) {
+            return answer;
+        }
+        let is_catching_up = !self.has_caught_up && self.is_behind(ctx.now.mono);
+        if !self.may_send() && !is_catching_up {
             return Err(WriteRefusal::NoMember);
         }
-        if !self.knows_own_numbers(ctx.now) {
+        if is_catching_up || !self.knows_own_numbers(ctx.now) {
             return Err(WriteRefusal::NotReady);
         }
         let share = self.chain.sealed().state.record_share(&self.own);
         self.own_records.order(ctx, order, (self.last_own_record(), share))
+    }
+
+    /// Looks whether the chain has a record for an order that our database does not know.
+    fn recognise_order(&mut self, ctx: &mut EventContext, order: &WriteOrder) {
+        let is_new = self.own_records.repeated(order).is_none();
+        let Some(key) = order.key.filter(|_| is_new) else { return };
+        let marked = self.own_records.candidates(order).into_iter().find_map(|number| {
+            let tx = self.own_record_in_chain(ctx, number)?;
+            let again = Tx::sign_marked((tx.round, tx.body), &key, self.identity());
+            (again.signature == tx.signature).then_some(again.body)
+        });
+        if let Some(Body::Record(record)) = marked {
+            self.own_records.recognised(ctx, record, key);
+        }
+    }
+
+    fn own_record_in_chain(&self, ctx: &EventContext, number: u64) -> Option<Tx> {
+        let height = own_records::height_of(&ctx.db, number)?;
+        let body = ctx.db.body(&Point { height, hash: tables::main_hash(&ctx.db, height)? })?;
+        let wanted = TxKey::Record { sender: self.key.public(), number };
+        body.messages.iter().find(|tx| tx.key() == wanted).cloned()
     }
 
     /// Topic and content of a record of ours that no seal covers yet.
@@ -34,6 +64,9 @@ impl Node {
 
     /// Sends what clients have ordered, as much as blocks may take in this round.
     pub(super) fn send_records(&mut self, ctx: &mut EventContext) {
+        if !self.has_caught_up {
+            self.has_caught_up = self.knows_own_numbers(ctx.now) && !self.is_behind(ctx.now.mono);
+        }
         let Some((round, _)) = self.network.clock.at(ctx.now.wall) else { return };
         let last = self.last_own_record();
         if !self.own_records.is_due(round, last) || !self.knows_own_numbers(ctx.now) {
@@ -48,8 +81,11 @@ impl Node {
             if ctx.budget.left_for(Consumer::Messages) == 0 {
                 return;
             }
-            let body = Body::Record(record);
-            let tx = Tx::sign(round, body, &self.key, &self.network, &self.verifier);
+            let (mark, body) = (self.own_records.order_key(record.number), Body::Record(record));
+            let tx = match mark {
+                Some(mark) => Tx::sign_marked((round, body), &mark, self.identity()),
+                None => Tx::sign(round, body, &self.key, &self.network, &self.verifier),
+            };
             if self.accept(ctx, tx.id(), &tx).is_err() {
                 // Our share is used up, or the mempool is full. There is room when blocks have taken something.
                 break;
@@ -69,9 +105,15 @@ impl Node {
     pub(super) fn find_own_records(&mut self, ctx: &mut EventContext, change: &Change) {
         let own = self.key.public();
         for block in &change.applied {
+            let mut forged_at = None;
             for tx in block.body.messages.iter().filter(|tx| tx.sender == own) {
                 if let Body::Record(record) = &tx.body {
                     self.own_records.joined(ctx, record, block.point.height);
+                    let at = *forged_at.get_or_insert_with(|| {
+                        let stored = tables::header(&ctx.db, &block.point);
+                        stored.map_or(ctx.now.wall, |stored| stored.header.header.timestamp)
+                    });
+                    self.own_records.find(ctx, record, at);
                 }
             }
         }

@@ -10,6 +10,10 @@
 //!
 //! A client that gets no answer, because one of the two had to start again, repeats its order. It can do so in two ways. With the same
 //! *key*, which we remember for a day; or with the number that the record is to have, and that has no limit in time.
+//!
+//! Keys must outlive the database: it may be fetched anew, or the node moved. So the signature of a record is *marked* with the key of its
+//! order (`Verifier::sign_marked`). Records of ours that the chain has and the database does not know are *found*, and an order with an
+//! unknown key is first compared with their marks.
 
 use std::collections::BTreeMap;
 
@@ -27,6 +31,9 @@ use crate::types::record::Record;
 const KEY_LIFETIME_MS: u64 = DAY_MS;
 /// How many keys are remembered at most. With more, the oldest is forgotten before its day is over.
 const KEYS_MAX: usize = 65_536;
+/// How many found records are compared with an order, the newest first: those with its text, and others. Each takes a signature.
+const SAME_TEXTS_MAX: usize = 256;
+const OTHER_TEXTS_MAX: usize = 16;
 /// What a record takes in a block beside topic and content, in bytes: the signature, the sender, and some numbers.
 const OVERHEAD_BYTES: u64 = 128;
 
@@ -48,6 +55,8 @@ pub struct OrderedRecord {
 pub struct OwnRecords {
     records: BTreeMap<u64, OrderedRecord>,
     keys: BTreeMap<Hash, u64>,
+    /// Found records of the last day: their digests and times. The database has them as orders without text and key.
+    found: BTreeMap<u64, (Hash, Timestamp)>,
     /// The round, and our last number in the chain, when all that could be sent was last sent.
     sent: Option<(Round, u64)>,
 }
@@ -67,6 +76,10 @@ fn digest(topic: &str, content: &str) -> Hash {
     hash("record", &[&codec::encode(&(topic, content))])
 }
 
+fn is_expired(at: Timestamp, now: Timestamp) -> bool {
+    now.0 >= at.0.saturating_add(KEY_LIFETIME_MS)
+}
+
 fn key_of(number: u64) -> Vec<u8> {
     number.to_be_bytes().to_vec()
 }
@@ -80,8 +93,42 @@ impl OwnRecords {
                 Some((u64::from_be_bytes(key.try_into().ok()?), tables::parse(&value)?))
             })
             .collect();
+        let (found, records): (BTreeMap<_, _>, BTreeMap<_, _>) =
+            records.into_iter().partition(|(_, it)| it.text.is_none() && it.key.is_none());
+        let found = found.into_iter().map(|(number, it)| (number, (it.digest, it.at))).collect();
         let keys = records.iter().filter_map(|(number, record)| Some((record.key?, *number)));
-        OwnRecords { keys: keys.collect(), records, sent: None }
+        OwnRecords { keys: keys.collect(), records, found, sent: None }
+    }
+
+    /// The answer to an order whose key we know.
+    pub(crate) fn repeated(&self, order: &WriteOrder) -> Option<Result<u64, WriteRefusal>> {
+        let number = *self.keys.get(&order.key?)?;
+        let digest = digest(&order.topic, &order.content);
+        let is_same = self.records.get(&number).is_some_and(|record| record.digest == digest);
+        Some(if is_same { Ok(number) } else { Err(WriteRefusal::KeyUsed) })
+    }
+
+    /// The numbers of found records that may have been written for this order.
+    pub(crate) fn candidates(&self, order: &WriteOrder) -> Vec<u64> {
+        let wanted = digest(&order.topic, &order.content);
+        let newest = |is_same: bool, most: usize| {
+            let all = self.found.iter().rev();
+            let alike = all.filter(move |(_, (digest, _))| (*digest == wanted) == is_same);
+            alike.map(|(number, _)| *number).take(most)
+        };
+        newest(true, SAME_TEXTS_MAX).chain(newest(false, OTHER_TEXTS_MAX)).collect()
+    }
+
+    /// A found record has the mark of this key.
+    pub(crate) fn recognised(&mut self, ctx: &mut EventContext, record: Record, key: Hash) {
+        let Some((digest, at)) = self.found.get(&record.number).copied() else { return };
+        let (text, key) = (Some((record.topic, record.content)), Some(key));
+        self.put(ctx, record.number, OrderedRecord { text, digest, key, at, is_displaced: false });
+    }
+
+    /// The key with which a record was ordered.
+    pub(crate) fn order_key(&self, number: u64) -> Option<Hash> {
+        self.records.get(&number)?.key
     }
 
     /// Takes an order. `last` is our last number in the chain, and `share` what we may write in a round.
@@ -91,12 +138,11 @@ impl OwnRecords {
         order: WriteOrder,
         (last, share): (u64, u64),
     ) -> Result<u64, WriteRefusal> {
+        if let Some(answer) = self.repeated(&order) {
+            return answer;
+        }
         let WriteOrder { topic, content, number, key } = order;
         let digest = digest(&topic, &content);
-        if let Some(known) = key.and_then(|key| self.keys.get(&key)) {
-            let is_same = self.records.get(known).is_some_and(|record| record.digest == digest);
-            return if is_same { Ok(*known) } else { Err(WriteRefusal::KeyUsed) };
-        }
         let next = self.next(last);
         match number {
             Some(number) if number > next => return Err(WriteRefusal::Gap { next }),
@@ -157,9 +203,32 @@ impl OwnRecords {
         }
     }
 
+    /// Remembers a record of ours from a block of this time, if nobody has ordered it from this database.
+    pub(crate) fn find(&mut self, ctx: &mut EventContext, record: &Record, at: Timestamp) {
+        if self.records.contains_key(&record.number) || is_expired(at, ctx.now.wall) {
+            return;
+        }
+        let digest = digest(&record.topic, &record.content);
+        let found = OrderedRecord { text: None, digest, key: None, at, is_displaced: false };
+        ctx.db.put(Table::Outbox, key_of(record.number), &found);
+        self.found.insert(record.number, (digest, at));
+        self.forget_found(ctx);
+    }
+
+    fn forget_found(&mut self, ctx: &mut EventContext) {
+        while let Some((&number, &(_, at))) = self.found.first_key_value() {
+            if self.found.len() <= KEYS_MAX && !is_expired(at, ctx.now.wall) {
+                return;
+            }
+            self.found.remove(&number);
+            ctx.db.delete(Table::Outbox, key_of(number));
+        }
+    }
+
     /// Forgets what a seal covers, up to this number of ours. Keys are remembered for a day. A record whose number another one has for good
     /// gets the next free number. `in_chain` is our last number in the chain, sealed or not.
     pub fn sealed(&mut self, ctx: &mut EventContext, last: u64, in_chain: u64) {
+        self.forget_found(ctx);
         let covered: Vec<u64> = self.records.range(..=last).map(|(number, _)| *number).collect();
         let surplus = self.keys.len().saturating_sub(KEYS_MAX);
         for (at, number) in covered.into_iter().enumerate() {
@@ -170,8 +239,7 @@ impl OwnRecords {
                 self.put(ctx, next, OrderedRecord { is_displaced: false, ..displaced });
                 continue;
             }
-            let is_over = ctx.now.wall.0 >= record.at.0.saturating_add(KEY_LIFETIME_MS);
-            if record.key.is_none() || is_over || at < surplus {
+            if record.key.is_none() || is_expired(record.at, ctx.now.wall) || at < surplus {
                 self.remove(ctx, number);
             } else if record.text.is_some() {
                 let record = OrderedRecord { text: None, ..record.clone() };
@@ -187,6 +255,7 @@ impl OwnRecords {
     fn put(&mut self, ctx: &mut EventContext, number: u64, record: OrderedRecord) {
         ctx.db.put(Table::Outbox, key_of(number), &record);
         self.keys.extend(record.key.map(|key| (key, number)));
+        self.found.remove(&number);
         self.records.insert(number, record);
         self.sent = None;
     }

@@ -43,6 +43,8 @@ use crate::types::record::Record;
 use crate::types::seal::{Quorum, Step};
 use crate::types::tx::{Body, Tx};
 
+mod mailed;
+
 /// The first line of a proof.
 const TITLE: &str = "hypernode-proof/1";
 /// The longest proof that is read, in bytes. One of a network with 4,096 members takes 800 KiB for each seal in it.
@@ -109,6 +111,8 @@ pub struct Proven {
 pub enum ProofError {
     /// The text is no proof, or was changed. With the line, from 1 on.
     Text(usize),
+    /// The text has no title of a proof.
+    Missing,
     /// It is of another network, or the network file was changed.
     OtherNetwork,
     /// Voters were gone for good, and either the proof is older than that or the network file.
@@ -356,6 +360,7 @@ impl fmt::Display for ProofError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             ProofError::Text(line) => write!(f, "line {line} of the proof is damaged"),
+            ProofError::Missing => write!(f, "no line says {TITLE}"),
             ProofError::OtherNetwork => f.write_str("the proof is of another network"),
             ProofError::OtherRoot => f.write_str(
                 "the network has got new voters by a listed checkpoint, and the proof or the network file is older than that",

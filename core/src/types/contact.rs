@@ -7,8 +7,12 @@
 //!   public are taken, and no IP addresses. A public name can still lead to a private address: the sender looks at that again
 //!   (`src/cli/health/watch/tell.rs`).
 //! - It must not be anything else than a contact for a shell, a mail program or `curl`. So only a few characters are allowed.
+//!
+//! The first rule protects others, so it does not hold for the owner's own board: that may write to a server at home, or to another port
+//! ([`Contact::parse_own`]). Such a contact is never given to other members.
 
 use std::fmt;
+use std::net::Ipv6Addr;
 use std::str::FromStr;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
@@ -37,8 +41,21 @@ pub enum ContactError {
 }
 
 impl Contact {
-    /// A contact from its text.
+    /// A contact to which other members may write.
     pub fn parse(text: &str) -> Result<Contact, ContactError> {
+        if text.starts_with("http://") {
+            return Err(ContactError::Kind);
+        }
+        let contact = Contact::parse_own(text)?;
+        match split_port(contact.authority())? {
+            (_, Some(_)) => Err(ContactError::Characters),
+            (host, None) if is_at_home(host) => Err(ContactError::Private),
+            (_, None) => Ok(contact),
+        }
+    }
+
+    /// A contact to which the owner's own board may write. `http://` is only for a server at home.
+    pub fn parse_own(text: &str) -> Result<Contact, ContactError> {
         if text.len() > CONTACT_MAX {
             return Err(ContactError::Characters);
         }
@@ -49,18 +66,27 @@ impl Contact {
             if user.is_empty() || user.starts_with('-') || !user.bytes().all(is_plain) {
                 return Err(ContactError::Mail);
             }
-            check_host(host)?;
-        } else if let Some(rest) = text.strip_prefix("https://") {
-            let (host, path) = rest.split_once('/').unwrap_or((rest, ""));
-            let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/._~=&?+%-".contains(&byte);
-            if !path.bytes().all(is_plain) {
-                return Err(ContactError::Characters);
-            }
-            check_host(host)?;
-        } else {
-            return Err(ContactError::Kind);
+            check_name(host)?;
+            return Ok(Contact(text.to_owned()));
         }
-        Ok(Contact(text.to_owned()))
+        let Some((scheme @ ("https" | "http"), rest)) = text.split_once("://") else {
+            return Err(ContactError::Kind);
+        };
+        let (authority, path) = rest.split_once('/').unwrap_or((rest, ""));
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"/._~=&?+%-".contains(&byte);
+        if !path.bytes().all(is_plain) {
+            return Err(ContactError::Characters);
+        }
+        let (host, _) = split_port(authority)?;
+        match scheme == "https" || is_at_home(host) {
+            true => Ok(Contact(text.to_owned())),
+            false => Err(ContactError::Kind),
+        }
+    }
+
+    /// Whether other members may write to it.
+    pub fn is_public(&self) -> bool {
+        Contact::parse(&self.0).is_ok()
     }
 
     /// The text.
@@ -68,31 +94,52 @@ impl Contact {
         &self.0
     }
 
-    /// The host of a page; nothing for a mail address.
+    /// The host of a page, without a port; nothing for a mail address.
     pub fn web_host(&self) -> Option<&str> {
-        let rest = self.0.strip_prefix("https://")?;
-        Some(rest.split_once('/').map_or(rest, |(host, _)| host))
+        let (host, _) = split_port(self.authority()).ok()?;
+        (!self.0.starts_with("mailto:")).then_some(host)
+    }
+
+    /// The host, with its port if there is one.
+    fn authority(&self) -> &str {
+        match self.0.split_once("://") {
+            Some((_, rest)) => rest.split('/').next().unwrap_or_default(),
+            None => self.0.rsplit('@').next().unwrap_or_default(),
+        }
     }
 }
 
-/// Whether a host has a name that can be public.
-fn check_host(host: &str) -> Result<(), ContactError> {
+/// The host and the port of a page. An IPv6 address loses its brackets.
+fn split_port(authority: &str) -> Result<(&str, Option<u16>), ContactError> {
+    let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
+        Some((host, port)) => {
+            let is_number = port.bytes().all(|byte| byte.is_ascii_digit());
+            let port = port.parse().ok().filter(|port| is_number && *port > 0);
+            (host, Some(port.ok_or(ContactError::Characters)?))
+        }
+        None => (authority, None),
+    };
+    match host.strip_prefix('[').and_then(|host| host.strip_suffix(']')) {
+        Some(ip) if ip.parse::<Ipv6Addr>().is_ok() => Ok((ip, port)),
+        Some(_) | None => check_name(host).map(|()| (host, port)),
+    }
+}
+
+fn check_name(host: &str) -> Result<(), ContactError> {
     let is_label = |label: &str| {
         let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
         !label.is_empty() && !label.starts_with('-') && label.bytes().all(is_plain)
     };
-    if !host.split('.').all(is_label) {
-        return Err(ContactError::Characters);
-    }
-    let Some((_, end)) = host.rsplit_once('.') else { return Err(ContactError::Private) };
+    if host.split('.').all(is_label) { Ok(()) } else { Err(ContactError::Characters) }
+}
+
+/// Whether a host is an IP address, or has a name that cannot be public.
+fn is_at_home(host: &str) -> bool {
+    let Some((_, end)) = host.rsplit_once('.') else { return true };
     let end = end.to_ascii_lowercase();
     // The end of an IP address is a number, and no name ends like that.
-    if end.bytes().any(|byte| byte.is_ascii_digit()) && !end.starts_with("xn--")
+    end.bytes().any(|byte| byte.is_ascii_digit()) && !end.starts_with("xn--")
         || PRIVATE_ENDS.contains(&end.as_str())
-    {
-        return Err(ContactError::Private);
-    }
-    Ok(())
 }
 
 impl fmt::Display for Contact {
@@ -139,14 +186,35 @@ impl Serialize for Contact {
 
 impl<'de> Deserialize<'de> for Contact {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Contact, D::Error> {
-        let text = String::deserialize(deserializer)?;
-        Contact::parse(&text).map_err(de::Error::custom)
+        // What a peer sends is binary. Text comes from the owner's own node.
+        let parse =
+            if deserializer.is_human_readable() { Contact::parse_own } else { Contact::parse };
+        parse(&String::deserialize(deserializer)?).map_err(de::Error::custom)
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn contact_at_home_is_for_the_own_board_only() {
+        for (text, host) in [
+            ("https://ntfy.example.org:8443/abc", "ntfy.example.org"),
+            ("http://192.168.1.20:8080/anna", "192.168.1.20"),
+            ("https://[fd00::1]/anna", "fd00::1"),
+            ("http://nas.local", "nas.local"),
+        ] {
+            let contact = Contact::parse_own(text).unwrap();
+            assert_eq!((contact.web_host(), contact.is_public()), (Some(host), false));
+            let sent = crate::types::codec::encode(&contact);
+            assert!(crate::types::codec::decode::<Contact>(&sent, 999).is_err(), "{text}");
+        }
+        for text in ["http://example.org/", "https://a.org:0/", "https://a.org:+1/", "https://[x]/"]
+        {
+            assert!(Contact::parse_own(text).is_err(), "{text}");
+        }
+    }
 
     #[test]
     fn contacts_are_public_and_plain() {

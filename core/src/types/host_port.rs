@@ -8,6 +8,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use super::endpoint::{Endpoint, is_public};
 
+/// The port of the protocol, where no other is named.
+pub const PORT: u16 = 6969;
 /// The most entries in `peers`, in a configuration or in a network file.
 pub const PEERS_MAX: usize = 16;
 /// The longest host name, in bytes. DNS allows twice as much, but three names must fit into an invitation.
@@ -44,6 +46,19 @@ impl HostName {
 }
 
 impl HostPort {
+    /// A host as people type it. Without a port it has the usual one.
+    pub fn typed(text: &str) -> Result<HostPort, String> {
+        let with_port = [format!("{text}:{PORT}"), format!("[{text}]:{PORT}")];
+        let found = with_port.iter().find_map(|text| text.parse().ok());
+        found.map_or_else(|| text.parse().map_err(|error| format!("{text:?}: {error}")), Ok)
+    }
+
+    /// Such hosts with commas, semicolons or spaces between them.
+    pub fn typed_list(text: &str) -> Result<Vec<HostPort>, String> {
+        let hosts = text.split(|it: char| it.is_whitespace() || matches!(it, ',' | ';'));
+        hosts.filter(|host| !host.is_empty()).map(HostPort::typed).collect()
+    }
+
     /// Its port.
     pub fn port(&self) -> u16 {
         match self {

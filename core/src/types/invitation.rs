@@ -46,6 +46,23 @@ pub struct JoinRequest {
     pub signature: Signature,
 }
 
+/// An invitation that can still be used, or whose request is still open.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub struct OpenInvitation {
+    /// Public half of its one-time key.
+    pub key: PublicKey,
+    /// As in its [`Voucher`].
+    pub until_hour: u32,
+}
+
+/// The word of a member that an invitation of its own no longer counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Revocation {
+    pub invitation: PublicKey,
+    /// As that of the invitation, but with sign("revocation", one-time key ‖ until).
+    pub voucher: Voucher,
+}
+
 /// What a member answers to a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinVerdict {
@@ -57,7 +74,7 @@ pub enum JoinVerdict {
     },
     /// This key belongs to a member already.
     Member,
-    /// Somebody else has used the invitation.
+    /// Somebody else has used the invitation, or it was revoked, or the request was declined.
     Used,
     Expired,
     /// No member has made this invitation, or who made it is no member any more.
@@ -102,6 +119,39 @@ impl Voucher {
     ) -> bool {
         let parts: [&[u8]; 2] = [&invitation.0, &self.until_hour.to_be_bytes()];
         verifier.verify(member, Purpose::Invitation, network_id, &parts, &self.signature)
+    }
+}
+
+impl OpenInvitation {
+    /// Until when it can be used.
+    pub fn until(&self) -> Timestamp {
+        Timestamp(u64::from(self.until_hour) * HOUR_MS)
+    }
+}
+
+impl Revocation {
+    /// Takes an invitation back.
+    pub(crate) fn sign(
+        key: &SecretKey,
+        OpenInvitation { key: invitation, until_hour }: OpenInvitation,
+        network_id: &Hash,
+        verifier: &Verifier,
+    ) -> Revocation {
+        let parts: [&[u8]; 2] = [&invitation.0, &until_hour.to_be_bytes()];
+        let signature = verifier.sign(key, Purpose::Revocation, network_id, &parts);
+        let PublicKey([a, b, c, d, ..]) = key.public();
+        Revocation { invitation, voucher: Voucher { inviter: [a, b, c, d], until_hour, signature } }
+    }
+
+    /// Whether this member has signed it.
+    pub(crate) fn is_signed(
+        &self,
+        member: &PublicKey,
+        network_id: &Hash,
+        verifier: &Verifier,
+    ) -> bool {
+        let parts: [&[u8]; 2] = [&self.invitation.0, &self.voucher.until_hour.to_be_bytes()];
+        verifier.verify(member, Purpose::Revocation, network_id, &parts, &self.voucher.signature)
     }
 }
 

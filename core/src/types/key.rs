@@ -35,6 +35,7 @@ pub enum Purpose {
     Join,
     Life,
     Told,
+    Revocation,
 }
 
 impl Purpose {
@@ -49,6 +50,7 @@ impl Purpose {
             Purpose::Join => "join",
             Purpose::Life => "life",
             Purpose::Told => "told",
+            Purpose::Revocation => "revocation",
         }
     }
 }
@@ -255,6 +257,23 @@ impl Verifier {
     ) -> bool {
         let text = signed_text(purpose, network_id, parts);
         self.0.borrow().known.contains(&Self::name(key, &text, signature))
+    }
+
+    /// Signs with `mark` as extra input to the secret nonce, as hedged Ed25519 does with random bytes.
+    /// Everybody verifies the signature as usual. Only the signer can tell which mark it has, by
+    /// signing again.
+    pub(crate) fn sign_marked(
+        &self,
+        (key, mark): (&SecretKey, &Hash),
+        purpose: Purpose,
+        network_id: &Hash,
+        parts: &[&[u8]],
+    ) -> Signature {
+        let text = signed_text(purpose, network_id, parts);
+        let noise = *mark.0.first_chunk().expect("a hash is longer than the noise");
+        let signature = Signature(*key.0.sk.sign(text, Some(ed25519_compact::Noise::new(noise))));
+        self.remember(Self::name(&key.public(), &text, &signature));
+        signature
     }
 
     /// Signs, and remembers the signature, so that it is not checked. A greeting is not even made

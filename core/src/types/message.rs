@@ -13,7 +13,7 @@ use super::checkpoint::REGISTRY_MAX;
 use super::clock::{Round, Slot, Timestamp};
 use super::hash::{Hash, TxId};
 use super::header::SignedHeader;
-use super::invitation::{JoinRequest, JoinVerdict};
+use super::invitation::{JoinRequest, JoinVerdict, Revocation};
 use super::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
 use super::member_test::TestMessage;
 use super::peer_record::AddressMessage;
@@ -21,7 +21,7 @@ use super::point::{Point, SealRef};
 use super::seal::{Proposal, Quorum, Seal, Vote};
 use super::tx::Tx;
 use super::version;
-use super::watch::WatchMessage;
+use super::watch::{Sending, WatchMessage};
 
 pub use frame::{BODIES_BYTES_MAX, FRAME_HEAD, FrameError, KIND_LATER, body_max, parse_head};
 
@@ -37,6 +37,8 @@ pub const HEADERS_MAX: usize = 512;
 pub const ANCESTORS_MAX: usize = 32;
 /// Bodies asked for in one request.
 pub const BODIES_MAX: usize = 128;
+/// Revocations in one message, of 105 bytes each.
+pub(crate) const REVOCATIONS_MAX: usize = 128;
 /// Votes in one answer: 256 of 150 bytes stay below the limit of control messages.
 pub const VOTES_MAX: usize = 256;
 /// Seals in one answer, as many as fit into a frame.
@@ -169,6 +171,10 @@ pub enum Message {
     Test(TestMessage),
     /// The sender closes the connection for this reason.
     Bye(ByeReason),
+    /// What the sender can send to the owner of the receiver.
+    Sending(Sending),
+    /// Invitations that those who made them have taken back.
+    Revoked(Vec<Revocation>),
 }
 
 /// The proof of who a peer is. The signature covers the hash of the connection's Noise handshake, so nobody can use it on another
@@ -334,6 +340,8 @@ impl Message {
             Message::Watch(_) => 29,
             Message::Test(_) => 30,
             Message::WantAncestors { .. } => 31,
+            Message::Sending(_) => 96,
+            Message::Revoked(_) => 97,
         }
     }
 
@@ -368,6 +376,8 @@ impl Message {
             | Message::Addresses(_)
             | Message::Join(_)
             | Message::Joined { .. }
+            | Message::Sending(_)
+            | Message::Revoked(_)
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => &[],

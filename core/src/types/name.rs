@@ -26,6 +26,12 @@ pub fn title(name: Option<Name>, address: &str) -> String {
     name.map_or_else(|| address.to_owned(), |name| name.to_string())
 }
 
+/// Whether somebody who types `who` means the member with this name and address.
+pub fn is_called(name: Option<Name>, address: &str, who: &str) -> bool {
+    let who = who.trim();
+    name.is_some_and(|name| name.as_str().eq_ignore_ascii_case(who)) || address == who
+}
+
 impl Name {
     /// A name from its text.
     pub fn parse(text: &str) -> Result<Name, NameError> {
@@ -87,7 +93,11 @@ impl Serialize for Name {
 
 impl<'de> Deserialize<'de> for Name {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Name, D::Error> {
-        let text = String::deserialize(deserializer)?;
+        let is_typed = deserializer.is_human_readable();
+        let mut text = String::deserialize(deserializer)?;
+        if is_typed {
+            text.make_ascii_lowercase();
+        }
         Name::parse(&text).map_err(de::Error::custom)
     }
 }

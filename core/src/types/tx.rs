@@ -100,6 +100,19 @@ impl Tx {
         Tx { round, sender, body, signature }
     }
 
+    /// Signs a message with a mark that only the signer can recognise.
+    pub(crate) fn sign_marked(
+        (round, body): (Round, Body),
+        mark: &Hash,
+        (key, network, verifier): (&SecretKey, &Network, &Verifier),
+    ) -> Tx {
+        let sender = key.public();
+        let bytes = codec::encode(&(round, sender, &body));
+        let signature =
+            verifier.sign_marked((key, mark), Purpose::Message, &network.id(), &[&bytes]);
+        Tx { round, sender, body, signature }
+    }
+
     /// Whether the sender signed it, for this network.
     pub fn is_signed(&self, network: &Network, verifier: &Verifier) -> bool {
         let bytes = self.signed_bytes();

@@ -101,6 +101,36 @@ pub struct WatchCall {
     pub is_test: bool,
 }
 
+/// What a member can send to the owner of another one. A member that does not say it is taken to send everything.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Sending {
+    pub mail: bool,
+    pub pages: bool,
+    /// Whether its last message to that owner has failed.
+    pub has_failed: bool,
+}
+
+/// What the client that writes to owners can send.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct SendingReport {
+    pub mail: bool,
+    pub pages: bool,
+    /// The members to whose owners its last message has failed.
+    #[serde(default)]
+    pub failed: Vec<PublicKey>,
+    /// Why its last message to anybody has failed; null if it has not.
+    #[serde(default)]
+    pub error: Option<String>,
+}
+
+impl Sending {
+    /// Whether a message to this contact can be expected to arrive.
+    pub(crate) fn reaches(&self, contact: &Contact) -> bool {
+        !self.has_failed && if contact.web_host().is_some() { self.pages } else { self.mail }
+    }
+}
+
 impl LifeSign {
     /// Signs that we are there. `is_leaving` and `can_tell` are as in [`LifeSign`].
     pub fn sign(

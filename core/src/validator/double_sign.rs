@@ -192,6 +192,8 @@ impl DoubleSignProtection {
             | Message::Addresses(_)
             | Message::Join(_)
             | Message::Joined { .. }
+            | Message::Sending(_)
+            | Message::Revoked(_)
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => false,

@@ -73,6 +73,8 @@ pub struct ForgeInputs<'a> {
     pub verifier: &'a Verifier,
     pub key: &'a SecretKey,
     pub distrust: Option<ClockDistrust>,
+    /// Whether our operator wants a block even without peers.
+    pub forges_alone: bool,
     /// Why nothing of ours may be signed, whatever the slot.
     pub signing_blocked: Option<MissReason>,
     /// Whether the node has run for a slot: by then the first attempts to connect have ended.
@@ -391,7 +393,7 @@ fn may_forge(now: Now, inputs: &ForgeInputs, at: (Round, Slot)) -> Result<(), Mi
     }
     // With more than two thirds of the votes our seal decides which chain counts, so we need not ask peers for theirs. If we waited for
     // peers, the network would stop when the only other member goes offline.
-    if seals_alone(&inputs.chain.sealed().state, &inputs.key.public()) {
+    if inputs.forges_alone || seals_alone(&inputs.chain.sealed().state, &inputs.key.public()) {
         return Ok(());
     }
     if connected < least {

@@ -102,6 +102,8 @@ impl BadVoter {
             | Message::Addresses(_)
             | Message::Join(_)
             | Message::Joined { .. }
+            | Message::Sending(_)
+            | Message::Revoked(_)
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => false,

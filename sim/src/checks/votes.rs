@@ -131,6 +131,8 @@ impl Checks {
             | Message::Addresses(_)
             | Message::Join(_)
             | Message::Joined { .. }
+            | Message::Sending(_)
+            | Message::Revoked(_)
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => {}

@@ -45,7 +45,7 @@ pub struct Address {
     #[argh(switch)]
     pub json: bool,
 
-    /// address; with --network a public key in hex: 32 bytes, or 64 of the Python network
+    /// address or name of a member; with --network a public key in hex: 32 bytes, or 64 of the Python network
     #[argh(positional)]
     pub subject: Option<String>,
 }
@@ -89,8 +89,8 @@ impl Address {
             let message = "this is a public key, not an address";
             return Err(Failure::usage(message).action("add --network to print its address"));
         }
-        if !address.bytes().all(|byte| byte.is_ascii_alphanumeric()) {
-            return Err(Failure::new(Exit::Usage, "character", "this is no address")
+        if !address.bytes().all(|byte| byte.is_ascii_alphanumeric() || byte == b'-') {
+            return Err(Failure::new(Exit::Usage, "character", "this is neither name nor address")
                 .action("an address has letters and digits only"));
         }
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;

@@ -12,7 +12,11 @@ use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::api::Api;
 use crate::cli::text::number::whole;
 use crate::cli::text::output::Output;
+use crate::cli::text::progress::Progress;
 use crate::shell::http::document::FoundDocument;
+
+/// How many blocks the search goes back at a time.
+const STEP_BLOCKS: u64 = 4_096;
 
 /// Show a message by its id: what it says, and the block that holds it.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -26,7 +30,7 @@ pub struct Tx {
     #[argh(option)]
     pub api: Option<PathBuf>,
 
-    /// search the blocks from this height on; the last 1,000 by default
+    /// search the blocks from this height on; all by default, the newest first
     #[argh(option, from_str_fn(whole))]
     pub from: Option<u64>,
 
@@ -43,31 +47,48 @@ impl Tx {
     /// Prints it.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
-        let mut from = self.from.map(Height);
+        let mut answer = self.search(&api, self.from.map(Height), Height(u64::MAX))?;
+        let (top, mut progress) = (answer.searched.to, Progress::new());
+        while answer.found.is_none() && self.from.is_none() && answer.searched.from > Height(1) {
+            let end = answer.searched.from;
+            progress.show(format_args!("searching: {end} blocks left"));
+            answer = self.search(&api, Some(Height(end.0.saturating_sub(STEP_BLOCKS))), end)?;
+        }
+        drop(progress);
+        let Some(found) = &answer.found else {
+            let (id, start) = (&self.id, answer.searched.from);
+            let message =
+                format!("no block from {start} to {top} holds message {id}, nor the mempool");
+            let action = match self.from {
+                Some(_) => "without --from all blocks are searched",
+                None => "compare the id; `hypernode status` says whether the node has all blocks",
+            };
+            return Err(Failure::new(Exit::Failed, "not_found", message).action(action));
+        };
+        if self.json {
+            out.json("message", &answer)?;
+        } else {
+            print_message(found, out)?;
+        }
+        Ok(Exit::Done)
+    }
+
+    /// Searches the blocks from a height up to `end`; the newest ones if there is no height.
+    fn search(
+        &self,
+        api: &Api,
+        mut from: Option<Height>,
+        end: Height,
+    ) -> Result<FoundDocument, Failure> {
         let mut first = None;
         loop {
             let query = from.map(|from| format!("?from={from}")).unwrap_or_default();
             let mut answer: FoundDocument = api.value(&format!("/v1/txs/{}{query}", self.id))?;
-            let start = *first.get_or_insert(answer.searched.from);
-            if let (None, Some(next)) = (&answer.found, answer.searched.next) {
-                from = Some(next);
-                continue;
+            answer.searched.from = *first.get_or_insert(answer.searched.from);
+            from = answer.searched.next.filter(|next| answer.found.is_none() && *next < end);
+            if from.is_none() {
+                return Ok(answer);
             }
-            answer.searched.from = start;
-            let Some(found) = &answer.found else {
-                let searched = answer.searched;
-                let (id, to) = (&self.id, searched.to);
-                let message =
-                    format!("no block from {start} to {to} holds message {id}, nor the mempool");
-                let failure = Failure::new(Exit::Failed, "not_found", message);
-                return Err(failure.action("search more of the chain with --from HEIGHT"));
-            };
-            if self.json {
-                out.json("message", &answer)?;
-            } else {
-                print_message(found, out)?;
-            }
-            return Ok(Exit::Done);
         }
     }
 }

@@ -33,6 +33,8 @@ pub struct Check {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum Level {
+    /// Worth knowing, and no fault: it does not change the exit code.
+    Note,
     Good,
     Warning,
     Critical,
@@ -78,6 +80,7 @@ impl Finding {
 
     fn line(&self, style: Style) -> String {
         let level = match self.level {
+            Level::Note => style.warn("note    "),
             Level::Good => style.good("good    "),
             Level::Warning => style.warn("warning "),
             Level::Critical => style.bad("critical"),
@@ -97,7 +100,7 @@ pub fn warnings(config: Option<&Path>) -> Vec<(&'static str, String)> {
         Some(action) => format!("{}: {}; {action}.", finding.subject, finding.message),
         None => format!("{}: {}.", finding.subject, finding.message),
     };
-    let bad = findings.into_iter().filter(|finding| finding.level != Level::Good);
+    let bad = findings.into_iter().filter(|finding| finding.level > Level::Good);
     bad.map(|finding| (finding.subject, text(finding))).collect()
 }
 
@@ -115,7 +118,7 @@ impl Check {
             }
         }
         Ok(match level {
-            Level::Good => Exit::Done,
+            Level::Note | Level::Good => Exit::Done,
             Level::Warning => Exit::Failed,
             Level::Critical => Exit::Usage,
         })

@@ -11,6 +11,7 @@ use hypernode_core::contract::status::{
 use hypernode_core::monitor::health::{Health, Verdict};
 use hypernode_core::types::name::title;
 
+use super::alerts::{self, Weight};
 use super::system_support::{self, Support};
 use crate::cli::chain::seal::{missing, waiting};
 use crate::cli::exit::Exit;
@@ -144,6 +145,7 @@ fn screen(answer: &StatusDocument, style: Style) -> String {
     let messages = count(u64::from(pool.messages), "message");
     put("mempool", format!("{messages}, {}", count(pool.bytes, "byte")));
     put("clock", clock(&report.clock, style));
+    put_alerts(report, style, &mut put);
     if report.refused_signature > 0 {
         let refused = count(report.refused_signature, "conflicting signature");
         put("signing", style.warn(format_args!("{refused} refused")));
@@ -192,6 +194,19 @@ fn connections(report: &Report, style: Style, put: &mut impl FnMut(&str, String)
     for port in &report.ports {
         for (at, line) in wrapped(&reach::port(port)).into_iter().enumerate() {
             put(if at == 0 { "port" } else { "" }, line);
+        }
+    }
+}
+
+/// The lines about who would tell the owner.
+fn put_alerts(report: &Report, style: Style, put: &mut impl FnMut(&str, String)) {
+    let mut name = "alerts";
+    for (weight, text, action) in alerts::facts(report) {
+        for line in wrapped(&action.map_or_else(|| text.clone(), |it| format!("{text}; {it}"))) {
+            put(
+                std::mem::take(&mut name),
+                if weight == Weight::Good { line } else { style.warn(line) },
+            );
         }
     }
 }

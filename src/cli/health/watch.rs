@@ -12,11 +12,14 @@ use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::name::title;
 use smol::Timer;
 
+use super::alerts;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::api::{self, Api};
+use crate::cli::input::config::Layers;
 use crate::cli::text::date;
 use crate::cli::text::duration;
 use crate::cli::text::output::{Output, note};
@@ -25,6 +28,7 @@ use crate::shell::http::document::{NoticeDocument, SentNotice, WatchDocument, Wa
 
 mod condition;
 mod memory;
+mod outbox;
 mod tell;
 
 use condition::Facts;
@@ -33,6 +37,8 @@ use tell::Program;
 
 /// Between two looks.
 const PAUSE: Duration = Duration::from_secs(5);
+/// The end of the year 9999.
+const LAST_SECOND: u64 = 253_402_300_799;
 /// How many times `--test` polls before it gives up.
 const TEST_LOOKS: u32 = 40;
 
@@ -52,6 +58,10 @@ pub struct Watch {
     /// program that sends each message. It finds the message in HN_EVENT, HN_MEMBER, HN_TIME and HN_TEXT, and where it goes in HN_TO
     #[argh(option)]
     pub on_change: Option<PathBuf>,
+
+    /// the program also answers `PROGRAM --check`: whether it can send to what HN_TO begins with, mailto: or https://
+    #[argh(switch)]
+    pub check_program: bool,
 
     /// file that remembers what was said, so that nothing is said twice after a restart
     #[argh(option)]
@@ -83,9 +93,21 @@ impl Watch {
         if self.test {
             return test(&api, self.json, out);
         }
-        let program = self.on_change.as_deref().map(Program::new).transpose()?;
+        let program = self
+            .on_change
+            .as_deref()
+            .map(|path| Program::new(path, self.check_program))
+            .transpose()?;
+        let mut memory = Memory::read(self.remember.as_deref())?;
+        // For a node that is down from the beginning.
+        if let (None, Ok(contact)) =
+            (&self.api, Layers::read(self.config.as_deref()).and_then(|it| it.contact()))
+        {
+            memory.contact = contact.or(memory.contact);
+        }
         let mut watching = Watching {
-            memory: Memory::read(self.remember.as_deref())?,
+            memory,
+            has_looked: false,
             config: self.config.clone(),
             sent: Vec::new(),
             is_gone: false,
@@ -95,7 +117,6 @@ impl Watch {
         };
         loop {
             watching.look(out)?;
-            out.flush()?;
             smol::block_on(Timer::after(PAUSE));
         }
     }
@@ -111,6 +132,7 @@ struct Watching {
     sent: Vec<SentNotice>,
     /// The node did not answer at the last look.
     is_gone: bool,
+    has_looked: bool,
     json: bool,
 }
 
@@ -118,8 +140,10 @@ impl Watching {
     /// Looks once, says what is new, and sends what is due.
     fn look(&mut self, out: &mut Output) -> Result<(), Failure> {
         let now = now();
+        let own = (self.memory.contact.as_ref(), self.memory.outbox.error());
         let order = WatchOrder {
             can_tell: self.program.is_some(),
+            sending: self.program.as_mut().map(|program| program.report(now, own)),
             sent: std::mem::take(&mut self.sent),
             ..WatchOrder::default()
         };
@@ -128,8 +152,11 @@ impl Watching {
                 self.is_gone = false;
                 Some(watch)
             }
-            // It may be restarting. What was sent is reported to it again later.
-            Err(failure) if matches!(failure.exit(), Exit::Unreachable | Exit::Storage) => {
+            // It may be restarting. What was sent is reported to it again later. Only a mistake at the start ends this command.
+            Err(failure)
+                if self.has_looked
+                    || matches!(failure.exit(), Exit::Unreachable | Exit::Storage) =>
+            {
                 self.sent = order.sent;
                 if !std::mem::replace(&mut self.is_gone, true) {
                     note(format_args!("{}; waiting for it", failure.line()));
@@ -138,21 +165,27 @@ impl Watching {
             }
             Err(failure) => return Err(failure),
         };
+        self.has_looked = true;
         let facts = Facts::gather(&self.api, self.config.as_deref(), watch.as_ref());
         for message in self.memory.compare(now, &facts) {
             out.line(if self.json { message.json() } else { message.line() })?;
-            if self.program.is_some() {
-                self.memory.queue(now, message);
-            }
         }
+        out.flush()?;
         if let Some(watch) = &watch {
+            if self.memory.contact != watch.contact {
+                self.memory.outbox.try_at_once();
+            }
+            (self.memory.contact, self.memory.muted_until) =
+                (watch.contact.clone(), watch.muted_until);
             self.write_to_others(now, &watch.notices);
         }
-        if let Some(program) = &mut self.program {
-            let muted = watch.as_ref().is_some_and(|watch| watch.muted_until.is_some());
-            let contact = watch.as_ref().and_then(|watch| watch.contact.as_ref());
-            self.memory.send(now, muted, |message| program.send(message, contact));
-        }
+        let Memory { outbox, contact, muted_until, .. } = &mut self.memory;
+        let is_muted = muted_until.is_some_and(|until| Timestamp::from_secs(now) < until);
+        // Without a program, to print a message is all that is asked.
+        let send = |message: &_| {
+            self.program.as_ref().map_or(Ok(()), |it| it.send(message, contact.as_ref(), true))
+        };
+        outbox.send(now, is_muted, send);
         self.memory.write();
         Ok(())
     }
@@ -186,7 +219,7 @@ impl Watching {
 
 /// Mutes messages to the owner of this node for a time.
 fn mute(api: &Api, time: Duration, json: bool, out: &mut Output) -> Outcome {
-    let until = Timestamp::from_secs(now() + time.as_secs());
+    let until = Timestamp::from_secs(now().saturating_add(time.as_secs()).min(LAST_SECOND));
     let order = WatchOrder { mute_until: Some(until), ..WatchOrder::default() };
     let text = api.post("/v1/watch", &order)?;
     if json {
@@ -202,15 +235,25 @@ fn mute(api: &Api, time: Duration, json: bool, out: &mut Output) -> Outcome {
 
 /// Asks for a test message from another member, and waits until it is sent.
 fn test(api: &Api, json: bool, out: &mut Output) -> Outcome {
-    let WatchDocument { contact, watchers, .. } = api.value("/v1/watch")?;
+    let WatchDocument { contact, mut watchers, .. } = api.value("/v1/watch")?;
     let Some(contact) = contact else {
         let message = "nobody knows where to write to you";
         return Err(Failure::new(Exit::Configuration, "no_contact", message).action(
             "set contact in the configuration, such as contact = \"mailto:you@example.org\", and restart the node",
         ));
     };
+    let status = api.status()?;
+    if !contact.is_public() {
+        if !status.alerts.is_some_and(|alerts| alerts.is_sending) {
+            let message = "only this board may write to your contact, and it sends no messages";
+            return Err(
+                Failure::new(Exit::Later, "no_watcher", message).action(alerts::START_WATCH)
+            );
+        }
+        watchers = vec![title(status.name, &status.address)];
+    }
     if watchers.is_empty() {
-        let message = "no connected member can send messages";
+        let message = "no connected member can send messages to your contact";
         return Err(Failure::new(Exit::Later, "no_watcher", message).action(
             "a friend has to let his board send them: `sudo systemctl enable --now hypernode-watch`, or `hypernode watch --on-change PROGRAM`. \
              After that it takes a minute",

@@ -3,8 +3,10 @@
 use std::path::{Path, PathBuf};
 
 use hypernode_core::contract::status::Status;
+use hypernode_core::monitor::health;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
+use rustix::process::{Signal, kill_process};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
@@ -90,6 +92,26 @@ impl Api {
         status.ok_or_else(|| {
             let texts: Vec<String> = verdict.reasons.into_iter().map(|it| it.text).collect();
             Failure::new(Exit::Storage, "storage", texts.join("; "))
+        })
+    }
+
+    /// Why no seal can be expected at present, if the node says so.
+    pub fn why_no_seal(&self) -> Option<String> {
+        let StatusDocument { verdict, .. } = self.value("/v1/status").ok()?;
+        health::why_no_seal(&verdict).map(str::to_owned)
+    }
+
+    /// Has the node read its configuration and its network file again.
+    pub fn reload(&self) -> Result<(), Failure> {
+        let process = client::process_of(&self.socket).map_err(|error| self.unreachable(&error))?;
+        kill_process(process, Signal::HUP).map_err(|error| {
+            Failure::new(
+                Exit::Permission,
+                "permission",
+                "the node cannot be told to read its files again",
+            )
+            .because(&error)
+            .action("give the command again with sudo, or restart the node")
         })
     }
 

@@ -2,9 +2,9 @@
 
 use std::path::Path;
 
-use hypernode_core::types::network::Network;
+use hypernode_core::types::network::{Network, NetworkError};
 
-use super::file;
+use super::toml_text;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 
@@ -25,10 +25,25 @@ pub fn load(choice: &str) -> Result<Network, Failure> {
 
 /// A network from its file.
 pub fn load_file(path: &Path) -> Result<Network, Failure> {
-    let text = file::read(path, FILE_MAX, "network file")?;
-    Network::parse(&text).map_err(|error| {
+    parse(&read(path)?).map_err(|error| {
         let message = format!("network file {} is wrong", path.display());
         let check = format!("see `hypernode network check {}`", path.display());
         Failure::new(Exit::Configuration, "network", message).because(&error).action(check)
+    })
+}
+
+/// The text of a network file.
+pub fn read(path: &Path) -> Result<String, Failure> {
+    toml_text::read(path, FILE_MAX, "network file")
+}
+
+/// A network from that text, or what is wrong with it in plain words.
+pub fn parse(text: &str) -> Result<Network, NetworkError> {
+    Network::parse(text).map_err(|error| match error {
+        NetworkError::Syntax { line, why } => {
+            let line = line.map(|line| toml_text::first_fault(text, line));
+            NetworkError::Syntax { line, why: toml_text::explain(text, line.unwrap_or(1), &why) }
+        }
+        NetworkError::Value { .. } => error,
     })
 }

@@ -6,25 +6,27 @@ use std::path::{Path, PathBuf};
 
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::host_port::{HostPort, PEERS_MAX};
+use hypernode_core::types::host_port::{self, HostPort};
 use hypernode_core::types::network::Network;
 use log::LevelFilter;
 
-use super::choice;
+use super::{choice, home};
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
-use crate::cli::text::number::{positive, whole};
-use crate::shell::disk::store::MAP_MAX_BYTES;
 use crate::shell::http::api::SOCKET_PATH_MAX;
 use crate::shell::memory::{Bounds, MemoryClass};
 use crate::shell::net::discovery::DiscoveryOptions;
 use fault::Fault;
 use raw::{Key, Raw, Source};
+use value::{
+    AUTO, contact, endpoint, is_metered, is_on, level, lives_with, map_size, memory, peers, public,
+};
 
 pub(in crate::cli) mod fault;
 mod key;
 mod location;
 pub mod raw;
+pub(in crate::cli) mod value;
 
 /// The configuration file of an installed node.
 pub const FILE: &str = "/etc/hypernode/hypernode.toml";
@@ -39,11 +41,9 @@ pub const DATA_DIR: &str = "/var/lib/hypernode";
 /// The sign state of an installed node.
 pub const SIGN_DIR: &str = "/var/lib/hypernode-sign";
 /// The port of the protocol.
-pub const PORT: u16 = 6969;
+pub const PORT: u16 = host_port::PORT;
 /// Where a node listens: at every address, IPv4 and IPv6.
 const LISTEN: &str = "[::]:6969";
-/// What the machine decides.
-const AUTO: &str = "auto";
 
 /// What a node runs with.
 #[derive(Debug, Clone)]
@@ -114,7 +114,8 @@ impl Layers {
     /// Reads all layers but flags; the first thing that is wrong in them is a failure.
     pub fn read(file: Option<&Path>) -> Result<Layers, Failure> {
         let layers = Layers::read_leniently(file)?;
-        match layers.raw.faults().first() {
+        let fault = layers.raw.faults().first().cloned().or_else(|| layers.path_faults().next());
+        match fault {
             None => Ok(layers),
             Some(fault) => Err(fault.failure()),
         }
@@ -150,8 +151,7 @@ impl Layers {
 
     /// The PoW ledger, when there is one to read; an empty text is none.
     pub fn ledger(&self) -> Option<PathBuf> {
-        let text = self.text(Key::Ledger).filter(|text| !text.is_empty());
-        text.map(|text| self.base.join(text))
+        self.text(Key::Ledger).filter(|text| !text.is_empty()).map(|_| self.path(Key::Ledger))
     }
 
     /// The database.
@@ -191,7 +191,7 @@ impl Layers {
                 port_mapping: self.value(Key::PortMapping, is_on)?,
                 local_discovery: self.value(Key::LocalDiscovery, is_on)?,
             },
-            contact: self.value(Key::Contact, contact)?,
+            contact: self.contact()?,
             is_metered: self.value(Key::Line, is_metered)?,
             data_dir: self.data_dir(),
             sign_dir: self.sign_dir(),
@@ -226,7 +226,7 @@ impl Layers {
             let source = self.raw.setting(key)?.source.clone();
             Some(Fault::value(source, key, &failure))
         });
-        self.raw.faults().iter().cloned().chain(values).collect()
+        self.raw.faults().iter().cloned().chain(self.path_faults()).chain(values).collect()
     }
 
     /// What counts for a key, and where it was read; nothing when it is built in, or not set at all.
@@ -236,7 +236,7 @@ impl Layers {
         let value = match key {
             Key::Network => self.text(key).map(|text| match text {
                 "main" | "test" => text.to_owned(),
-                file => path(self.base.join(file)),
+                _ => path(self.path(key)),
             }),
             Key::Secret | Key::DataDir | Key::SignDir | Key::ApiSocket => {
                 Some(path(self.path(key)))
@@ -259,10 +259,21 @@ impl Layers {
 
     /// The network, by its name or its file.
     pub fn network(&self) -> Result<Network, Failure> {
-        match self.text(Key::Network).unwrap_or_default() {
-            name @ ("main" | "test") => choice::load(name),
-            file => choice::load_file(&self.base.join(file)),
+        match self.network_file() {
+            Some(file) => choice::load_file(&file),
+            None => choice::load(self.text(Key::Network).unwrap_or_default()),
         }
+    }
+
+    /// The file of the network; nothing if it is built in.
+    pub(crate) fn network_file(&self) -> Option<PathBuf> {
+        let is_built_in = matches!(self.text(Key::Network), Some("main" | "test"));
+        (!is_built_in).then(|| self.path(Key::Network))
+    }
+
+    /// Where the owner wants to be told.
+    pub(crate) fn contact(&self) -> Result<Option<Contact>, Failure> {
+        self.value(Key::Contact, contact)
     }
 
     /// What is set for a key, or built in.
@@ -271,12 +282,28 @@ impl Layers {
     }
 
     fn path(&self, key: Key) -> PathBuf {
-        self.base.join(self.text(key).unwrap_or_default())
+        let text = self.text(key).unwrap_or_default();
+        home::path(text, &self.base).unwrap_or_else(|_| self.base.join(text))
+    }
+
+    /// Paths in a home directory that is not known.
+    fn path_faults(&self) -> impl Iterator<Item = Fault> {
+        let keys =
+            [Key::Network, Key::Secret, Key::DataDir, Key::SignDir, Key::ApiSocket, Key::Ledger];
+        keys.into_iter().filter_map(|key| {
+            let setting = self.raw.setting(key)?;
+            let why = home::path(&setting.text, &self.base).err()?;
+            Some(Fault::value(
+                setting.source.clone(),
+                key,
+                &Failure::new(Exit::Configuration, "configuration", why),
+            ))
+        })
     }
 
     /// What a text means; the error names its source.
     fn value<T>(&self, key: Key, parse: fn(&str) -> Result<T, String>) -> Result<T, Failure> {
-        parse(self.text(key).unwrap_or_default()).map_err(|why| {
+        parse(self.text(key).unwrap_or_default().trim()).map_err(|why| {
             let setting = self.raw.setting(key);
             let source =
                 setting.map_or("built in".to_owned(), |setting| setting.source.to_string());
@@ -304,154 +331,11 @@ pub(in crate::cli) fn built_in(key: Key) -> Option<&'static str> {
     }
 }
 
-fn endpoint(text: &str) -> Result<Endpoint, String> {
-    let endpoint: Endpoint = text
-        .parse()
-        .map_err(|_| format!("{text:?} is not IP:PORT, such as {LISTEN} or 0.0.0.0:{PORT}"))?;
-    if endpoint.port == 0 {
-        return Err("0 is no port".to_owned());
-    }
-    Ok(endpoint)
-}
-
-/// A name or an address. Without a port it has the usual one.
-fn host(text: &str) -> Result<HostPort, String> {
-    text.parse()
-        .or_else(|_| format!("{text}:{PORT}").parse())
-        .map_err(|error| format!("{text:?}: {error}"))
-}
-
-/// Where this node can be reached; with an empty text it finds that out itself.
-fn public(text: &str) -> Result<Option<HostPort>, String> {
-    (!text.is_empty()).then(|| host(text)).transpose()
-}
-
-fn is_on(text: &str) -> Result<bool, String> {
-    match text {
-        "on" => Ok(true),
-        "off" => Ok(false),
-        _ => Err(format!("{text:?}: write on or off")),
-    }
-}
-
-/// Hosts with commas or spaces between them; an empty text is none.
-fn peers(text: &str) -> Result<Vec<HostPort>, String> {
-    let list = text.split([',', ' ']).map(str::trim).filter(|text| !text.is_empty());
-    let list: Vec<HostPort> = list.map(host).collect::<Result<_, _>>()?;
-    if list.len() > PEERS_MAX {
-        return Err(format!("{} peers are given, and {PEERS_MAX} are possible", list.len()));
-    }
-    Ok(list)
-}
-
-/// Whether the owner pays for the traffic on the line.
-fn is_metered(text: &str) -> Result<bool, String> {
-    match text {
-        "metered" => Ok(true),
-        "unmetered" => Ok(false),
-        _ => Err(format!("{text:?}: write metered or unmetered")),
-    }
-}
-
-/// Where the owner is told; an empty text is nowhere.
-fn contact(text: &str) -> Result<Option<Contact>, String> {
-    if text.is_empty() {
-        return Ok(None);
-    }
-    Contact::parse(text).map(Some).map_err(|error| format!("{text:?}: {error}"))
-}
-
-/// A memory class, or that of this machine.
-fn memory(text: &str) -> Result<MemoryClass, String> {
-    if text == AUTO {
-        return Ok(MemoryClass::of_machine());
-    }
-    let named = MemoryClass::ALL.into_iter().find(|class| class.name() == text);
-    named.ok_or_else(|| {
-        let names = MemoryClass::ALL.map(MemoryClass::name).join(", ");
-        format!("{text:?} is not {AUTO}, nor one of {names}")
-    })
-}
-
-/// Bytes of a map; nothing when the memory class decides.
-fn map_size(text: &str) -> Result<Option<u64>, String> {
-    if text == AUTO {
-        return Ok(None);
-    }
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (number, unit) = text.split_at(digits);
-    let unit: u64 = match unit {
-        "MiB" => 1 << 20,
-        "GiB" => 1 << 30,
-        _ => return Err(format!("{text:?} is neither {AUTO} nor a size such as 512MiB or 1GiB")),
-    };
-    let bytes = positive(number)?.checked_mul(unit).filter(|bytes| *bytes <= MAP_MAX_BYTES);
-    let most = MAP_MAX_BYTES >> 30;
-    let why = match cfg!(target_pointer_width = "32") {
-        true => format!(
-            "{text} is more than {most}GiB, the most that a 32-bit process maps in one piece"
-        ),
-        false => format!("{text} is more than {most}GiB, the most that a database may have"),
-    };
-    bytes.map(Some).ok_or(why)
-}
-
-fn level(text: &str) -> Result<LevelFilter, String> {
-    match text {
-        "error" => Ok(LevelFilter::Error),
-        "warn" => Ok(LevelFilter::Warn),
-        "info" => Ok(LevelFilter::Info),
-        "debug" => Ok(LevelFilter::Debug),
-        "trace" => Ok(LevelFilter::Trace),
-        _ => Err(format!("{text:?} is not error, warn, info, debug or trace")),
-    }
-}
-
-/// The number of a process; nothing when none is set.
-fn lives_with(text: &str) -> Result<Option<u32>, String> {
-    if text.is_empty() {
-        return Ok(None);
-    }
-    u32::try_from(whole(text)?).map(Some).map_err(|_| format!("{text} is no process"))
-}
-
 #[cfg(test)]
 mod tests {
-    use std::net::{Ipv4Addr, Ipv6Addr};
+    use std::net::Ipv6Addr;
 
     use super::*;
-
-    #[test]
-    fn values_are_read_strictly() {
-        assert_eq!(
-            endpoint("127.0.0.1:6969"),
-            Ok(Endpoint { ip: Ipv4Addr::LOCALHOST.into(), port: 6969 })
-        );
-        for bad in ["127.0.0.1", "127.0.0.1:+6969", "127.0.0.1:0", "localhost:1", "::1:1", ""] {
-            assert!(endpoint(bad).is_err(), "{bad:?}");
-        }
-        let two = peers("[::1]:1, anna.local:1").map(|list| list.len());
-        assert_eq!((two, peers("")), (Ok(2), Ok(Vec::new())));
-        assert_eq!(
-            peers("anna.local [::1]").unwrap(),
-            peers("anna.local:6969, [::1]:6969").unwrap()
-        );
-        assert!(peers("127.0.0.1:1; 127.0.0.2:1").is_err() && peers("2001:db8::1").is_err());
-        assert_eq!(map_size("512MiB"), Ok(Some(512 << 20)));
-        assert_eq!((map_size("1GiB"), map_size("auto")), (Ok(Some(1 << 30)), Ok(None)));
-        let over = map_size(&format!("{}MiB", (MAP_MAX_BYTES >> 20) + 1));
-        assert!(over.is_err_and(|why| why.contains("the most that")), "no map can be so large");
-        for bad in ["", "512", "0MiB", "1.5GiB", "-1GiB", "99999999999GiB", "1GB"] {
-            assert!(map_size(bad).is_err(), "{bad:?}");
-        }
-        assert!(level("INFO").is_err());
-        for class in MemoryClass::ALL {
-            assert_eq!(memory(class.name()), Ok(class));
-        }
-        assert!(memory("512").is_err());
-        assert_eq!((lives_with("12"), lives_with("")), (Ok(Some(12)), Ok(None)));
-        assert!(lives_with("4294967296").is_err());
-    }
 
     #[test]
     fn built_in_configuration_is_valid() {

@@ -7,10 +7,25 @@ use std::path::Path;
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
+use crate::shell::disk::draft::Draft;
 use crate::shell::disk::{directory, file_permissions, text_encoding};
 
 /// The text of a file of at most `most` bytes; `what` is what people call it.
 pub fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
+    read_as(path, most, what, text_encoding::decode)
+}
+
+/// The same for a file of which only the ASCII matters, whatever its encoding.
+pub fn read_leniently(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
+    read_as(path, most, what, |bytes| Ok(text_encoding::decode_leniently(&bytes)))
+}
+
+fn read_as(
+    path: &Path,
+    most: u64,
+    what: &str,
+    decode: fn(Vec<u8>) -> io::Result<String>,
+) -> Result<String, Failure> {
     let read = File::open(path).and_then(|file| bytes(file, most + 1));
     let is_long = read.as_ref().is_ok_and(|bytes| bytes.len() as u64 > most);
     if is_long {
@@ -18,7 +33,7 @@ pub fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
         let failure = Failure::new(Exit::Configuration, "file", message);
         return Err(failure.action("look at its name: this is something else"));
     }
-    read.and_then(text_encoding::decode).map_err(|error| {
+    read.and_then(decode).map_err(|error| {
         let (exit, code, action) = match error.kind() {
             ErrorKind::NotFound => (Exit::Missing, "file_missing", "look at its name"),
             ErrorKind::PermissionDenied => {
@@ -45,13 +60,53 @@ pub fn is_there(path: &Path) -> Result<bool, Failure> {
     })
 }
 
-/// What comes from standard input, of which at most so many bytes are read.
+/// What comes from standard input, as text.
 pub fn standard_input(most: u64) -> Result<String, Failure> {
-    bytes(io::stdin(), most).and_then(text_encoding::decode).map_err(|error| {
-        Failure::new(Exit::Failed, "input", "standard input cannot be read")
-            .because(&error)
-            .action("it has to be a text: pipe it in")
-    })
+    text_encoding::decode(input_bytes(most)?).map_err(|error| unreadable_input(&error))
+}
+
+/// What comes from standard input. More than `most` bytes are refused.
+pub fn input_bytes(most: u64) -> Result<Vec<u8>, Failure> {
+    let bytes = bytes(io::stdin(), most + 1).map_err(|error| unreadable_input(&error))?;
+    if bytes.len() as u64 > most {
+        let message = format!("standard input has more than {most} bytes");
+        return Err(
+            Failure::new(Exit::Failed, "too_long", message).action("this is something else")
+        );
+    }
+    Ok(bytes)
+}
+
+fn unreadable_input(error: &io::Error) -> Failure {
+    Failure::new(Exit::Failed, "input", "standard input cannot be read")
+        .because(error)
+        .action("it has to be a text: pipe it in")
+}
+
+/// Fails now if a new file of this name could not be made later.
+pub fn check_place(path: &Path, what: &str) -> Result<(), Failure> {
+    let is_free = match std::fs::symlink_metadata(path) {
+        Ok(_) => Err(ErrorKind::AlreadyExists.into()),
+        Err(error) if error.kind() == ErrorKind::NotFound && path.file_name().is_some() => Ok(()),
+        Err(error) => Err(error),
+    };
+    let is_folder = path.as_os_str().as_encoded_bytes().ends_with(b"/");
+    let is_free =
+        is_free.and_then(|()| if is_folder { Err(ErrorKind::NotFound.into()) } else { Ok(()) });
+    is_free
+        .and_then(|()| Draft::beside(path).map(drop))
+        .map_err(|error| create_failure(path, what, &error))
+}
+
+/// Gives a file another text, whole or not at all. It keeps its owner and its mode, and a link to it stays a link.
+pub fn rewrite(path: &Path, text: &str) -> Result<(), Failure> {
+    let written = std::fs::canonicalize(path).and_then(|path| {
+        let mut draft = Draft::like(&path, &path)?;
+        draft.file().write_all(text.as_bytes())?;
+        draft.replace(&path)
+    });
+    written
+        .map_err(|error| refused("file", format!("{} cannot be written", path.display()), &error))
 }
 
 /// A new file with this text and mode, whole and on disk, or no file at all. One that exists is never touched.

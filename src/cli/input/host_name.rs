@@ -7,7 +7,29 @@ use crate::cli::failure::Failure;
 
 /// A name from its text, also if somebody has typed capital letters.
 pub fn typed(text: &str) -> Result<Name, String> {
-    Name::parse(&text.to_ascii_lowercase()).map_err(|error| error.to_string())
+    let text = text.trim().to_lowercase();
+    Name::parse(&text).map_err(|error| {
+        let odd = text.chars().find(|it| !it.is_ascii_alphanumeric() && *it != '-');
+        let spelt = [
+            ("ä", "ae"),
+            ("ö", "oe"),
+            ("ü", "ue"),
+            ("ß", "ss"),
+            (" ", "-"),
+            ("_", "-"),
+            (".", "-"),
+        ];
+        let spelt = spelt.iter().fold(text.clone(), |text, (from, to)| text.replace(from, to));
+        match (odd, Name::parse(&spelt)) {
+            (Some(odd), Ok(name)) => {
+                format!("a name cannot have {odd:?}, only a to z, digits and dashes: write {name}")
+            }
+            (Some(odd), Err(_)) => {
+                format!("a name cannot have {odd:?}, only a to z, digits and dashes")
+            }
+            (None, _) => error.to_string(),
+        }
+    })
 }
 
 /// The name of this machine. `option` is how the user could give another one.

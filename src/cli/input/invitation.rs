@@ -1,26 +1,36 @@
 //! The line of text with which a friend joins a network: what is in it, and how it is written.
 //!
 //! People send it through chats, which break long lines, and read it from photos. So it is one word of small letters and digits with a
-//! checksum (bech32m, BIP 350), and white space in it is ignored. With IPv4 addresses it has at most 300 characters, which fit
+//! checksum (bech32m, BIP 350), which finds it in a text also if it is in pieces. With IPv4 addresses it has at most 300 characters, which fit
 //! into a message everywhere. Each IPv6 address or name makes it about 20 longer.
 
+use std::collections::BTreeSet;
+use std::io::{self, IsTerminal};
+
 use bech32::primitives::decode::CheckedHrpstring;
-use bech32::{Bech32m, Hrp};
+use bech32::{Bech32m, Checksum, Hrp};
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::Voucher;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::point::SealRef;
+use hypernode_core::types::text::mailed_words;
 use serde::{Deserialize, Serialize};
 
+use super::file;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
+use crate::shell::disk::text_encoding;
 
 /// What all invitations begin with, before a 1.
 const PREFIX: Hrp = Hrp::parse_unchecked("hn");
 /// The most members that an invitation names.
 pub const ENDPOINTS_MAX: usize = 3;
+/// The longest text in which an invitation is looked for, in bytes.
+const TEXT_MAX: u64 = 1024 * 1024;
+/// How many places in a text are tried as the beginning of an invitation.
+const STARTS_MAX: usize = 64;
 /// The longest invitation, in bytes before it is written.
 const BYTES_MAX: usize = 1024;
 
@@ -38,24 +48,28 @@ pub struct Invitation {
 }
 
 impl Invitation {
+    /// The invitation in these arguments, or in standard input if there are none.
+    pub fn given(words: &[String]) -> Result<Invitation, Failure> {
+        if !words.is_empty() || io::stdin().is_terminal() {
+            return Invitation::parse(&words.join(" "));
+        }
+        Invitation::parse(&text_encoding::decode_leniently(&file::input_bytes(TEXT_MAX)?))
+    }
+
     /// The one word.
     pub fn to_text(&self) -> String {
         bech32::encode::<Bech32m>(PREFIX, &codec::encode(self)).expect("it is short enough")
     }
 
-    /// An invitation as somebody has received it.
+    /// The invitation in a text, such as the mail in which it came.
     pub fn parse(text: &str) -> Result<Invitation, Failure> {
         let wrong = |why: &str| {
             Failure::new(Exit::Usage, "invitation", format!("this is no invitation: {why}")).action(
                 "copy the whole line that `hypernode invite` has printed, from hn1 to its end",
             )
         };
-        let word: String = text.split_whitespace().collect();
-        let parsed = CheckedHrpstring::new::<Bech32m>(&word)
-            .map_err(|_| wrong("a character is missing or wrong"))?;
-        if parsed.hrp() != PREFIX {
-            return Err(wrong("it does not begin with hn1"));
-        }
+        let word = find(&text.to_lowercase()).map_err(wrong)?;
+        let parsed = CheckedHrpstring::new::<Bech32m>(&word).expect("that is how it was found");
         let bytes: Vec<u8> = parsed.byte_iter().collect();
         let invitation: Invitation = codec::decode(&bytes, BYTES_MAX)
             .map_err(|_| wrong("another version of hypernode may have made it"))?;
@@ -69,6 +83,32 @@ impl Invitation {
     pub fn one_time_key(&self) -> SecretKey {
         one_time_key(&self.secret)
     }
+}
+
+/// The word in a text that begins with `hn1` and has its checksum. It may be in pieces, and end wherever one of them ends.
+fn find(text: &str) -> Result<String, &'static str> {
+    let (mut found, mut error) = (BTreeSet::new(), "it does not begin with hn1");
+    for (start, _) in text.match_indices("hn1").take(STARTS_MAX) {
+        error = "a character is missing or wrong";
+        // A page may hyphenate a long word.
+        let pieces = mailed_words(&text[start..]).flat_map(|word| word.split('-'));
+        let mut word = String::new();
+        for piece in pieces {
+            let letters =
+                piece.split(|it: char| !it.is_ascii_alphanumeric()).next().unwrap_or_default();
+            word += letters;
+            if CheckedHrpstring::new::<Bech32m>(&word).is_ok_and(|it| it.hrp() == PREFIX) {
+                found.insert(word.clone());
+            }
+            if letters.len() < piece.len() || word.len() > Bech32m::CODE_LENGTH {
+                break;
+            }
+        }
+    }
+    if found.len() > 1 {
+        return Err("the text holds several, and only one can be yours");
+    }
+    found.pop_first().ok_or(error)
 }
 
 /// The one-time key that is made of a secret.
@@ -104,6 +144,28 @@ mod tests {
         let (first, second) = text.split_at(100);
         assert_eq!(Invitation::parse(&format!(" {first}\n  {second}\n")), Ok(invitation()));
         assert_eq!(Invitation::parse(&text.to_uppercase()), Ok(invitation()));
+    }
+
+    #[test]
+    fn invitation_is_found_in_what_people_paste() {
+        let text = invitation().to_text();
+        let (first, second) = text.split_at(70);
+        for pasted in [
+            format!("Hi John1,\nhere it is: {text}.\n\nAnna"),
+            format!("> H{}\r\n> {second}\r\n\r\nthanks", &first[1..]),
+            format!("sudo hypernode join {text} --name ben"),
+            format!("“{first}=\n{second}”"),
+            format!("`{first}\u{200b}{second}` {text}"),
+        ] {
+            assert_eq!(Invitation::parse(&pasted), Ok(invitation()), "{pasted}");
+        }
+        let other = Invitation { secret: [8; 16], ..invitation() }.to_text();
+        assert!(
+            Invitation::parse(&format!("{text} {other}"))
+                .unwrap_err()
+                .message()
+                .contains("several")
+        );
     }
 
     #[test]

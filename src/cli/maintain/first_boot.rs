@@ -24,7 +24,7 @@ use toml::{Table, Value};
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::file;
+use crate::cli::input::{file, toml_text};
 use crate::cli::text::output::{Output, note};
 use section::{Accounts, Meaning, SSH_FILE};
 
@@ -34,6 +34,7 @@ mod section;
 mod ssh_key;
 #[cfg(test)]
 mod tests;
+mod wlan;
 
 /// The file that Raspberry Pi Imager writes.
 const FILE: &str = "/boot/firmware/rpi-preseed.toml";
@@ -122,14 +123,17 @@ impl FirstBoot {
     /// Reads the file, or says in one line why it cannot be read.
     fn sections(&self) -> Result<Table, String> {
         let text =
-            file::read(&self.file, FILE_MAX, "file").map_err(|failure| match failure.exit() {
-                Exit::Missing => format!(
-                    "there is no {}; on a card, rpi-preseed.example.toml shows how to write it",
-                    self.file.display()
-                ),
-                _ => format!("{}; it has to be plain text", failure.message()),
+            toml_text::read(&self.file, FILE_MAX, "file").map_err(|failure| {
+                match failure.exit() {
+                    Exit::Missing => format!(
+                        "there is no {}; on a card, rpi-preseed.example.toml shows how to write it",
+                        self.file.display()
+                    ),
+                    _ => format!("{}; save it as plain text in UTF-8", failure.message()),
+                }
             })?;
-        text.parse().map_err(|error| syntax(&text, &error))
+        let text = toml_text::repaired(&text);
+        text.parse().map_err(|error| toml_text::describe(&text, &error))
     }
 
     /// The name that Notepad gives the file, and that Windows shows without its ending.
@@ -208,11 +212,4 @@ fn take_in(mut sections: Table, changes_system: bool) -> Taken {
         }
     }
     taken
-}
-
-/// Describes a syntax error in one line.
-fn syntax(text: &str, error: &toml::de::Error) -> String {
-    let before = error.span().and_then(|at| text.get(..at.start)).unwrap_or_default();
-    let line = before.matches('\n').count() + 1;
-    format!("line {line}: {}", error.message().split_whitespace().collect::<Vec<_>>().join(" "))
 }

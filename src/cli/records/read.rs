@@ -4,22 +4,25 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::types::clock::Height;
 use hypernode_core::types::name::title;
 use hypernode_core::types::record::is_topic;
+use hypernode_core::types::text::plain;
 use smol::Timer;
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::api::Api;
 use crate::cli::text::date;
-use crate::cli::text::number::whole;
+use crate::cli::text::number::{positive, whole};
 use crate::cli::text::output::{Output, note};
+use crate::cli::text::progress::Progress;
 use crate::shell::http::document::{RecordDocument, RecordsDocument};
 
 /// Between two looks for new blocks.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Show what members have written: time, who, number, topic, text. By default that of the last 1000 blocks.
+/// Show what members have written: time, who, number, topic, text. By default the newest 100 records, and all of the last 1000 blocks.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "read")]
 pub struct Read {
@@ -39,6 +42,10 @@ pub struct Read {
     #[argh(option, from_str_fn(whole))]
     pub from: Option<u64>,
 
+    /// only so many of the newest records
+    #[argh(option, from_str_fn(positive))]
+    pub last: Option<u64>,
+
     /// go on with what is sealed from now on, until Ctrl-C. Only sealed records are shown then, since others can still change their order
     #[argh(switch)]
     pub follow: bool,
@@ -50,8 +57,10 @@ pub struct Read {
 
 /// How far the chain has been read.
 struct Place {
-    /// The next height; by default the last 1000 blocks are read.
-    next: Option<u64>,
+    /// The next height.
+    next: Height,
+    /// How many records at the beginning are left out.
+    surplus: usize,
     /// Whether no record was there yet.
     is_empty: bool,
 }
@@ -65,14 +74,29 @@ impl Read {
                 "--topic: at most 32 letters, digits, and the characters . - _ /",
             ));
         }
-        let mut place = Place { next: self.from, is_empty: true };
+        let mut place = match (self.from, self.last) {
+            (Some(_), Some(_)) => {
+                return Err(Failure::usage("--from and --last exclude each other"));
+            }
+            (Some(from), None) => Place { next: Height(from), surplus: 0, is_empty: true },
+            (None, _) => self.beginning(&api)?,
+        };
         let mut is_gone = false;
+        let has_older = self.from.is_none()
+            && (place.surplus > 0 || !self.newest(&api, place.next, 1)?.0.is_empty());
+        if has_older && !self.json {
+            note("there are older records: --from 1 shows them all");
+        }
         loop {
             match self.look(&api, &mut place, out) {
                 Ok(true) => is_gone = false,
                 Ok(false) if !self.follow => {
                     if let (true, None, false) = (place.is_empty, self.from, self.json) {
-                        note("nothing in the last 1000 blocks; --from 1 shows everything");
+                        note(if self.topic.is_some() {
+                            "no record has this topic"
+                        } else {
+                            "there are no records yet"
+                        });
                     }
                     return Ok(Exit::Done);
                 }
@@ -93,12 +117,54 @@ impl Read {
         }
     }
 
+    /// Where the newest records begin.
+    fn beginning(&self, api: &Api) -> Result<Place, Failure> {
+        let count = self
+            .last
+            .map_or(RecordsDocument::NEWEST, |it| usize::try_from(it).unwrap_or(usize::MAX));
+        let (heights, tip) = self.newest(api, Height(u64::MAX), count)?;
+        let first = heights.iter().take(count).next_back().copied().unwrap_or(Height(1));
+        Ok(match self.last {
+            Some(_) => {
+                let surplus = heights.iter().skip(count).filter(|it| **it == first).count();
+                Place { next: first, surplus, is_empty: true }
+            }
+            None => {
+                Place { next: first.min(RecordsDocument::recent(tip)), surplus: 0, is_empty: true }
+            }
+        })
+    }
+
+    /// The heights of the records below a height, the newest first: at least `count`, if there are so many. And the highest block read.
+    fn newest(
+        &self,
+        api: &Api,
+        mut before: Height,
+        count: usize,
+    ) -> Result<(Vec<Height>, Height), Failure> {
+        let (mut heights, mut top, mut progress) = (Vec::new(), Height(0), Progress::new());
+        loop {
+            let answer = self.ask(api, "before", before)?;
+            heights.extend(answer.records.iter().rev().filter_map(|record| record.height));
+            top = top.max(answer.searched.to);
+            match answer.older.filter(|_| heights.len() < count) {
+                Some(older) => before = older,
+                None => return Ok((heights, top)),
+            }
+            progress.show(format_args!("looking for records: {before} blocks left"));
+        }
+    }
+
+    fn ask(&self, api: &Api, way: &str, height: Height) -> Result<RecordsDocument, Failure> {
+        let topic = self.topic.as_ref().map(|topic| format!("&topic={topic}")).unwrap_or_default();
+        api.value(&format!("/v1/records?{way}={height}{topic}"))
+    }
+
     /// Prints some blocks' records. Returns whether there are more blocks.
     fn look(&self, api: &Api, place: &mut Place, out: &mut Output) -> Result<bool, Failure> {
-        let from = place.next.map(|height| format!("from={height}"));
-        let topic = self.topic.as_ref().map(|topic| format!("topic={topic}"));
-        let query: Vec<String> = [from, topic].into_iter().flatten().collect();
-        let answer: RecordsDocument = api.value(&format!("/v1/records?{}", query.join("&")))?;
+        let mut answer = self.ask(api, "from", place.next)?;
+        let surplus = std::mem::take(&mut place.surplus).min(answer.records.len());
+        answer.records.drain(..surplus);
         let end = if self.follow { answer.follow_from } else { answer.searched.to.next() };
         for record in answer.records.into_iter().filter(|record| record.sealed || !self.follow) {
             place.is_empty = false;
@@ -110,7 +176,7 @@ impl Read {
         }
         out.flush()?;
         let has_more = answer.searched.next == Some(end);
-        place.next = Some(end.0);
+        place.next = end;
         Ok(has_more)
     }
 }
@@ -122,14 +188,4 @@ fn line(record: &RecordDocument) -> String {
     let text = plain(&record.content);
     let state = if record.sealed { "" } else { "  (not sealed yet)" };
     format!("{time}  {sender} {}  {topic}  {text}{state}", record.number)
-}
-
-/// Text from others must neither control a terminal nor take more than its line, nor turn the order of what is read.
-fn plain(text: &str) -> String {
-    let turns = |character| matches!(character, '\u{200e}' | '\u{200f}' | '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}');
-    let shown = |character: char| match character.is_control() || turns(character) {
-        true => character.escape_default().to_string(),
-        false => character.to_string(),
-    };
-    text.chars().map(shown).collect()
 }

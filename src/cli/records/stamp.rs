@@ -1,33 +1,33 @@
 //! `stamp`: has the hash of a file written into the chain, and makes a proof that the file existed then.
 
 use std::fs::File;
-use std::io;
+use std::io::{self, Read};
 use std::path::{Path, PathBuf};
-use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use blake2::digest::consts::U32;
 use blake2::{Blake2b, Digest};
-use hypernode_core::rules::proof::{PROOF_BYTES_MAX, Proof};
+use hypernode_core::rules::proof::{PROOF_BYTES_MAX, Proof, ProofError};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::TxId;
 use hypernode_core::types::hex;
 use hypernode_core::types::tx::Body;
 use serde::Serialize;
-use smol::Timer;
 
+use super::order::Order;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::{self, Api};
+use crate::cli::input::api::Api;
 use crate::cli::input::file;
 use crate::cli::text::date;
-use crate::cli::text::output::{Output, note};
-use crate::shell::http::document::{NewRecord, ProofDocument, RecordDocument};
+use crate::cli::text::output::{Output, note, shown};
+use crate::cli::text::progress::Progress;
+use crate::shell::http::document::{NewRecord, ProofDocument};
 
 /// The topic of these records.
 pub const TOPIC: &str = "stamp";
-/// Between two looks whether the record is sealed.
-const PAUSE: Duration = Duration::from_millis(500);
+/// How much of a file is read between two reports of progress.
+const PROGRESS_MIB: u64 = 16;
 
 /// Make a proof that a file exists now: its hash is written into the chain, the file itself goes nowhere. Others check the proof with
 /// `hypernode verify`, or with verify.py, which needs no hypernode.
@@ -49,6 +49,10 @@ pub struct Stamp {
     /// tie this proof to the newest seal, in place. Do so now and then: a proof is as good as the keys that signed its seal
     #[argh(option)]
     pub renew: Option<PathBuf>,
+
+    /// write short lines, for a proof that goes into the text of a mail. Release 0.1.0 cannot read those
+    #[argh(switch)]
+    pub wrap: bool,
 
     /// print one JSON object
     #[argh(switch)]
@@ -73,27 +77,8 @@ impl Stamp {
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let (proof, path) = match (&self.file, &self.renew) {
-            (Some(file), None) => {
-                let path = self.out.clone().unwrap_or_else(|| with_ending(file));
-                let wanted = file_record(file)?;
-                if file::is_there(&path)? {
-                    return Err(exists(&path, &wanted));
-                }
-                let record = write(&api, wanted)?;
-                let (Some(height), Some(id)) = (record.height, record.id) else {
-                    return Err(Failure::new(Exit::Later, "not_ready", "the record has no block"));
-                };
-                let text = fetch(&api, height, &id)?;
-                file::create(&path, &text, 0o644, "proof")?;
-                (parse(&text)?, path)
-            }
-            (None, Some(old)) => {
-                let proof = read(old)?;
-                let text = fetch(&api, proof.header.header.height, &proof.message.id())?;
-                let path = self.out.clone().unwrap_or_else(|| old.clone());
-                file::replace(&path, text.as_bytes(), 0o644)?;
-                (parse(&text)?, path)
-            }
+            (Some(file), None) => self.make(&api, file)?,
+            (None, Some(old)) => self.renew(&api, old)?,
             (Some(_), Some(_)) | (None, None) => {
                 return Err(Failure::usage("name a file, or a proof with --renew"));
             }
@@ -103,13 +88,67 @@ impl Stamp {
             let (timestamp, height) = (header.timestamp.0, header.height);
             out.json("stamp", &Stamped { proof: &path, timestamp, height })?;
         } else {
-            let (path, date) = (path.display(), date::in_words(header.timestamp));
+            let (path, date) = (shown(&path), date::in_words(header.timestamp));
             let seal = proof.seals.last().map(|seal| seal.certificate.checkpoint.index);
             let tied = seal.map(|index| format!(", and is tied to seal {index}"));
             let tied = tied.filter(|_| self.renew.is_some()).unwrap_or_default();
             out.line(format_args!("{path} proves that its file existed on {date}{tied}"))?;
         }
         Ok(Exit::Done)
+    }
+
+    /// After an interruption the same command goes on with the same record.
+    fn make(&self, api: &Api, file: &Path) -> Result<(Proof, PathBuf), Failure> {
+        let path = self.out.clone().unwrap_or_else(|| with_ending(file));
+        let place = file::check_place(&path, "proof");
+        // A file that is missing is the first thing to say, and a proof that is there may be the one that is wanted.
+        if file.exists() && place.as_ref().is_err_and(|failure| !failure.is("exists")) {
+            place.clone()?;
+        }
+        let new = file_record(file)?;
+        place
+            .map_err(|failure| if failure.is("exists") { exists(&path, &new) } else { failure })?;
+        let order = Order { api, new: &new, key: &new.content };
+        let record = order.place()?;
+        if !record.sealed && api.why_no_seal().is_none() {
+            note(
+                "the hash is on its way; waiting for the members to seal it, which they do once in a round",
+            );
+        }
+        let again = |failure: Failure| {
+            failure.action("give the same command again: it goes on with the same record")
+        };
+        let record = order.wait(record).map_err(again)?;
+        let (Some(height), Some(id)) = (record.height, record.id) else {
+            return Err(Failure::new(Exit::Later, "not_ready", "the record has no block"));
+        };
+        let proof = fetch(api, height, &id).map_err(again)?;
+        file::create(&path, &self.text_of(&proof), 0o644, "proof")?;
+        Ok((proof, path))
+    }
+
+    fn renew(&self, api: &Api, old: &Path) -> Result<(Proof, PathBuf), Failure> {
+        let (before, _) = find(old)?;
+        let path = self.out.clone().unwrap_or_else(|| old.to_owned());
+        let is_there = file::is_there(&path)?;
+        // Only this proof may be replaced, and no text that stands around it.
+        if is_there
+            && !find(&path).is_ok_and(|(held, is_alone)| is_alone && held.message == before.message)
+        {
+            let message = format!("{} holds something else than this proof", path.display());
+            return Err(Failure::new(Exit::Failed, "exists", message)
+                .action("it is never overwritten: name a new file with --out"));
+        }
+        let proof = fetch(api, before.header.header.height, &before.message.id())?;
+        match is_there {
+            true => file::rewrite(&path, &self.text_of(&proof))?,
+            false => file::create(&path, &self.text_of(&proof), 0o644, "proof")?,
+        }
+        Ok((proof, path))
+    }
+
+    fn text_of(&self, proof: &Proof) -> String {
+        if self.wrap { proof.to_wrapped_text() } else { proof.to_text() }
     }
 }
 
@@ -130,52 +169,65 @@ fn exists(path: &Path, wanted: &NewRecord) -> Failure {
     Failure::new(Exit::Failed, "exists", message).action(action)
 }
 
-/// Has the record written, and waits until it is sealed. After an interruption the same command goes on with the same record.
-fn write(api: &Api, new: NewRecord) -> Result<RecordDocument, Failure> {
-    let mut record: RecordDocument =
-        api::parse(&api.post_once("/v1/records", Some(&new.content), &new)?)?;
-    if !record.sealed {
-        note(
-            "the hash is on its way; waiting for the members to seal it, which they do once in a round",
-        );
-    }
-    while !record.sealed {
-        smol::block_on(Timer::after(PAUSE));
-        record = api.value(&format!("/v1/records/{}", record.number))?;
-        record.check(&new)?;
-    }
-    Ok(record)
-}
-
-fn fetch(api: &Api, height: Height, id: &TxId) -> Result<String, Failure> {
+fn fetch(api: &Api, height: Height, id: &TxId) -> Result<Proof, Failure> {
     let answer: ProofDocument = api.value(&format!("/v1/proofs/{id}?height={height}"))?;
-    Ok(answer.proof)
+    Proof::parse(&answer.proof).map_err(|error| no_proof("the node's answer", &error))
 }
 
 /// The proof in a file.
 pub fn read(path: &Path) -> Result<Proof, Failure> {
-    parse(&file::read(path, PROOF_BYTES_MAX as u64, "proof")?)
+    find(path).map(|(proof, _)| proof)
 }
 
-fn parse(text: &str) -> Result<Proof, Failure> {
-    Proof::parse(text).map_err(|error| {
-        Failure::new(Exit::Failed, "not_proven", "this is no proof").because(&error)
-    })
+/// The same, and whether the file holds nothing else.
+fn find(path: &Path) -> Result<(Proof, bool), Failure> {
+    let text = file::read_leniently(path, PROOF_BYTES_MAX as u64, "proof")?;
+    Proof::find(&text).map_err(|error| no_proof(&shown(path), &error))
 }
 
-fn with_ending(file: &Path) -> PathBuf {
+fn no_proof(what: &str, error: &ProofError) -> Failure {
+    let action = match error {
+        ProofError::Missing => {
+            "name the file that `hypernode stamp` has made; save one from a mail as plain text"
+        }
+        _ => "ask for it again, as an attachment",
+    };
+    Failure::new(Exit::Failed, "not_proven", format!("{what} is no proof"))
+        .because(error)
+        .action(action)
+}
+
+/// Where the proof of a file is by default.
+pub fn with_ending(file: &Path) -> PathBuf {
     let mut name = file.as_os_str().to_owned();
     name.push(".proof");
     name.into()
 }
 
+/// Reads a file into a hash, and shows how far it is.
+fn hash_file(path: &Path, hasher: &mut Blake2b<U32>) -> io::Result<()> {
+    let (mut file, mut progress) = (File::open(path)?, Progress::new());
+    let (all, mut done) = (file.metadata()?.len() >> 20, 0);
+    while io::copy(&mut (&mut file).take(PROGRESS_MIB << 20), hasher)? == PROGRESS_MIB << 20 {
+        done += PROGRESS_MIB;
+        progress.show(format_args!("reading the file: {done} of {} MiB", all.max(done)));
+    }
+    Ok(())
+}
+
 /// What is written for a file.
 pub fn file_record(path: &Path) -> Result<NewRecord, Failure> {
     let mut hasher = Blake2b::<U32>::new();
-    let read = File::open(path).and_then(|mut file| io::copy(&mut file, &mut hasher));
-    read.map_err(|error| {
+    hash_file(path, &mut hasher).map_err(|error| {
         let message = format!("{} cannot be read", path.display());
-        file::refused("file", message, &error).with_exit(Exit::Missing)
+        let failure = file::refused("file", message, &error).with_exit(Exit::Missing);
+        match error.kind() {
+            io::ErrorKind::NotFound => failure.action("look at its name"),
+            io::ErrorKind::IsADirectory => {
+                failure.action("a proof is of one file: make an archive of the directory first")
+            }
+            _ => failure,
+        }
     })?;
     // The same digits that `b2sum -l 256` prints.
     let content = format!("blake2b-256 {}", hex::encode(&hasher.finalize()));

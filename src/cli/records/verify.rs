@@ -16,7 +16,7 @@ use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::choice;
 use crate::cli::text::date;
-use crate::cli::text::output::Output;
+use crate::cli::text::output::{Output, shown};
 
 /// Check a proof that a file existed. No node is needed, only the network file: it says who has founded the network.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -34,9 +34,9 @@ pub struct Verify {
     #[argh(positional)]
     pub file: PathBuf,
 
-    /// the proof
+    /// the proof; the name of the file with .proof by default
     #[argh(positional)]
-    pub proof: PathBuf,
+    pub proof: Option<PathBuf>,
 }
 
 /// `hypernode.verified/1`.
@@ -61,10 +61,14 @@ impl Verify {
     /// Checks it.
     pub fn run(self, out: &mut Output) -> Outcome {
         let network = choice::load(&self.network)?;
-        let proof = stamp::read(&self.proof)?;
+        let path = self.proof.clone().unwrap_or_else(|| stamp::with_ending(&self.file));
+        let proof = stamp::read(&path).map_err(|failure| match stamp::read(&self.file) {
+            Ok(_) => failure.action("name the file first, and then its proof"),
+            Err(_) => failure,
+        })?;
         let due = stamp::file_record(&self.file)?;
         let proven = proof.check(&network, &Verifier::default()).map_err(|error| {
-            let message = format!("{} proves nothing", self.proof.display());
+            let message = format!("{} proves nothing", path.display());
             Failure::new(Exit::Failed, "not_proven", message).because(&error)
         })?;
         if (&proven.record.topic, &proven.record.content) != (&due.topic, &due.content) {
@@ -100,7 +104,7 @@ impl Verify {
             Some((signed, voters)) => format!("{signed} of {voters} members"),
         };
         let (date, writer) = (date::in_words(proven.at), title(proven.name, &address));
-        let file = self.file.display();
+        let file = shown(&self.file);
         out.line(format_args!("{file} existed on {date}, written by {writer}, sealed by {seal}"))?;
         let (index, id) = (proven.seal.index, proven.seal.id());
         out.line(format_args!(

@@ -1,22 +1,24 @@
 //! `write`: has a text written into the chain, for all members and for good.
 
-use std::io::Read;
+use std::io::{self, IsTerminal};
 use std::path::PathBuf;
-use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::types::hex;
 use hypernode_core::types::record::CONTENT_MAX;
-use smol::Timer;
 
+use super::order::Order;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::{self, Api};
+use crate::cli::input::api::Api;
+use crate::cli::input::{file, secret};
 use crate::cli::text::number::positive;
-use crate::cli::text::output::Output;
-use crate::shell::http::document::{NewRecord, RecordDocument};
+use crate::cli::text::output::{Output, note};
+use crate::shell::disk::text_encoding;
+use crate::shell::http::document::NewRecord;
 
-/// Between two looks whether the record is sealed.
-const PAUSE: Duration = Duration::from_millis(500);
+/// Bytes of standard input that can make a record: in UTF-16 a line end takes four.
+const INPUT_MAX: u64 = 4 * CONTENT_MAX as u64 + 6;
 
 /// Write a text into the chain: all members have it, in one order, and nobody can change it any more.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -58,50 +60,46 @@ impl Write {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let content = if self.text.is_empty() { from_input()? } else { self.text.join(" ") };
         let new = NewRecord { topic: self.topic, content, number: self.number };
-        let mut answer = api.post("/v1/records", &new)?;
-        let mut record: RecordDocument = api::parse(&answer)?;
-        record.check(&new)?;
-        while self.wait && !record.sealed {
-            smol::block_on(Timer::after(PAUSE));
-            answer = api.text(&format!("/v1/records/{}", record.number))?;
-            record = api::parse(&answer)?;
-            record.check(&new)?;
+        let order = Order { api: &api, new: &new, key: &hex::encode(&secret::random::<16>()?) };
+        let mut record = order.place()?;
+        if self.wait {
+            record = order.wait(record)?;
         }
+        let number = record.number;
         if self.json {
-            out.line(answer)?;
+            out.json("record", &record)?;
         } else if record.sealed {
-            out.line(format_args!("record {} is written for good", record.number))?;
+            out.line(format_args!("record {number} is written for good"))?;
+        } else if let Some(why) = api.why_no_seal() {
+            out.line(format_args!(
+                "record {number} is accepted, and waits until rounds are sealed again: {why}"
+            ))?;
         } else {
             out.line(format_args!(
-                "record {} is on its way; `hypernode read` shows it when a block has it",
-                record.number
+                "record {number} is on its way; `hypernode read` shows it when a block has it"
             ))?;
         }
         Ok(Exit::Done)
     }
 }
 
-impl RecordDocument {
-    /// Fails if this is not what was to be written. That is so when somebody asks for a number that is taken. And a node that has lost its
-    /// database may find that number in the chain with an older text; then it writes the new text under a later number.
-    pub fn check(&self, wanted: &NewRecord) -> Result<(), Failure> {
-        if (&self.topic, &self.content) == (&wanted.topic, &wanted.content) {
-            return Ok(());
-        }
-        let message = format!("record {} of this node has another text", self.number);
-        let action = "see `hypernode read` whether yours has a later number; without --number a new one is written";
-        Err(Failure::new(Exit::Failed, "number_taken", message).action(action))
-    }
-}
-
-/// The text from standard input, without the line end that `echo` adds.
+/// The text from standard input, with the line ends of Unix, and without the one that `echo` adds.
 fn from_input() -> Result<String, Failure> {
-    let mut text = String::new();
-    let limit = CONTENT_MAX as u64 + 2;
-    std::io::stdin().lock().take(limit).read_to_string(&mut text).map_err(|error| {
-        Failure::new(Exit::Usage, "input", "cannot read the text from standard input")
-            .because(&error)
-            .action("a record is text in UTF-8")
+    if io::stdin().is_terminal() {
+        note("type the text, and end it with Ctrl-D");
+    }
+    let too_long = || {
+        let message = format!("the text has more than {CONTENT_MAX} bytes");
+        Failure::new(Exit::Failed, "too_long", message).action("write it in several records")
+    };
+    let bytes = file::input_bytes(INPUT_MAX)
+        .map_err(|it| if it.is("too_long") { too_long() } else { it })?;
+    let text = text_encoding::decode(bytes).map_err(|_| {
+        Failure::new(Exit::Usage, "input", "standard input is no text in UTF-8").action(
+            "convert it, such as with `iconv -f windows-1252`; write bytes in hex or base64",
+        )
     })?;
-    Ok(text.strip_suffix('\n').unwrap_or(&text).to_owned())
+    let text = text.replace("\r\n", "\n");
+    let text = text.strip_suffix(['\n', '\r']).unwrap_or(&text);
+    if text.len() > CONTENT_MAX { Err(too_long()) } else { Ok(text.to_owned()) }
 }

@@ -4,15 +4,18 @@ use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::address::Address;
+use hypernode_core::types::contact::Contact;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::{Network, Source};
 use serde::Serialize;
 
+use super::launch;
 use super::new_node::{NewNode, absolute, anywhere};
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::choice;
 use crate::cli::input::config;
+use crate::cli::input::config::value::typed_contact;
 use crate::cli::text::output::Output;
 
 /// Make a key, a configuration and the directories of a node. Nothing that exists is overwritten; a key that is there
@@ -23,6 +26,10 @@ pub struct Init {
     /// main, test, or the path of a network file
     #[argh(option)]
     pub network: String,
+
+    /// where you are told when this node fails: a mail address, or a page such as https://ntfy.sh/a-long-name
+    #[argh(option, from_str_fn(typed_contact))]
+    pub contact: Option<Contact>,
 
     /// everything in this one directory; otherwise where an installed node has it (/etc/hypernode, /var/lib/hypernode …)
     #[argh(option)]
@@ -58,7 +65,7 @@ impl Init {
             Some(endpoint) => anywhere(endpoint.port),
             None => anywhere(config::PORT),
         };
-        node.finish(&network, &choice_in_file(&self.network)?, listen, &[])?;
+        node.finish(&network, &choice_in_file(&self.network)?, listen, &[], self.contact.as_ref())?;
         let report = Report {
             address: network.address_of(&node.public_key),
             public_key: node.public_key,
@@ -94,7 +101,7 @@ fn print(report: &Report, network: &Network, out: &mut Output) -> Result<(), Fai
     out.line("")?;
     let next = match report.config == Path::new(config::FILE) {
         true => "sudo systemctl start hypernode".to_owned(),
-        false => format!("hypernode run --config {}", report.config.display()),
+        false => launch::command(&report.config),
     };
     if network.founders.is_empty() {
         out.line(format_args!(
@@ -112,8 +119,10 @@ fn print(report: &Report, network: &Network, out: &mut Output) -> Result<(), Fai
         out.line(format_args!("Next: {next}"))?;
         if network.source == Source::Members {
             let key = report.public_key;
+            let unless =
+                if report.key_kept { "Unless this key is a member already," } else { "Then" };
             out.line(format_args!(
-                "Then ask the members to run: hypernode members admit NAME {key}"
+                "{unless} ask the members to run: hypernode members admit NAME {key}"
             ))?;
         }
     }

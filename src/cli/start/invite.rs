@@ -5,17 +5,21 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::host_port::HostPort;
+use hypernode_core::types::key::Verifier;
 use serde::Serialize;
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
+use crate::cli::input::api::{self, Api};
 use crate::cli::input::invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
 use crate::cli::input::secret;
 use crate::cli::text::duration::words;
+use crate::cli::text::number::count;
 use crate::cli::text::output::{Output, note};
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::{InvitationDocument, StatusDocument};
+use crate::shell::http::document::{
+    EndedInvitations, InvitationChange, InvitationDocument, StatusDocument,
+};
 
 /// Print a line of text for a friend who wants to join the network: `hypernode join` takes it. It works once, for a week.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -30,12 +34,20 @@ pub struct Invite {
     pub api: Option<PathBuf>,
 
     /// where your friend reaches this node, such as anna.example.org:6969 or 203.0.113.1:6969, if the node does not know it itself
-    #[argh(option)]
+    #[argh(option, from_str_fn(HostPort::typed))]
     pub address: Option<HostPort>,
+
+    /// take back the invitation that follows, or else all that this node has made and that have led to no member
+    #[argh(switch)]
+    pub revoke: bool,
 
     /// print one JSON object
     #[argh(switch)]
     pub json: bool,
+
+    /// with --revoke: the line that this command has printed
+    #[argh(positional)]
+    pub invitation: Vec<String>,
 }
 
 #[derive(Serialize)]
@@ -48,12 +60,53 @@ struct Report {
 }
 
 impl Invite {
-    /// Prints it.
+    /// Prints an invitation, or revokes some.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+        match (self.revoke, self.invitation.is_empty()) {
+            (true, _) => self.revoke(&api, out),
+            (false, true) => self.make(&api, out),
+            (false, false) => {
+                Err(Failure::usage("an invitation is made without a name: your friend chooses one"))
+            }
+        }
+    }
+
+    fn revoke(&self, api: &Api, out: &mut Output) -> Outcome {
+        let mut change = InvitationChange::RevokeAll;
+        if !self.invitation.is_empty() {
+            let invitation = Invitation::given(&self.invitation)?;
+            let (key, voucher) = (invitation.one_time_key().public(), invitation.voucher);
+            if !voucher.is_signed(
+                &api.status()?.public_key,
+                &key,
+                &invitation.network_id,
+                &Verifier::default(),
+            ) {
+                return Err(Failure::new(Exit::Failed, "not_ours", "another node has made this invitation")
+                    .action("only that one can revoke it; here, `hypernode members decline NAME` hides the request"));
+            }
+            change = InvitationChange::Revoke { key, until_hour: voucher.until_hour };
+        }
+        let text = api.post("/v1/invitations", &change)?;
+        if self.json {
+            return out.line(text).map(|()| Exit::Done);
+        }
+        let EndedInvitations { revoked, requests } = api::parse(&text)?;
+        out.line(match revoked {
+            0 => "This node knows of no open invitation. For one from an older version or database, give its line after --revoke.".to_owned(),
+            _ => format!("Revoked: {}. Members that are away learn it when they are back.", count(revoked as u64, "invitation")),
+        })?;
+        requests
+            .iter()
+            .try_for_each(|name| out.line(format_args!("The request of {name} is over.")))?;
+        Ok(Exit::Done)
+    }
+
+    fn make(&self, api: &Api, out: &mut Output) -> Outcome {
         let secret = secret::random()?;
-        let path = format!("/v1/invitations/{}", one_time_key(&secret).public());
-        let answer: InvitationDocument = api.value(&path)?;
+        let change = InvitationChange::Make { key: one_time_key(&secret).public() };
+        let answer: InvitationDocument = api::parse(&api.post("/v1/invitations", &change)?)?;
         let voucher = answer.voucher().ok_or_else(|| {
             Failure::new(Exit::Unreachable, "malformed", "the node's answer is not understood")
                 .action("use the same version for commands and node")

@@ -4,11 +4,11 @@
 //! that the invitation names. The seal that it names is listed as a checkpoint in our network file, so the node refuses every chain
 //! that does not contain it.
 
-use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::checkpoint::Checkpoint;
+use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::host_port::HostPort;
@@ -23,15 +23,12 @@ use super::launch;
 use super::new_node::{NewNode, anywhere};
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::config::value::{endpoint, typed_contact};
 use crate::cli::input::config::{Layers, PORT};
-use crate::cli::input::file;
 use crate::cli::input::host_name::{self, typed};
 use crate::cli::input::invitation::Invitation;
 use crate::cli::input::visitor::{NO_ROUTE, Visitor, visit};
-use crate::cli::text::output::Output;
-
-/// The most that is read of an invitation from standard input.
-const INVITATION_MAX: u64 = 64 * 1024;
+use crate::cli::text::output::{Output, note, shown};
 
 /// Join the network of a friend who has sent you an invitation. The members then admit you with one command.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -41,12 +38,16 @@ pub struct Join {
     #[argh(option, from_str_fn(typed))]
     pub name: Option<Name>,
 
+    /// where you are told when this node fails: a mail address, or a page such as https://ntfy.sh/a-long-name
+    #[argh(option, from_str_fn(typed_contact))]
+    pub contact: Option<Contact>,
+
     /// everything in this one directory; otherwise where an installed node has it
     #[argh(option)]
     pub dir: Option<PathBuf>,
 
     /// address and port to listen on; [::]:6969 by default, which is all addresses of the machine
-    #[argh(option)]
+    #[argh(option, from_str_fn(endpoint))]
     pub listen: Option<Endpoint>,
 
     /// only write the files and ask the members
@@ -84,12 +85,7 @@ struct Told {
 impl Join {
     /// Joins. For a node that is complete already it only asks again.
     pub fn run(self, out: &mut Output) -> Outcome {
-        // A long line may come in pieces when somebody forgets the quotes.
-        let mut text = self.invitation.concat();
-        if text.is_empty() && !io::stdin().is_terminal() {
-            text = file::standard_input(INVITATION_MAX)?;
-        }
-        let invitation = Invitation::parse(&text)?;
+        let invitation = Invitation::given(&self.invitation)?;
         let node = NewNode::prepare(self.dir.as_deref())?;
         if node.is_made {
             let layers = Layers::read(Some(&node.config))?;
@@ -98,6 +94,12 @@ impl Join {
                 return Err(Failure::new(Exit::Failed, "exists", message)
                     .action("choose another place with --dir, and another port with --listen"));
             }
+            if self.contact.is_some() && layers.contact()? != self.contact {
+                note(format_args!(
+                    "the contact is not changed, since this node exists already: set it in {}",
+                    shown(&node.config)
+                ));
+            }
         }
         let given = self.name.map_or_else(|| host_name::distinct(&node.public_key, "--name"), Ok);
         let name = given?;
@@ -105,7 +107,13 @@ impl Join {
         if !node.is_made {
             let file = node.write_network(&network)?;
             let listen = self.listen.unwrap_or(anywhere(PORT));
-            node.finish(&network, &file.to_string_lossy(), listen, &invitation.endpoints)?;
+            node.finish(
+                &network,
+                &file.to_string_lossy(),
+                listen,
+                &invitation.endpoints,
+                self.contact.as_ref(),
+            )?;
         }
         if self.json {
             let report = Report {
@@ -119,6 +127,7 @@ impl Join {
             out.json("join", &report)?;
         } else {
             print(standing, &network, &node, out)?;
+            node.advise_contact(self.contact.as_ref(), out)?;
         }
         if self.no_start {
             if !self.json {
@@ -250,8 +259,8 @@ fn check(verdict: JoinVerdict) -> Result<Option<(Name, bool)>, Failure> {
         JoinVerdict::Member => return Ok(None),
         JoinVerdict::Used => (
             "used",
-            "somebody else has used this invitation",
-            "ask your friend for one of your own",
+            "somebody else has used this invitation, or a member has withdrawn it",
+            "ask your friend for a new one",
         ),
         JoinVerdict::Expired => {
             ("expired", "this invitation is too old", "ask your friend for a new one")

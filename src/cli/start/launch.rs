@@ -7,6 +7,7 @@ use super::run::Run;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::config;
+use crate::cli::text::output::shell_word;
 use crate::cli::text::output::{Output, note};
 
 /// Where packages and administrators put the unit of the service.
@@ -20,7 +21,7 @@ const UNITS: [&str; 3] = [
 pub fn command(config: &Path) -> String {
     match is_service(config) {
         true => "sudo systemctl start hypernode".to_owned(),
-        false => format!("hypernode run --config {}", config.display()),
+        false => format!("hypernode run --config {}", shell_word(config)),
     }
 }
 

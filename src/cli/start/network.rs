@@ -11,7 +11,6 @@ use serde::Serialize;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::choice;
-use crate::cli::input::file;
 use crate::cli::text::duration::words;
 use crate::cli::text::output::Output;
 use checkpoint::Checkpoint;
@@ -144,7 +143,7 @@ impl Show {
 
 impl Check {
     fn run(self, out: &mut Output) -> Outcome {
-        let text = file::read(&self.file, choice::FILE_MAX, "network file")?;
+        let text = choice::read(&self.file)?;
         let (errors, warnings) = review::review(&text);
         let exit = if errors.is_empty() { Exit::Done } else { Exit::Configuration };
         if self.json {

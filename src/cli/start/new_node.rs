@@ -6,6 +6,7 @@
 use std::fmt::Write;
 use std::path::{Path, PathBuf};
 
+use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::PublicKey;
@@ -18,8 +19,8 @@ use crate::cli::input::config;
 use crate::cli::input::file;
 use crate::cli::input::secret;
 use crate::cli::maintain::sign_state;
-use crate::cli::text::output::note;
-use crate::shell::disk::directory;
+use crate::cli::text::output::{Output, note, shown};
+use crate::shell::disk::{directory, draft};
 use crate::shell::http::api::SOCKET_PATH_MAX;
 
 /// A node with a key and directories, and without a configuration so far.
@@ -97,11 +98,11 @@ impl NewNode {
     pub fn write_network(&self, network: &Network) -> Result<PathBuf, Failure> {
         let path = directory::folder_of(&self.config).join("network.toml");
         if file::is_there(&path)? {
-            let aside = path.with_extension("old.toml");
-            std::fs::rename(&path, &aside).map_err(|error| {
-                let message = format!("{} cannot be moved aside", path.display());
-                file::refused("file", message, &error)
-            })?;
+            let aside =
+                draft::move_aside(&path, &path.with_extension("old.toml")).map_err(|error| {
+                    let message = format!("{} cannot be moved aside", path.display());
+                    file::refused("file", message, &error)
+                })?;
             note(format_args!("the old network file is {} now", aside.display()));
         }
         file::create(&path, &network.to_toml(), 0o644, "network file")?;
@@ -115,15 +116,42 @@ impl NewNode {
         choice: &str,
         listen: Endpoint,
         peers: &[HostPort],
+        contact: Option<&Contact>,
     ) -> Result<(), Failure> {
         if !self.key_kept {
             sign_state::begin(&self.sign_dir, network, self.public_key)?;
         }
-        file::create(&self.config, &self.text(choice, listen, peers), 0o644, "configuration")
+        file::create(
+            &self.config,
+            &self.text(choice, listen, peers, contact),
+            0o644,
+            "configuration",
+        )
+    }
+
+    /// Tells the owner of a new node without a contact what that means.
+    pub fn advise_contact(
+        &self,
+        contact: Option<&Contact>,
+        out: &mut Output,
+    ) -> Result<(), Failure> {
+        if contact.is_some() || self.is_made {
+            return Ok(());
+        }
+        let config = shown(&self.config);
+        out.line(format_args!(
+            "Nobody will tell you when this node fails until you set `contact` in {config}."
+        ))
     }
 
     /// The configuration. Paths beside it are relative, so that the directory can be moved.
-    fn text(&self, choice: &str, listen: Endpoint, peers: &[HostPort]) -> String {
+    fn text(
+        &self,
+        choice: &str,
+        listen: Endpoint,
+        peers: &[HostPort],
+        contact: Option<&Contact>,
+    ) -> String {
         let folder = directory::folder_of(&self.config);
         let beside =
             |path: &Path| path.strip_prefix(folder).unwrap_or(path).to_string_lossy().into_owned();
@@ -139,6 +167,7 @@ impl NewNode {
             let peers: Vec<String> = peers.iter().map(HostPort::to_string).collect();
             values.push(("peers", peers.join(", ")));
         }
+        values.extend(contact.map(|contact| ("contact", contact.to_string())));
         let mut text = "# A hypernode (`hypernode run --config` this file).\n".to_owned();
         for (name, value) in values {
             let value = toml::Value::String(value);

@@ -2,27 +2,24 @@
 
 use std::time::Duration;
 
-use hypernode_core::types::clock::DAY_MS;
+use humantime::DurationError;
 
 use super::number::whole;
 pub use hypernode_core::types::clock::words;
 
-/// A duration from its text: a whole number and its unit.
+/// A duration from its text: numbers with their units, such as `10 s`, `2min` or `1h30m`.
 pub fn parse(text: &str) -> Result<Duration, String> {
-    let digits = text.bytes().take_while(u8::is_ascii_digit).count();
-    let (number, unit) = text.split_at(digits);
-    let unit_ms: u64 = match unit {
-        "ms" => 1,
-        "s" => 1_000,
-        "m" => 60_000,
-        "h" => 3_600_000,
-        "d" => DAY_MS,
-        "" => {
-            return Err(format!("{text:?} lacks its unit: {text}ms, {text}s, {text}m or {text}h"));
+    let text = text.trim();
+    // In small letters, so that 5M are minutes and not months.
+    let parsed = humantime::parse_duration(&text.to_lowercase());
+    let duration = parsed.map_err(|error| match error {
+        DurationError::NumberOverflow => format!("{text} is too long"),
+        _ if whole(text).is_ok() => {
+            format!("{text:?} lacks its unit: {text}ms, {text}s, {text}m or {text}h")
         }
-        _ => return Err(format!("{text:?} is not a duration such as 500ms, 2s, 3m or 1h")),
-    };
-    let ms = whole(number)?.checked_mul(unit_ms).ok_or(format!("{text} is too long"))?;
+        _ => format!("{text:?} is not a duration such as 500ms, 2s, 3m or 1h30m"),
+    })?;
+    let ms = u64::try_from(duration.as_millis()).map_err(|_| format!("{text} is too long"))?;
     Ok(Duration::from_millis(ms))
 }
 
@@ -36,16 +33,17 @@ mod tests {
     use super::*;
 
     #[test]
-    fn duration_is_a_whole_number_and_a_unit() {
+    fn duration_is_read_as_people_type_it() {
         let ms = |text: &str| parse(text).map(|duration| duration.as_millis()).ok();
         assert_eq!(ms("2s"), Some(2_000));
         assert_eq!(ms("500ms"), Some(500));
         assert_eq!(ms("3m"), Some(180_000));
         assert_eq!(ms("1h"), Some(3_600_000));
         assert_eq!(ms("3d"), ms("72h"));
-        for bad in
-            ["", "2", "s", "+2s", "-2s", "2.5s", "2 s", "2S", "2sec", "99999999999999999999s"]
-        {
+        for text in ["1h30m", "1 h 30 min", "90M", "1.5 hours", " 5400 sec "] {
+            assert_eq!(ms(text), Some(5_400_000), "{text}");
+        }
+        for bad in ["", "2", "s", "+2s", "-2s", "1,5h", "1h30", "99999999999999999999s"] {
             assert_eq!(ms(bad), None, "{bad:?}");
         }
         assert_eq!(ms("18446744073709551615m"), None);

@@ -16,6 +16,22 @@ pub fn positive(text: &str) -> Result<u64, String> {
     }
 }
 
+/// A size in bytes, such as `512MiB`, `1 GB` or `1.5g`. All units count in steps of 1,024, as they do for memory.
+pub fn size(text: &str) -> Option<u64> {
+    let text = text.trim().to_ascii_lowercase();
+    let (number, unit) = text.split_at(text.find(|it: char| it.is_ascii_alphabetic())?);
+    let unit: u64 = match unit {
+        "m" | "mb" | "mib" => 1 << 20,
+        "g" | "gb" | "gib" => 1 << 30,
+        "t" | "tb" | "tib" => 1 << 40,
+        _ => return None,
+    };
+    let (units, decimals) = number.trim_end().split_once('.').unwrap_or((number.trim_end(), "0"));
+    // Three digits after the point may be thousands.
+    let hundredths = whole(&format!("{decimals:0<2}")).ok().filter(|_| decimals.len() <= 2)?;
+    whole(units).ok()?.checked_mul(unit)?.checked_add(hundredths * unit / 100)
+}
+
 /// A number of things in words: `1 message`, `2 messages`.
 pub fn count(number: u64, noun: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };

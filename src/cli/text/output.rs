@@ -2,9 +2,11 @@
 
 use std::fmt::Display;
 use std::io::{self, BufWriter, ErrorKind, IsTerminal, StdoutLock, Write};
+use std::path::Path;
 use std::time::Duration;
 
 use hypernode_core::types::name::{Name, title};
+use hypernode_core::types::text::{is_active, plain};
 use rustix::termios::tcgetwinsize;
 use serde::Serialize;
 
@@ -14,7 +16,7 @@ use crate::cli::failure::Failure;
 use crate::shell::telemetry::nonblocking_writer::has_room;
 
 /// Columns of a terminal that shows addresses whole.
-const ROOMY: u16 = 120;
+const ROOMY: usize = 120;
 /// Characters of one that is shortened.
 const ADDRESS_SHOWN: usize = 8;
 
@@ -25,6 +27,7 @@ pub const READER_TIME: Duration = Duration::from_secs(2);
 pub struct Output {
     writer: BufWriter<StdoutLock<'static>>,
     terminal: bool,
+    style: Style,
 }
 
 /// A JSON object and the name of its form, which comes first.
@@ -40,7 +43,7 @@ impl Output {
     pub fn stdout() -> Output {
         let stdout = io::stdout().lock();
         let terminal = stdout.is_terminal();
-        Output { writer: BufWriter::new(stdout), terminal }
+        Output { writer: BufWriter::new(stdout), terminal, style: Style::for_terminal(terminal) }
     }
 
     /// Whether a person looks at it.
@@ -50,13 +53,18 @@ impl Output {
 
     /// Colours, when they are wanted here.
     pub fn style(&self) -> Style {
-        Style::for_terminal(self.terminal)
+        self.style
     }
 
     /// Whether it is a terminal that has no room for wide tables.
     pub fn is_narrow(&self) -> bool {
-        let size = || tcgetwinsize(io::stdout());
-        self.terminal && size().is_ok_and(|size| (1..ROOMY).contains(&size.ws_col))
+        self.columns() < ROOMY
+    }
+
+    /// How long a line may be: without limit where it is no terminal.
+    pub fn columns(&self) -> usize {
+        let size = self.terminal.then(|| tcgetwinsize(io::stdout()).ok()).flatten();
+        size.map(|size| usize::from(size.ws_col)).filter(|it| *it > 0).unwrap_or(usize::MAX)
     }
 
     /// An address in a table: whole where there is room.
@@ -71,12 +79,19 @@ impl Output {
 
     /// One line.
     pub fn line(&mut self, text: impl Display) -> Result<(), Failure> {
-        writeln!(self.writer, "{text}").map_err(|error| write_failure(&error))
+        self.text(format_args!("{text}\n"))
     }
 
-    /// Text as it is.
+    /// Text without a line end of its own.
     pub fn text(&mut self, text: impl Display) -> Result<(), Failure> {
-        write!(self.writer, "{text}").map_err(|error| write_failure(&error))
+        let text = harmless(&text.to_string(), self.style);
+        self.writer.write_all(text.as_bytes()).map_err(|error| write_failure(&error))
+    }
+
+    /// Clears a terminal, so that the next text does not scroll.
+    pub fn clear(&mut self) -> Result<(), Failure> {
+        let code = if self.terminal { "\x1b[H\x1b[2J" } else { "" };
+        self.writer.write_all(code.as_bytes()).map_err(|error| write_failure(&error))
     }
 
     /// The one JSON object of a command: `"schema": "hypernode.<command>/1"`, then the fields of `body`.
@@ -101,8 +116,37 @@ pub fn shortened(address: &str) -> String {
 /// that has to end must not wait for him for ever.
 pub fn note(text: impl Display) {
     if has_room(io::stderr(), READER_TIME) {
-        let _ = writeln!(io::stderr(), "{text}");
+        let _ =
+            writeln!(io::stderr(), "{}", harmless(&text.to_string(), Style::for_terminal(false)));
     }
+}
+
+/// A path for people: its name may come from anybody.
+pub fn shown(path: &Path) -> String {
+    plain(&path.to_string_lossy()).into_owned()
+}
+
+/// A path as one word of a command that people copy into a shell.
+pub fn shell_word(path: impl AsRef<Path>) -> String {
+    let path = shown(path.as_ref());
+    match path.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
+        true => path,
+        false => format!("'{}'", path.replace('\'', r"'\''")),
+    }
+}
+
+/// Everything that commands print passes here. Only line ends, tabs and our own colours reach the terminal as codes, also where a command
+/// has not made a text [`plain`]. The escapes are those of JSON, so that JSON keeps its meaning.
+fn harmless(mut text: &str, style: Style) -> String {
+    let mut safe = String::with_capacity(text.len());
+    while let Some(at) = text.find(|it| is_active(it) && !matches!(it, '\n' | '\t')) {
+        let (before, rest) = text.split_at(at);
+        let (colour, code) = (style.code_at_start(rest), rest.chars().next().unwrap_or_default());
+        safe += before;
+        safe += &colour.map_or_else(|| format!("\\u{:04x}", u32::from(code)), str::to_owned);
+        text = &rest[colour.map_or(code.len_utf8(), str::len)..];
+    }
+    safe + text
 }
 
 fn write_failure(error: &io::Error) -> Failure {
@@ -112,4 +156,18 @@ fn write_failure(error: &io::Error) -> Failure {
     Failure::new(Exit::Storage, "output", "cannot write the output")
         .because(error)
         .action("make room where it goes to")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn codes_in_json_are_escaped_and_keep_their_meaning() {
+        let text = "a\u{9b}31m\u{202e}\u{7f}\x1b[31m";
+        let json = harmless(&serde_json::to_string(text).unwrap(), Style::for_terminal(false));
+        assert!(json.is_ascii() && !json.contains(is_active), "{json}");
+        assert_eq!(serde_json::from_str::<String>(&json).unwrap(), text);
+        assert_eq!(harmless("a\x1b[8m\r\n", Style::for_terminal(true)), "a\\u001b[8m\\u000d\n");
+    }
 }

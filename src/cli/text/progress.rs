@@ -3,6 +3,8 @@
 use std::fmt::Display;
 use std::io::{IsTerminal, Write, stderr};
 
+use hypernode_core::types::text::plain;
+
 /// The line, until dropped.
 pub struct Progress {
     is_terminal: bool,
@@ -15,12 +17,12 @@ impl Progress {
         Progress { is_terminal: stderr().is_terminal(), is_shown: false }
     }
 
-    /// Draws it anew; the text does not get shorter.
+    /// Draws it anew.
     pub fn show(&mut self, text: impl Display) {
         if self.is_terminal {
             self.is_shown = true;
             // Nobody is there to be told that it fails.
-            let _ = write!(stderr(), "\r{text}");
+            let _ = write!(stderr(), "\r{}\x1b[K", plain(&text.to_string()));
         }
     }
 }

@@ -17,9 +17,8 @@ pub fn repeat(
 ) -> Outcome {
     let mut text = look(out)?;
     loop {
-        // Home and clear, so that the screen does not scroll.
-        let clear = if out.is_terminal() { "\x1b[H\x1b[2J" } else { "" };
-        out.line(format_args!("{clear}{text}"))?;
+        out.clear()?;
+        out.line(&text)?;
         out.flush()?;
         smol::block_on(smol::Timer::after(PAUSE));
         text =

@@ -43,6 +43,13 @@ impl Style {
         self.paint("31", text)
     }
 
+    /// The colour code with which a text begins, if it is one that this style writes.
+    pub fn code_at_start(self, text: &str) -> Option<&str> {
+        let (code, _) = text.strip_prefix("\x1b[")?.split_once('m')?;
+        let is_ours = self.colour && ["0", "1", "2", "31", "32", "33"].contains(&code);
+        is_ours.then(|| &text[..code.len() + 3])
+    }
+
     fn paint(self, code: &str, text: impl Display) -> String {
         if self.colour { format!("\x1b[{code}m{text}\x1b[0m") } else { text.to_string() }
     }

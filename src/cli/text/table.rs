@@ -1,6 +1,6 @@
 //! Columns of text, aligned by characters.
 
-use std::fmt::Write;
+use hypernode_core::types::text::plain;
 
 /// A table: a head and rows. The last column takes what space it needs.
 #[derive(Debug)]
@@ -21,27 +21,40 @@ impl Table {
     /// Adds a row, with as many cells as there are heads.
     pub fn row(&mut self, cells: Vec<String>) {
         debug_assert_eq!(cells.len(), self.numbers.len(), "one cell for each head");
-        self.rows.push(cells);
+        self.rows.push(cells.iter().map(|cell| plain(cell).into_owned()).collect());
     }
 
     /// The text of it, head first, without a line end after the last row.
     pub fn text(&self) -> String {
-        let width_of = |column: usize| {
-            self.rows.iter().filter_map(|row| row.get(column)).map(|cell| width(cell)).max()
-        };
-        let widths: Vec<usize> =
-            (0..self.numbers.len()).map(|column| width_of(column).unwrap_or(0)).collect();
-        let lines = self.rows.iter().map(|row| {
+        self.text_within(usize::MAX)
+    }
+
+    /// The same for a terminal of so many columns. If the table is wider, it leaves out empty columns, and breaks its lines between cells.
+    pub fn text_within(&self, room: usize) -> String {
+        let width_of = |column: usize| self.rows.iter().map(|row| width(&row[column])).max();
+        let widths: Vec<usize> = (0..self.numbers.len()).filter_map(width_of).collect();
+        let fits = widths.iter().map(|width| width + 2).sum::<usize>() <= room.saturating_add(2);
+        let is_shown =
+            |column: &usize| fits || self.rows[1..].iter().any(|row| !row[*column].is_empty());
+        let shown: Vec<usize> = (0..widths.len()).filter(is_shown).collect();
+        let mut lines = Vec::new();
+        for row in &self.rows {
             let mut line = String::new();
-            for (column, cell) in row.iter().enumerate() {
-                let gap = " ".repeat(widths[column] - width(cell));
-                let cell = if self.numbers[column] { gap + cell } else { cell.clone() + &gap };
-                let between = if column == 0 { "" } else { "  " };
-                write!(line, "{between}{cell}").expect("a string takes all text");
+            for &column in &shown {
+                if !line.is_empty() && width(&line) + widths[column] > room {
+                    lines.push(std::mem::replace(&mut line, "  ".to_owned()));
+                }
+                let (cell, gap) =
+                    (row[column].as_str(), " ".repeat(widths[column] - width(&row[column])));
+                line.extend(if self.numbers[column] {
+                    [&*gap, cell, "  "]
+                } else {
+                    [cell, &*gap, "  "]
+                });
             }
-            line.trim_end().to_owned()
-        });
-        lines.collect::<Vec<_>>().join("\n")
+            lines.push(line);
+        }
+        lines.iter().map(|line| line.trim_end()).collect::<Vec<_>>().join("\n")
     }
 }
 
@@ -59,5 +72,9 @@ mod tests {
         table.row(vec!["node-1".to_owned(), "7".to_owned(), "ab".to_owned()]);
         table.row(vec!["ü".to_owned(), "1234567".to_owned(), String::new()]);
         assert_eq!(table.text(), "name     height  hash\nnode-1        7  ab\nü       1234567");
+        assert_eq!(
+            table.text_within(18),
+            "name     height\n  hash\nnode-1        7\n  ab\nü       1234567\n"
+        );
     }
 }

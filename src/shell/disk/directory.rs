@@ -1,7 +1,7 @@
 //! Directories of ours: made for us alone, safe on disk, and used by one process at a time.
 
 use std::fmt;
-use std::fs::{self, DirBuilder, File, OpenOptions};
+use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, FileExt};
 use std::path::{Path, PathBuf};
@@ -9,6 +9,7 @@ use std::time::Duration;
 
 use rustix::fs::{FlockOperation, flock};
 
+use super::draft::Draft;
 use super::file_permissions;
 pub use super::path::folder_of;
 
@@ -39,16 +40,13 @@ pub fn sync(dir: &Path) -> io::Result<()> {
 /// Makes a file, or puts another in its place, whole or not at all, whenever the power goes: `write` fills a draft beside
 /// it, which is on disk before it takes the name. Only its owner may read it.
 pub fn replace(path: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
-    let draft = draft_of(path);
-    let mut file = file_permissions::open_or_make(&draft)?;
-    file.set_len(0)?;
-    write(&mut file)?;
-    file.sync_all()?;
-    fs::rename(&draft, path)?;
-    sync(folder_of(path))
+    let mut draft = Draft::beside(path)?;
+    write(draft.file())?;
+    draft.replace(path)
 }
 
-/// What a file is called until it is whole.
+/// The name that release 0.1.0 gave to a draft. Nothing is written there.
+#[doc(hidden)]
 pub fn draft_of(path: &Path) -> PathBuf {
     path.with_extension("new")
 }
@@ -140,6 +138,8 @@ impl std::error::Error for LockError {}
 
 #[cfg(test)]
 mod tests {
+    use std::fs;
+
     use super::*;
 
     #[test]
@@ -162,15 +162,15 @@ mod tests {
     }
 
     #[test]
-    fn link_in_the_place_of_a_draft_or_a_lock_is_not_written_through() {
+    fn link_in_the_place_of_a_file_or_a_lock_is_not_written_through() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let other = dir.path().join("other");
         fs::write(&other, "keep").expect("a file");
-        for name in ["state.new", "lock"] {
+        for name in ["state", "lock"] {
             std::os::unix::fs::symlink(&other, dir.path().join(name)).expect("a link");
         }
         let write = |file: &mut File| file.write_all_at(b"new", 0);
-        assert!(replace(&dir.path().join("state"), write).is_err());
+        assert!(replace(&dir.path().join("state"), write).is_ok());
         assert!(matches!(Lock::acquire(&dir.path().join("lock")), Err(LockError::Io(_))));
         assert_eq!(fs::read_to_string(&other).expect("it is there"), "keep");
     }

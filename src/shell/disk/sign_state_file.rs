@@ -28,7 +28,7 @@ pub use self::error::SignStateError;
 use self::identity::{Identity, Origin};
 use self::page::{Content, PAGE_BYTES, PageError};
 use crate::shell::disk::directory::{self, Lock, LockError};
-use crate::shell::disk::file_permissions;
+use crate::shell::disk::{draft, file_permissions};
 use crate::shell::host::crash;
 
 mod error;
@@ -104,11 +104,10 @@ impl SignStateFile {
     /// Renames a damaged file, to make room for a new one. Returns its new name.
     pub fn put_aside(dir: &Path) -> Result<PathBuf, SignStateError> {
         let path = dir.join(FILE);
-        let aside = path.with_extension("damaged");
         let io = |doing| SignStateError::io(&path, doing);
         let _lock = take_lock(&path, &dir.join(LOCK))?;
-        fs::rename(&path, &aside).and_then(|()| directory::sync(dir)).map_err(io("put aside"))?;
-        Ok(aside)
+        let aside = draft::move_aside(&path, &path.with_extension("damaged"));
+        aside.and_then(|aside| directory::sync(dir).map(|()| aside)).map_err(io("put aside"))
     }
 
     /// Opens the file. If there is none, makes one in the state `missing`, or fails when that is `None`.

@@ -4,13 +4,27 @@ use std::io::{self, ErrorKind};
 
 /// The text of a file, without the mark that says how it is encoded.
 pub fn decode(bytes: Vec<u8>) -> io::Result<String> {
+    let is_zero = |at: usize| bytes.iter().skip(at).step_by(2).take(4).all(|byte| *byte == 0);
     let text = match bytes.as_slice() {
         [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok(),
+        [0xff, 0xfe, 0, 0, ..] => None,
         [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes),
         [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes),
+        // Without a mark, UTF-16 shows by the zeros between its first letters.
+        all @ [1..=255, 0, 1..=255, ..] if is_zero(1) => wide(all, u16::from_le_bytes),
+        all @ [0, 1..=255, 0, ..] if is_zero(0) => wide(all, u16::from_be_bytes),
         _ => String::from_utf8(bytes).ok(),
     };
     text.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "it is no text in UTF-8"))
+}
+
+/// The same for a text of which only the ASCII matters. Bytes of another encoding become U+FFFD, and a carriage return alone ends a line.
+pub(crate) fn decode_leniently(bytes: &[u8]) -> String {
+    let text =
+        decode(bytes.to_vec()).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned());
+    // Old editors end a file with Ctrl-Z, and a card that was pulled too early with zeros.
+    let text = text.trim_start_matches('\u{feff}').trim_end_matches(['\0', '\u{1a}']);
+    text.replace("\r\r\n", "\n").replace("\r\n", "\n").replace('\r', "\n")
 }
 
 fn wide(bytes: &[u8], number: fn([u8; 2]) -> u16) -> Option<String> {
@@ -26,7 +40,9 @@ mod tests {
     fn byte_order_marks_are_understood_and_removed() {
         let little: Vec<u8> = "\u{feff}aé\r\n".encode_utf16().flat_map(u16::to_le_bytes).collect();
         let big: Vec<u8> = "\u{feff}aé\r\n".encode_utf16().flat_map(u16::to_be_bytes).collect();
-        for bytes in ["aé\r\n".into(), "\u{feff}aé\r\n".into(), little.clone(), big] {
+        for bytes in
+            ["aé\r\n".into(), "\u{feff}aé\r\n".into(), little.clone(), little[2..].to_vec(), big]
+        {
             assert_eq!(decode(bytes).ok().as_deref(), Some("aé\r\n"));
         }
         let cut = little[..little.len() - 1].to_vec();

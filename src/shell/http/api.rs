@@ -38,7 +38,10 @@ use crate::shell::net::connection_limits::Refused;
 mod answer;
 mod error;
 mod figures;
+mod invitations;
+mod members;
 mod query;
+mod records;
 mod route;
 mod watch;
 
@@ -332,19 +335,11 @@ where
 {
     let path = request.uri().path();
     match (request.method(), path) {
-        (&Method::POST, path @ ("/v1/txs" | "/v1/votes" | "/v1/records" | "/v1/watch")) => {
+        (&Method::POST, path) if route::method(path).is_some_and(|it| it.contains("POST")) => {
             let path = path.to_owned();
             let key = request.headers().get("idempotency-key").cloned();
-            match body(request.into_body()).await {
-                Ok(bytes) if path == "/v1/votes" => route::vote(context, &bytes).await,
-                Ok(bytes) if path == "/v1/watch" => watch::call(context, &bytes).await,
-                Ok(bytes) if path == "/v1/records" => {
-                    let key = key.as_ref().map(HeaderValue::as_bytes);
-                    route::write(context, key, &bytes).await
-                }
-                Ok(bytes) => route::submit(context, &bytes).await,
-                Err(error) => Err(error),
-            }
+            let bytes = body(request.into_body()).await?;
+            route::post(context, &path, key.as_ref().map(HeaderValue::as_bytes), &bytes).await
         }
         (&Method::GET, path) if route::method(path) != Some("POST") => {
             route::read(context, path, request.uri().query().unwrap_or(""))

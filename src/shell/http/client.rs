@@ -9,6 +9,7 @@ use std::time::{Duration, Instant};
 
 use rustix::net::sockopt::{self, Timeout};
 use rustix::net::{self, AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
+use rustix::process::Pid;
 
 /// Longest answer: 512 headers take 0.5 MiB.
 pub const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
@@ -95,6 +96,12 @@ fn request(
         }
     }
     parse(&answer).ok_or(ClientError::Malformed)
+}
+
+/// The process that answers on a socket.
+pub(crate) fn process_of(socket: &Path) -> Result<Pid, ClientError> {
+    let peer = sockopt::socket_peercred(connect(socket, TIME)?);
+    Ok(peer.map_err(io::Error::from)?.pid)
 }
 
 /// A node that stands still accepts nothing: without a limit, connecting would wait for it for ever.

@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use hypernode_core::contract::status::{
     BannedPeer, EndedPeer, PeerStatus, PoolEntry, Status, UnreachedMember,
 };
-use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::contract::tables::{self, Reader, StoredHeader};
 use hypernode_core::monitor::health::{self, Verdict};
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::block::genesis;
@@ -26,6 +26,8 @@ mod halt;
 mod invitation;
 mod listing;
 mod members;
+mod names;
+mod outlook;
 mod record;
 mod round;
 mod seal;
@@ -35,7 +37,10 @@ mod watch;
 pub use figures::{FigureDocument, FiguresDocument};
 pub use halt::{Evidence, HaltDocument};
 pub use invitation::InvitationDocument;
+pub(crate) use invitation::{EndedInvitations, InvitationChange};
 pub use listing::ListingDocument;
+pub(crate) use listing::RecoveryOrder;
+pub(crate) use members::called;
 pub use members::{
     DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument, VoteError,
     VoteOrder, WantedDecision,
@@ -220,7 +225,7 @@ impl HeaderDocument {
         let hash = tables::main_record(db, height)?.hash;
         let stored = tables::header(db, &Point { height, hash })?;
         let header = &stored.header.header;
-        let (forger_address, forger_name) = names.of(&header.forger);
+        let (forger_address, forger_name) = names::in_block(db, names, &stored, &header.forger);
         Some(HeaderDocument {
             height,
             hash: Some(hash),
@@ -266,14 +271,23 @@ impl BlockDocument {
             Some(hash) if height > Height(0) => tables::body(db, &Point { height, hash })?,
             Some(_) | None => Vec::new(),
         };
-        let messages = messages.into_iter().map(|tx| TxDocument::new(tx, names)).collect();
+        let point = header.hash.map(|hash| Point { height, hash });
+        let stored = point.and_then(|point| tables::header(db, &point));
+        let messages = messages
+            .into_iter()
+            .map(|tx| TxDocument::new(tx, db, names, stored.as_ref()))
+            .collect();
         Some(BlockDocument { header, messages })
     }
 }
 
 impl TxDocument {
-    fn new(tx: Tx, names: Names<'_>) -> TxDocument {
-        let (sender_address, sender_name) = names.of(&tx.sender);
+    /// `block` is the one that holds it, if there is one.
+    fn new(tx: Tx, db: &dyn Reader, names: Names<'_>, block: Option<&StoredHeader>) -> TxDocument {
+        let (sender_address, sender_name) = match block {
+            Some(block) => names::in_block(db, names, block, &tx.sender),
+            None => names.of(&tx.sender),
+        };
         TxDocument {
             id: tx.id(),
             kind: tx.body.kind().to_owned(),

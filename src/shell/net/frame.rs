@@ -7,7 +7,7 @@ use std::cell::Cell;
 use std::fmt;
 use std::rc::Rc;
 
-use hypernode_core::types::message::{self, FRAME_HEAD, FrameError, KIND_LATER, Message};
+use hypernode_core::types::message::{self, FRAME_HEAD, FrameError, Message};
 
 /// A buffer larger than this is given back when it is empty: large frames are rare.
 const KEEP_BYTES: usize = 64 * 1024;
@@ -79,6 +79,8 @@ impl Owed {
             | Message::Addresses(_)
             | Message::Join(_)
             | Message::Joined { .. }
+            | Message::Sending(_)
+            | Message::Revoked(_)
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => {}
@@ -140,9 +142,9 @@ impl FrameDecoder {
                     return Err(DecodeError::Unasked(kind));
                 }
                 self.used += FRAME_HEAD;
-                match kind {
-                    KIND_LATER.. => self.skip = length,
-                    _ => self.head = Some((kind, length)),
+                match Message::is_skipped(kind) {
+                    true => self.skip = length,
+                    false => self.head = Some((kind, length)),
                 }
                 continue;
             };

@@ -12,6 +12,7 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::sign::{ProtectionState, SignRecord};
+use hypernode_core::types::text::plain;
 use log::{Level, LevelFilter, Log, Metadata, Record};
 use simplelog::{ConfigBuilder, WriteLogger, format_description};
 
@@ -25,7 +26,7 @@ pub fn start(level: LevelFilter) -> io::Result<()> {
         true => Box::new(JournalLog(Mutex::new(LineWriter::new(writer, "<4>")))),
         false => with_time(LineWriter::new(writer, "")),
     };
-    log::set_boxed_logger(logger).map_err(io::Error::other)?;
+    log::set_boxed_logger(Box::new(PlainLog(logger))).map_err(io::Error::other)?;
     set_level(level);
     Ok(())
 }
@@ -62,6 +63,26 @@ fn is_journal() -> bool {
     let named = std::env::var("JOURNAL_STREAM").ok();
     let stderr = rustix::fs::fstat(io::stderr()).ok();
     matches!((named, stderr), (Some(named), Some(stderr)) if named == format!("{}:{}", stderr.st_dev, stderr.st_ino))
+}
+
+/// Escapes what a terminal would obey: lines hold paths, and what other programs say.
+struct PlainLog(Box<dyn Log>);
+
+impl Log for PlainLog {
+    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
+        self.0.enabled(metadata)
+    }
+
+    fn log(&self, record: &Record<'_>) {
+        let (line, metadata) = (record.args().to_string(), record.metadata().clone());
+        self.0.log(
+            &Record::builder().metadata(metadata).args(format_args!("{}", plain(&line))).build(),
+        );
+    }
+
+    fn flush(&self) {
+        self.0.flush();
+    }
 }
 
 /// Writes the `<N>` in front of a line by which the journal knows its priority; the time it knows itself.

@@ -6,7 +6,7 @@ use std::os::unix::net::UnixStream;
 use super::*;
 
 /// Posts a record with an idempotency key. Returns the status code and the answer.
-fn post(socket: &Path, key: &str, body: &str) -> (u16, Value) {
+pub fn post(socket: &Path, key: &str, body: &str) -> (u16, Value) {
     let mut stream = UnixStream::connect(socket).expect("the node listens");
     let length = body.len();
     write!(

@@ -201,5 +201,7 @@ fn files_of_the_release_are_read_whole_and_answers_keep_their_keys() {
         assert!(question.starts_with('?') || new["code"] == old["code"], "{old} is now {new}");
         compare(&old["answer"], &new["answer"], question.starts_with('='), question, &mut found);
     }
+    // A wrong result that was corrected: round 0 was never counted there.
+    found.retain(|it| !(it.contains("rewards") && it.ends_with("from was 0, and is 1")));
     assert!(found.is_empty(), "{found:#?}");
 }

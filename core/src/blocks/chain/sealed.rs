@@ -125,12 +125,23 @@ impl Chain {
         settings: &[(Parameter, u32)],
         db: &dyn Reader,
     ) -> Option<Listed> {
+        self.listing_of(round, |hn| hn.last_round >= seen_since, settings, db)
+    }
+
+    /// The same, with those members as new voters that `stays` accepts.
+    pub(crate) fn listing_of(
+        &self,
+        round: Round,
+        stays: impl Fn(&Heard) -> bool,
+        settings: &[(Parameter, u32)],
+        db: &dyn Reader,
+    ) -> Option<Listed> {
         let point = self.last_before(round.next(), db)?.point;
         let Point { height, hash } = point;
         let blocks = height.0.checked_sub(self.sealed.checkpoint.height.0)?;
         let questions = blocks.div_ceil(BLOCKS_READ_MAX as u64);
         let mut state = (0..questions).find_map(|_| self.state_at(&point, db))?;
-        let seen = state.heard.iter().filter(|hn| hn.last_round >= seen_since);
+        let seen = state.heard.iter().filter(|hn| stays(hn));
         let voter = |hn: &Heard| {
             let weight = state.member(&hn.address)?.weight;
             Some(Voter { public_key: hn.public_key, weight })

@@ -203,6 +203,8 @@ impl Fixture {
             | Message::Addresses(_)
             | Message::Join(_)
             | Message::Joined { .. }
+            | Message::Sending(_)
+            | Message::Revoked(_)
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_)
@@ -291,6 +293,8 @@ fn answer(builder: &ChainBuilder, nature: &Nature, message: &Message) -> Option<
         | Message::Addresses(_)
         | Message::Join(_)
         | Message::Joined { .. }
+        | Message::Sending(_)
+        | Message::Revoked(_)
         | Message::Watch(_)
         | Message::Test(_)
         | Message::Tip(_)

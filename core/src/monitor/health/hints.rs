@@ -1,15 +1,15 @@
 //! Hints: what the operator should know although the node is healthy, such as a closed port or somebody who wants to join.
 
-use super::{Health, Reason};
+use super::{Health, Reason, standing};
 use crate::contract::discovery::Mapping;
-use crate::contract::status::{PortStatus, Status, WrongName};
+use crate::contract::status::{PortStatus, Standing, Status, WrongName};
 use crate::types::endpoint::is_public;
 use crate::types::peer_record::PortState;
 
 /// All hints for a node that has this status.
 pub fn hints(status: &Status) -> Vec<Reason> {
     let mut hints = Vec::new();
-    if !status.masternode {
+    if !status.masternode && status.standing != Some(Standing::Former) {
         let text = match status.ledger {
             Some(_) => {
                 "this key is no masternode: the node follows the chain and signs nothing; to register it, see \
@@ -28,6 +28,7 @@ pub fn hints(status: &Status) -> Vec<Reason> {
         let text = format!("{first}{more} would like to join: see `hypernode members`");
         hints.push(Reason::new("applicants", Health::Healthy, text));
     }
+    hints.extend(standing::leaving(status));
     hints.extend(status.ports.iter().filter_map(closed_port));
     hints.extend(status.ports.iter().filter_map(disputed_address));
     hints.extend(status.wrong_name.as_ref().map(wrong_name));

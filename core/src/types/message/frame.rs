@@ -1,13 +1,13 @@
 //! Turns messages into frames and back: `kind u8 ‖ length u32 ‖ postcard body` (`docs/protocol.md` §11).
 //!
 //! The kind comes first, and each kind has a limit. So a frame that is too long is refused before memory is reserved for its
-//! body. Kinds from 64 up are for later versions, and this version skips them.
+//! body. Kinds from 64 up may be unknown to a peer: a node skips those that it does not know.
 
 use std::fmt;
 
 use super::{
     BLOCK_IDS_MAX, BODIES_MAX, HEADERS_MAX, IDS_MAX, LOCATOR_MAX, Message, QUORUM_BYTES_MAX,
-    SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES, VOTES_MAX,
+    REVOCATIONS_MAX, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES, VOTES_MAX,
 };
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::codec::{self, CodecError};
@@ -17,7 +17,7 @@ use crate::types::watch::{WATCHERS_MAX, WatchMessage};
 
 /// Bytes before the body of a frame.
 pub const FRAME_HEAD: usize = 5;
-/// First kind that a node of this version skips instead of refusing.
+/// From this kind on, one that is unknown is skipped instead of refused.
 pub const KIND_LATER: u8 = 64;
 
 /// The longest body of most kinds. Only answers, proposals and prepare quorums may be longer.
@@ -75,6 +75,11 @@ pub fn parse_head(head: [u8; FRAME_HEAD]) -> Result<(u8, usize), FrameError> {
 }
 
 impl Message {
+    /// Whether frames of this kind are skipped unread.
+    pub fn is_skipped(kind: u8) -> bool {
+        kind >= KIND_LATER && !matches!(kind, 96 | 97)
+    }
+
     /// The whole frame.
     pub fn to_frame(&self) -> Vec<u8> {
         // The length in the head is filled in afterwards.
@@ -124,6 +129,8 @@ impl Message {
             }
             Message::Watch(message) => codec::encode_after(&head, message),
             Message::Test(message) => codec::encode_after(&head, message),
+            Message::Sending(sending) => codec::encode_after(&head, sending),
+            Message::Revoked(list) => codec::encode_after(&head, list),
         };
         let length = u32::try_from(frame.len() - FRAME_HEAD).expect("limits are far below 4 GiB");
         frame[1..FRAME_HEAD].copy_from_slice(&length.to_be_bytes());
@@ -214,6 +221,15 @@ impl Message {
             30 => Message::Test(codec::decode(body, max)?),
             31 => codec::decode(body, max)
                 .map(|(request, of)| Message::WantAncestors { request, of })?,
+            _ => return Message::decode_optional(kind, body, max),
+        }))
+    }
+
+    /// Decodes a kind that older versions skip.
+    fn decode_optional(kind: u8, body: &[u8], max: usize) -> Result<Option<Message>, CodecError> {
+        Ok(Some(match kind {
+            96 => Message::Sending(codec::decode(body, max)?),
+            97 => Message::Revoked(codec::decode(body, max)?),
             _ => return Ok(None),
         }))
     }
@@ -246,7 +262,9 @@ impl Message {
             Message::Test(TestMessage::Answer { answer: TestAnswer::Solution(bytes), .. }) => {
                 bytes.len() <= BANDWIDTH_BYTES
             }
+            Message::Revoked(list) => list.len() <= REVOCATIONS_MAX,
             Message::Hello(_)
+            | Message::Sending(_)
             | Message::Test(_)
             | Message::Ping { .. }
             | Message::Pong { .. }

@@ -19,6 +19,8 @@ use crate::types::host_port::{HostPort, PEERS_MAX};
 use crate::types::key::PublicKey;
 use crate::types::name::Name;
 
+mod typed;
+
 /// The longest definition of a network, in bytes: 4,096 founders of 55 bytes, and 1 KiB for the rest.
 pub const DEFINITION_BYTES_MAX: usize = REGISTRY_MAX * 55 + 1024;
 /// Longest name of a network, in bytes.
@@ -32,6 +34,7 @@ const ORIGIN_MAX: u64 = 253_402_300_800;
 struct NetworkFile {
     name: String,
     /// When round 0 begins, in Unix seconds.
+    #[serde(deserialize_with = "typed::origin")]
     origin: u64,
     slot_seconds: u64,
     slots: u32,
@@ -40,6 +43,7 @@ struct NetworkFile {
     first_round: Round,
     source: Source,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    #[serde(deserialize_with = "typed::peers")]
     peers: Vec<HostPort>,
     #[serde(default)]
     constants: Constants,

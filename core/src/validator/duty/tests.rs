@@ -68,6 +68,7 @@ impl Fixture {
         let disk = self.disk.clone();
         let mut ctx = fixture::event_context(&self.builder.network, START + ms, &disk);
         let inputs = ForgeInputs {
+            forges_alone: false,
             network: &self.builder.network,
             chain: &self.chain,
             peers: &self.peers,

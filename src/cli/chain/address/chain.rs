@@ -2,6 +2,7 @@
 
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::name::title;
+use hypernode_core::types::text::plain;
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
@@ -97,7 +98,7 @@ pub fn print_message(sent: &SentDocument, out: &mut Output) -> Result<(), Failur
         ("kind", message.kind.clone()),
         ("round", message.round.to_string()),
         ("sender", title(message.sender_name, &message.sender_address)),
-        ("says", body),
+        ("says", plain(&body).into_owned()),
     ] {
         out.line(format_args!("{name:<7} {value}"))?;
     }

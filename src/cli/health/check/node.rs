@@ -7,6 +7,7 @@ use hypernode_core::types::peer_record::PortState;
 use super::super::status::reach;
 use super::{Finding, Level};
 use crate::cli::failure::Failure;
+use crate::cli::health::alerts::{self, Fact, Weight};
 use crate::cli::text::duration::words;
 use crate::cli::text::number::count;
 use crate::shell::http::document::StatusDocument;
@@ -32,6 +33,7 @@ pub fn look(status: &Result<StatusDocument, Failure>, is_ready: bool) -> Vec<Fin
         findings.extend(open_ports(status));
         findings.extend(clock(status));
         findings.extend(duties(status));
+        findings.extend(alerts::facts(status).into_iter().map(alert));
     }
     findings
 }
@@ -61,6 +63,15 @@ fn health(document: &StatusDocument) -> Vec<Finding> {
 fn open_ports(status: &Status) -> impl Iterator<Item = Finding> {
     let open = status.ports.iter().filter(|port| port.state == Some(PortState::Open));
     open.map(|port| Finding::good("port", reach::port(port)))
+}
+
+fn alert((weight, message, action): Fact) -> Finding {
+    let level = match weight {
+        Weight::Good => Level::Good,
+        Weight::Note => Level::Note,
+        Weight::Warning => Level::Warning,
+    };
+    Finding { subject: "alerts", level, message, action: action.map(str::to_owned) }
 }
 
 fn clock(status: &Status) -> Option<Finding> {

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use hypernode_core::contract::status::{Duty, Status};
-use hypernode_core::monitor::health::{Health, Reason};
+use hypernode_core::monitor::health::{Health, Reason, Verdict};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
 use serde::{Deserialize, Serialize};
@@ -13,7 +13,7 @@ use crate::cli::health::check;
 use crate::cli::input::api::Api;
 use crate::cli::maintain::update;
 use crate::shell::http::document::{
-    AwayDocument, MemberDocument, MembersDocument, StatusDocument, WatchDocument,
+    AwayDocument, DecisionDocument, MemberDocument, MembersDocument, StatusDocument, WatchDocument,
 };
 
 /// What a message is about. Programs find the name in `HN_EVENT`.
@@ -59,6 +59,10 @@ pub struct Facts {
     /// Members that are there; and all members.
     pub there: Vec<String>,
     pub members: Vec<String>,
+    /// All reasons for which the node is not healthy, also those that are not reported: event and code.
+    pub reasons: Vec<(Event, String)>,
+    /// Whether the node starts or fetches blocks. Then it does not know yet how the network is.
+    pub is_settling: bool,
     /// Whether the node has answered. If it has not, nobody knows what is over.
     pub is_complete: bool,
 }
@@ -98,7 +102,9 @@ impl Facts {
             Condition::new(event, Some(subject.to_owned()), text)
         }));
         let news = update::news().into_iter();
-        facts.conditions.extend(news.map(|text| Condition::new(Event::Update, None, text)));
+        facts
+            .conditions
+            .extend(news.map(|text| Condition::new(Event::Update, Some(text.clone()), text)));
         let documents = (api.value("/v1/status"), api.value("/v1/members"));
         if let (Some(watch), (Ok(status), Ok(members))) = (watch, documents) {
             facts.add(watch, status, &members);
@@ -110,12 +116,18 @@ impl Facts {
         facts
     }
 
-    /// Whether this is about a member of whom the node does not know yet whether it is back: the node may have started again.
-    pub fn may_be_away(&self, condition: &Condition) -> bool {
-        let is_listed = |list: &[String]| {
-            condition.subject.as_ref().is_some_and(|subject| list.contains(subject))
-        };
-        condition.event == Event::MemberAway && is_listed(&self.members) && !is_listed(&self.there)
+    /// Whether something that is not found any more may still be the case. The node may have started again, and not know yet who is back;
+    /// or seals may be missing for another reason now.
+    pub fn may_hold(&self, condition: &Condition) -> bool {
+        let subject = condition.subject.as_ref();
+        let is_listed = |list: &[String]| subject.is_some_and(|subject| list.contains(subject));
+        let mut reasons = self.reasons.iter().filter(|(event, _)| *event == condition.event);
+        if condition.event == Event::SealLate {
+            return self.is_settling || reasons.next().is_some();
+        }
+        let may_be_away = is_listed(&self.members) && !is_listed(&self.there);
+        condition.event == Event::MemberAway && may_be_away
+            || reasons.any(|(_, code)| Some(code) == subject)
     }
 
     /// Whether this is about a member that is none any more: then there is nothing to say.
@@ -141,9 +153,14 @@ impl Facts {
             });
         }
         let is_cut_off = watch.cut_off.is_some();
-        let reasons =
-            status.verdict.reasons.iter().filter(|reason| reason.health >= Health::Degraded);
-        self.conditions.extend(reasons.filter_map(|reason| trouble(reason, is_cut_off)));
+        let Verdict { health, reasons } = &status.verdict;
+        self.is_settling = matches!(health, Health::Starting | Health::Syncing);
+        let unwell = reasons.iter().filter(|reason| reason.health > Health::Healthy);
+        self.reasons = unwell.map(|reason| (event_of(reason), reason.code.clone())).collect();
+        let told = reasons
+            .iter()
+            .filter(|it| it.health >= Health::Degraded || it.code == "voters_leaving");
+        self.conditions.extend(told.filter_map(|reason| trouble(reason, is_cut_off)));
         if let Some(Status { duties, .. }) = status.status {
             self.slots = duties.recent;
         }
@@ -175,30 +192,40 @@ fn away_text(member: &str, since: Timestamp, switched_off: bool) -> String {
     }
 }
 
-/// Why the node does not do its work.
-fn trouble(reason: &Reason, is_cut_off: bool) -> Option<Condition> {
-    let event = match reason.code.as_str() {
+fn event_of(reason: &Reason) -> Event {
+    match reason.code.as_str() {
         "clock" => Event::Clock,
         "storage" => Event::Disk,
         "update_needed" => Event::Update,
         "no_seal" | "first_seal" | "votes_missing" | "no_blocks" | "sealed_ahead"
         | "prepared_ahead" => Event::SealLate,
         _ => Event::Trouble,
-    };
-    // Without a line all of this follows by itself.
-    let follows = is_cut_off && matches!(event, Event::SealLate | Event::Trouble);
-    let mut text = reason.text.clone();
+    }
+}
+
+/// Why the node does not do its work.
+fn trouble(reason: &Reason, is_cut_off: bool) -> Option<Condition> {
+    let event = event_of(reason);
+    // These do not pass by themselves, and do not come of a missing line, as the others may.
+    let is_certain = ["dropped", "still_needed", "halted"].contains(&reason.code.as_str());
+    let follows = is_cut_off && !is_certain && matches!(event, Event::SealLate | Event::Trouble);
+    let condition = Condition::new(event, Some(reason.code.clone()), sentence(&reason.text));
+    (!follows).then_some(Condition { is_certain, ..condition })
+}
+
+fn sentence(text: &str) -> String {
+    let mut text = format!("{text}.");
     if let Some(first) = text.get_mut(..1) {
         first.make_ascii_uppercase();
     }
-    (!follows).then(|| Condition::new(event, Some(reason.code.clone()), text + "."))
+    text
 }
 
 /// Whom and what this node can vote on and has not.
 fn open_decisions(document: &MembersDocument) -> Vec<Condition> {
     let own = document.members.iter().find(|member| member.address == document.own);
     let Some(own) = own.filter(|own| own.votes) else { return Vec::new() };
-    let title = own.name.map_or_else(|| own.address.clone(), |name| name.to_string());
+    let own = title(own.name, &own.address);
     let requests = document.requests.iter().filter(|request| !request.voted).map(|request| {
         let (name, by) = (request.name, &request.invited_by);
         let text = format!(
@@ -210,20 +237,35 @@ fn open_decisions(document: &MembersDocument) -> Vec<Condition> {
     let others = document.decisions.iter().filter(|decision| {
         let is_request =
             decision.kind == "admit" && decision.name.is_some_and(|it| wanted(&it.to_string()));
-        !decision.yes.contains(&title) && !is_request
+        !decision.yes.contains(&own) && !is_request
     });
     let others = others.map(|decision| {
-        let (kind, subject, yes) = (&decision.kind, &decision.subject, decision.yes.join(", "));
-        let what = match decision.value {
-            Some(value) => format!("{kind} {subject} = {value}"),
-            None => format!("{kind} {subject}"),
-        };
-        let text = format!("{yes} would like to {what}. `hypernode members` shows all votes.");
-        (what, text)
+        let (kind, subject) = (&decision.kind, &decision.subject);
+        let value = decision.value.map(|value| format!(" = {value}")).unwrap_or_default();
+        let warning =
+            decision.warning.as_ref().map(|it| format!(" Warning: {it}.")).unwrap_or_default();
+        let text = format!("{}.{warning} `hypernode members` shows all votes.", wish(decision));
+        (format!("{kind} {subject}{value}"), text)
     });
     let condition = |(subject, text)| Condition {
         is_certain: true,
         ..Condition::new(Event::DecisionOpen, Some(subject), text)
     };
     requests.chain(others).map(condition).collect()
+}
+
+/// Who is for a decision, and what it would do.
+fn wish(decision: &DecisionDocument) -> String {
+    let DecisionDocument { kind, subject, yes, .. } = decision;
+    let name = decision.name.map(|name| name.to_string()).unwrap_or_default();
+    let what = match (kind.as_str(), decision.value, decision.weight) {
+        ("drop", _, _) if yes.contains(subject) => return format!("{subject} would like to leave"),
+        ("change", _, _) if name != *subject => format!("rename {subject} to {name}"),
+        ("change", _, Some(weight)) => format!("give {subject} the weight {weight}"),
+        ("admit", _, _) if decision.replaces.is_some() => format!("give {name} a new key"),
+        ("admit", _, _) => format!("admit {name}"),
+        (_, Some(value), _) => format!("set {subject} to {value}"),
+        _ => format!("{kind} {subject}"),
+    };
+    format!("{} would like to {what}", yes.join(", "))
 }

@@ -1,14 +1,16 @@
-//! What was said already, and what could not be sent yet.
+//! What was said already, so that everything is said once, also after a restart.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
+use hypernode_core::types::contact::Contact;
 use serde::{Deserialize, Serialize};
 
 use super::condition::{Condition, Event, Facts};
 use super::date;
-use super::tell::{Message, Retry};
+use super::outbox::Outbox;
+use super::tell::Message;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::cli::input::file;
@@ -16,14 +18,10 @@ use crate::cli::text::output::note;
 
 /// Problems that may end by themselves are reported only after this many seconds.
 const LASTS: u64 = 120;
-/// Messages that wait; the oldest leaves when there are more.
-const WAITING_MAX: usize = 100;
-/// Messages of one kind, about one member, in a day at most. Some of them others can bring about as often as they like.
-const DAILY_MAX: u32 = 10;
-/// The same for slots that this node has missed: when one is missed, others often follow.
-const MISSED_MAX: u32 = 3;
-const DAY: u64 = 24 * 60 * 60;
-const FILE_MAX: u64 = 1 << 20;
+/// Room for some thousand members that are away.
+const FILE_MAX: u64 = 8 << 20;
+/// How every memory begins.
+const BEGINNING: &str = "{\"said\":";
 
 /// It is written to a file, if there is one.
 #[derive(Debug, Default, Serialize, Deserialize)]
@@ -43,23 +41,28 @@ pub struct Memory {
     lasting: BTreeMap<String, u64>,
     /// The newest slot of this node that was looked at.
     slot: Option<(Round, Slot)>,
-    waiting: VecDeque<Message>,
-    /// How many messages of each kind there were in the day that began then.
-    counts: BTreeMap<String, (u64, u32)>,
-    /// When to try again. It is not saved: whoever has repaired something starts the command again, and it tries at once.
-    #[serde(skip)]
-    retry: Retry,
+    /// Where the owner wants to be told, and from when on, as the node said last. It cannot say it when it is down.
+    pub contact: Option<Contact>,
+    pub muted_until: Option<Timestamp>,
+    #[serde(flatten)]
+    pub outbox: Outbox,
 }
 
 impl Memory {
     /// Reads it from a file. Without a file it begins with nothing and ends with the command.
     pub fn read(path: Option<&Path>) -> Result<Memory, Failure> {
         let Some(path) = path else { return Ok(Memory::default()) };
-        let text = match file::read(path, FILE_MAX, "the memory of `watch`") {
+        let text = match file::read_leniently(path, FILE_MAX, "the memory of `watch`") {
             Ok(text) => text,
             Err(failure) if failure.exit() == Exit::Missing => String::new(),
             Err(failure) => return Err(failure),
         };
+        if !text.trim_matches(['\0', '\n']).is_empty() && !text.starts_with(BEGINNING) {
+            let message =
+                format!("{} is no memory of `watch`, and would be overwritten", path.display());
+            return Err(Failure::new(Exit::Failed, "exists", message)
+                .action("give --remember another name"));
+        }
         // With a damaged file we start anew, and report again what is still the case.
         let memory: Memory = serde_json::from_str(&text).unwrap_or_default();
         Ok(Memory { file: Some(path.to_owned()), written: text, ..memory })
@@ -83,7 +86,7 @@ impl Memory {
         }
     }
 
-    /// Compares what is the case with what was said. Returns what is new.
+    /// Compares what is the case with what was said. Returns what is new, which waits in the outbox, too.
     pub fn compare(&mut self, now: u64, facts: &Facts) -> Vec<Message> {
         let mut present = BTreeMap::new();
         for condition in &facts.conditions {
@@ -99,19 +102,32 @@ impl Memory {
             let begun = *self.lasting.entry(key.clone()).or_insert(now);
             if condition.is_certain || now >= begun + LASTS {
                 self.said.insert(key.clone(), (*condition).clone());
-                messages.push(Message::new(condition, condition.since.unwrap_or(begun)));
+                let message = Message::new(condition, condition.since.unwrap_or(begun));
+                self.outbox.begun(key, message.clone());
+                messages.push(message);
             }
         }
         if facts.is_complete {
             let is_over = |(key, condition): &(&String, &Condition)| {
-                !present.contains_key(*key) && !facts.may_be_away(condition)
+                !present.contains_key(*key) && !facts.may_hold(condition)
             };
             let over: Vec<String> =
                 self.said.iter().filter(is_over).map(|it| it.0.clone()).collect();
-            let over = over.iter().filter_map(|key| self.said.remove(key));
-            let over = over.filter(|condition| !facts.has_left(condition));
-            messages.extend(over.filter_map(|condition| over_message(&condition, now)));
-            messages.extend(self.missed_slots(now, facts));
+            for key in over {
+                let ended = self.said.remove(&key).filter(|condition| !facts.has_left(condition));
+                // Seals that were missing for two reasons come again once.
+                let is_last = |it: &Condition| {
+                    it.event != Event::SealLate
+                        || !self.said.values().any(|other| other.event == it.event)
+                };
+                let message =
+                    ended.filter(is_last).and_then(|condition| over_message(&condition, now));
+                self.outbox.ended(&key, message.clone());
+                messages.extend(message);
+            }
+            let missed = self.missed_slots(now, facts);
+            missed.iter().for_each(|message| self.outbox.happened(message.clone()));
+            messages.extend(missed);
         }
         messages
     }
@@ -133,50 +149,6 @@ impl Memory {
         let (round, slot) = (last.round, last.slot);
         let text = format!("This node has missed {count} in round {round}, slot {slot}: {why}.");
         Some(Message { event: Event::SlotMissed, member: None, at: now, text })
-    }
-
-    /// Has a message wait until it is sent, unless there were too many like it today.
-    pub fn queue(&mut self, now: u64, mut message: Message) {
-        self.counts.retain(|_, (day, _)| now < *day + DAY);
-        let member = message.member.as_deref().unwrap_or_default();
-        let kind = format!("{} {member}", message.event.name());
-        let (_, count) = self.counts.entry(kind).or_insert((now, 0));
-        *count += 1;
-        let most = if message.event == Event::SlotMissed { MISSED_MAX } else { DAILY_MAX };
-        if *count > most {
-            return;
-        }
-        if *count == most {
-            message.text += " There were many messages like this one: the next ones are left out until tomorrow.";
-        }
-        self.waiting.push_back(message);
-        if self.waiting.len() > WAITING_MAX {
-            self.waiting.pop_front();
-        }
-    }
-
-    /// Sends the oldest waiting message. Only one, because sending blocks: a node that is not polled for three minutes assumes that we have
-    /// stopped. While the owner has muted messages, all of them are dropped.
-    pub fn send(
-        &mut self,
-        now: u64,
-        is_muted: bool,
-        mut send: impl FnMut(&Message) -> Result<(), String>,
-    ) {
-        if is_muted {
-            self.waiting.clear();
-        }
-        let Some(message) = self.waiting.front().filter(|_| self.retry.is_due(now)) else { return };
-        if let Err(why) = send(message) {
-            let wait = self.retry.failed(now);
-            let event = message.event.name();
-            note(format_args!(
-                "the message {event} could not be sent: {why}; the next try is in {wait} s, or when this command starts again"
-            ));
-            return;
-        }
-        self.retry = Retry::default();
-        self.waiting.pop_front();
     }
 }
 
@@ -274,34 +246,35 @@ mod tests {
     }
 
     #[test]
-    fn message_that_cannot_be_sent_is_kept_and_tried_ever_more_seldom() {
+    fn seals_are_not_called_back_while_they_are_missing_for_another_reason() {
+        let late = Condition { event: Event::SealLate, ..away_condition() };
         let mut memory = Memory::default();
-        memory.queue(0, Message::new(&away_condition(), 7));
-        let mut tries = Vec::new();
-        for now in 0..1_000 {
-            memory.send(now, false, |_| {
-                tries.push(now);
-                Err("no line".to_owned())
-            });
-        }
-        assert_eq!(tries, [0, 60, 180, 420, 900]);
-        let mut sent = Vec::new();
-        memory.send(10_000, false, |message| {
-            sent.push(message.at);
-            Ok(())
-        });
-        assert_eq!(sent, [7], "with the time at which it happened");
-        memory.queue(0, Message::new(&away_condition(), 8));
-        memory.send(20_000, true, |_| panic!("the owner wants to hear nothing"));
-        memory.send(20_000, false, |_| panic!("it was dropped"));
+        memory.compare(100, &Facts { conditions: vec![late], ..look(false, true) });
+        let reasons = vec![(Event::SealLate, "no_blocks".to_owned())];
+        assert_eq!(memory.compare(105, &Facts { reasons, ..look(false, true) }), []);
+        assert_eq!(memory.compare(110, &Facts { is_settling: true, ..look(false, true) }), []);
+        assert_eq!(events(&memory.compare(115, &look(false, true))), [Event::Over]);
     }
 
     #[test]
-    fn nobody_can_fill_the_mailbox_of_an_owner() {
-        let mut memory = Memory::default();
-        (0..100).for_each(|at| memory.queue(at, Message::new(&away_condition(), at)));
-        assert_eq!(memory.waiting.len(), DAILY_MAX as usize);
-        memory.queue(DAY, Message::new(&away_condition(), DAY));
-        assert_eq!(memory.waiting.len(), DAILY_MAX as usize + 1);
+    fn memory_of_the_release_is_read_and_another_file_is_left_alone() {
+        let folder = tempfile::tempdir().expect("a directory");
+        let file = folder.path().join("memory");
+        let waiting = r#"[{"event":"disk","member":null,"at":7,"text":"full"}]"#;
+        std::fs::write(
+            &file,
+            format!(
+                r#"{{"said":{{}},"slot":[3,1],"waiting":{waiting},"counts":{{"disk ":[7,1]}}}}"#
+            ),
+        )
+        .unwrap();
+        let mut sent = Vec::new();
+        Memory::read(Some(&file)).unwrap().outbox.send(8, false, |message| {
+            sent.push(message.text.clone());
+            Ok(())
+        });
+        assert_eq!(sent, ["full"]);
+        std::fs::write(&file, "my notes").unwrap();
+        assert!(Memory::read(Some(&file)).unwrap_err().is("exists"));
     }
 }

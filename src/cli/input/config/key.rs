@@ -70,6 +70,18 @@ impl Key {
         }
     }
 
+    /// The key that other programs know by this name.
+    pub(super) fn elsewhere(name: &str) -> Option<Key> {
+        match name {
+            "port" | "bind" | "address" | "ip" | "host" => Some(Key::Listen),
+            "mail" | "email" | "notify" | "alerts" => Some(Key::Contact),
+            "seeds" | "bootstrap" => Some(Key::Peers),
+            "upnp" => Some(Key::PortMapping),
+            "ram" => Some(Key::Memory),
+            _ => None,
+        }
+    }
+
     pub(super) fn of(name: &str) -> Option<Key> {
         Key::ALL.into_iter().find(|key| key.name() == name)
     }

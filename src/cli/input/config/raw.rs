@@ -13,9 +13,12 @@ pub use super::key::{Key, Source};
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::cli::input::file;
+use crate::cli::input::toml_text;
 
 /// Bytes of a configuration file; ours have a page.
 const FILE_MAX: u64 = 64 * 1024;
+/// Mistakes of syntax that are told of one file. With more it is no configuration.
+const FAULTS_MAX: usize = 20;
 /// Files in `conf.d`.
 const FILES_MAX: usize = 64;
 /// Before a key in the environment.
@@ -84,33 +87,35 @@ impl Raw {
     }
 
     fn read_file(&mut self, path: &Path) -> Result<(), Failure> {
-        let text = file::read(path, FILE_MAX, "configuration").map_err(|failure| match failure
-            .exit()
-        {
-            Exit::Missing => {
-                failure.action("name another with --config, or make it with `hypernode init`")
-            }
-            _ => failure,
-        })?;
+        let text =
+            toml_text::read(path, FILE_MAX, "configuration").map_err(|failure| {
+                match failure.exit() {
+                    Exit::Missing => failure
+                        .action("name another with --config, or make it with `hypernode init`"),
+                    _ => failure,
+                }
+            })?;
         self.read_text(path, &text);
         Ok(())
     }
 
     /// Takes the text of a file in; what is wrong in it is in [`Raw::faults`].
     pub fn read_text(&mut self, path: &Path, text: &str) {
-        let lines = text.lines().count().max(1);
-        let line = |start: usize| {
-            let before = text.as_bytes().get(..start).unwrap_or_default();
-            // What is missing at the end is missing in the last line, not behind its end.
-            (before.iter().filter(|byte| **byte == b'\n').count() + 1).min(lines)
-        };
+        let line = |start: usize| toml_text::line_of(text, start);
         let (table, errors) = DeTable::parse_recoverable(text);
         let mut faults: BTreeMap<usize, Fault> = BTreeMap::new();
         for error in errors {
             let at = error.span().map_or(1, |span| line(span.start));
             let source = Source::Line(path.to_owned(), at);
             // The first error of a line is the cause of those behind it.
-            faults.entry(at).or_insert_with(|| Fault::syntax(source, error.message()));
+            let why = || toml_text::explain(text, at, error.message());
+            if faults.len() < FAULTS_MAX {
+                faults.entry(at).or_insert_with(|| Fault::syntax(source, &why()));
+            }
+        }
+        for (at, _) in (1..).zip(text.lines()).filter(|(_, it)| toml_text::has_control_code(it)) {
+            let source = Source::Line(path.to_owned(), at);
+            faults.entry(at).or_insert_with(|| Fault::syntax(source, toml_text::BACKSLASH));
         }
         for (name, value) in table.get_ref() {
             let at = line(name.span().start);
@@ -134,7 +139,9 @@ impl Raw {
 /// What a line of a file sets.
 fn setting(name: &str, value: &DeValue<'_>, source: Source) -> Result<(Key, Setting), Fault> {
     let Some(key) = Key::of(name) else {
-        return Err(Fault::unknown(source, name, nearest(name, &Key::ALL.map(Key::name))));
+        let (typed, names) = (name.to_lowercase().replace('-', "_"), Key::ALL.map(Key::name));
+        let meant = Key::elsewhere(&typed).map_or_else(|| nearest(&typed, &names), Key::name);
+        return Err(Fault::unknown(source, &name.chars().take(80).collect::<String>(), meant));
     };
     let text = match (value, key) {
         (DeValue::String(text), _) => Some(text.clone().into_owned()),

@@ -6,6 +6,7 @@
 use std::io::ErrorKind;
 use std::path::Path;
 
+use hypernode_core::types::contact::Contact;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::is_name;
 use serde::{Deserialize, Serialize};
@@ -38,6 +39,8 @@ pub struct Wish {
     network: Option<String>,
     /// How the others call this board.
     name: Option<String>,
+    /// Where its owner wants to be told when something is wrong.
+    contact: Option<String>,
 }
 
 impl Wish {
@@ -59,12 +62,18 @@ impl Wish {
         }
         let text = toml::to_string(&self).expect("it is plain data");
         self.name()?;
+        self.contact()?;
         Ok(vec![Change::File { path: FILE.into(), text, mode: 0o600 }])
     }
 
     fn name(&self) -> Result<Option<Name>, String> {
         let name = self.name.as_deref().map(host_name::typed).transpose();
         name.map_err(|error| format!("name: {error}"))
+    }
+
+    fn contact(&self) -> Result<Option<Contact>, String> {
+        let text = self.contact.as_deref().unwrap_or_default().trim();
+        config::value::contact(text).map_err(|error| format!("contact: {error}"))
     }
 
     /// The command that fulfils it, and what it reads: others can see arguments, and an invitation is a secret.
@@ -80,6 +89,9 @@ impl Wish {
         let mut words: Vec<String> = words.into_iter().map(str::to_owned).collect();
         if let Ok(Some(name)) = self.name() {
             words.extend([as_whom.to_owned(), name.to_string()]);
+        }
+        if let Ok(Some(contact)) = self.contact() {
+            words.extend(["--contact".to_owned(), contact.to_string()]);
         }
         (words, input)
     }

@@ -7,7 +7,6 @@
 use std::ops::Range;
 use std::path::Path;
 
-use hypernode_core::types::hex;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use toml::{Table, Value};
@@ -15,6 +14,8 @@ use toml::{Table, Value};
 use super::change::Change;
 use super::join::Wish;
 use super::ssh_key;
+use super::wlan::Wlan;
+use crate::cli::input::toml_text;
 use crate::cli::maintain::update::settings::{self, Settings};
 
 /// The sections that we know, in the order in which they are taken in: a user has to be there before his SSH key.
@@ -34,6 +35,10 @@ const FOREIGN: [&str; 9] = [
 /// Says whether a password is enough to log in. Of two files that disagree sshd takes the first. While it is missing nobody can log in.
 pub const SSH_FILE: &str = "/etc/ssh/sshd_config.d/10-first-boot.conf";
 const ZONES: &str = "/usr/share/zoneinfo";
+/// The accounts and groups that a card has. They are listed, since a file may be checked on another machine.
+const SYSTEM_ACCOUNTS: &str = "root daemon bin sys sync games man lp mail news uucp proxy www-data backup list irc _apt nobody \
+    messagebus sshd hypernode hypernode-update hypernode-watch adm tty disk kmem dialout fax voice cdrom floppy tape sudo audio dip \
+    operator src shadow utmp video sasl plugdev staff users nogroup input kvm render netdev _ssh";
 /// The numbers of people's accounts. All others belong to programs.
 const PERSONS: Range<u32> = 1_000..60_000;
 
@@ -97,35 +102,6 @@ struct Ssh {
     authorized_keys: Vec<String>,
 }
 
-#[derive(Deserialize)]
-#[serde(deny_unknown_fields)]
-struct Wlan {
-    ssid: Option<String>,
-    /// For a name that is no text.
-    ssid_hex: Option<String>,
-    password: Option<String>,
-    #[serde(default)]
-    password_encrypted: bool,
-    #[serde(default)]
-    hidden: bool,
-    country: Option<String>,
-    #[serde(default)]
-    key_mgmt: KeyManagement,
-}
-
-/// How a wifi knows its own.
-#[derive(Deserialize, Default, Clone, Copy, PartialEq, Eq)]
-#[serde(rename_all = "kebab-case")]
-enum KeyManagement {
-    /// By its password, if there is one.
-    #[default]
-    WpaPsk,
-    /// WPA3. Only if it is asked for: the chip of several boards fails where a wifi offers both.
-    Sae,
-    None,
-    Owe,
-}
-
 /// The position of a section in the order in which we take them in.
 pub fn order(name: &str) -> usize {
     KNOWN.iter().position(|known| *known == name).unwrap_or(KNOWN.len())
@@ -133,6 +109,11 @@ pub fn order(name: &str) -> usize {
 
 /// Turns a section into changes, or describes the mistake in it.
 pub fn meaning(name: &str, section: Value, accounts: &Accounts) -> Result<Meaning, String> {
+    let has_code = |value: &Value| value.as_str().is_some_and(|it| it.contains(char::is_control));
+    let mut values = section.as_table().into_iter().flatten().filter(|(key, _)| *key != "join");
+    if let Some((key, _)) = values.find(|(_, value)| KNOWN.contains(&name) && has_code(value)) {
+        return Err(format!("{key}: {}", toml_text::BACKSLASH));
+    }
     let changes = match name {
         "system" => read::<System>(section)?.changes(),
         "locale" => read::<Locale>(section)?.changes(),
@@ -154,7 +135,7 @@ fn read<T: DeserializeOwned>(section: Value) -> Result<T, String> {
     };
     let is_of_type = |error: &str| error.starts_with("invalid type");
     if !is_of_type(&error) {
-        return Err(error);
+        return Err(toml_text::plain_words(&error));
     }
     // That message shows the value, and it may be a password without its quotes. So we try each key alone, to name the wrong one.
     let wrong = section.as_table().into_iter().flatten().find_map(|(key, value)| {
@@ -175,8 +156,9 @@ fn read<T: DeserializeOwned>(section: Value) -> Result<T, String> {
 /// The section `[update]` becomes the settings of `hypernode update`, word for word.
 fn update(section: &Table) -> Result<Vec<Change>, String> {
     let text = section.to_string();
-    // The lines before the last one point into a file that the owner has never seen.
-    Settings::parse(&text).map_err(|why| why.lines().last().unwrap_or_default().to_owned())?;
+    // The number of the line points into a file that the owner has never seen.
+    let without_line = |why: &str| Some(why.strip_prefix("line ")?.split_once(": ")?.1.to_owned());
+    Settings::parse(&text).map_err(|why| without_line(&why).unwrap_or(why))?;
     Ok(vec![Change::file(settings::FILE, text)])
 }
 
@@ -216,7 +198,9 @@ impl Accounts {
         if !begins || !name.chars().all(is_plain) || name.len() > 32 {
             return Err(format!("name: {name:?} has to be of small letters and digits"));
         }
-        if name == "root" || self.number_of(name).is_some_and(|number| !PERSONS.contains(&number)) {
+        let is_system =
+            SYSTEM_ACCOUNTS.split(' ').any(|it| it == name) || name.starts_with("systemd-");
+        if is_system || self.number_of(name).is_some_and(|number| !PERSONS.contains(&number)) {
             return Err(format!("name: {name:?} is no account for a person; choose another"));
         }
         Ok(())
@@ -338,68 +322,4 @@ impl Ssh {
         changes.push(Change::file(SSH_FILE, format!("PasswordAuthentication {choice}\n")));
         Ok(changes)
     }
-}
-
-impl Wlan {
-    fn changes(self) -> Result<Vec<Change>, String> {
-        let ssid = match (&self.ssid, &self.ssid_hex) {
-            (_, Some(hex)) => hex.clone(),
-            (Some(name), None) => hex::encode(name.as_bytes()),
-            (None, None) => return Err("ssid is missing: the name of the wifi".to_owned()),
-        };
-        if !(2..=64).contains(&ssid.len()) || ssid.len() % 2 > 0 || !is_hex(&ssid) {
-            return Err("ssid: the name of a wifi has 1 to 32 characters".to_owned());
-        }
-        let country = self.country.as_deref().unwrap_or("00");
-        if country.len() != 2 || !country.chars().all(|letter| letter.is_ascii_alphanumeric()) {
-            return Err(format!("country: {country:?} has to be two letters, such as DE"));
-        }
-        let (hidden, key) = (u8::from(self.hidden), self.key()?);
-        let text = format!(
-            "country={country}\nnetwork={{\n  ssid={ssid}\n  scan_ssid={hidden}\n  {key}\n}}\n"
-        );
-        let path = "/etc/wpa_supplicant/wpa_supplicant-wlan0.conf".into();
-        let service = "wpa_supplicant@wlan0.service";
-        Ok(vec![
-            Change::File { path, text, mode: 0o600 },
-            Change::command(&["systemctl", "enable", service]),
-            Change::command(&["systemctl", "--no-block", "restart", service]),
-        ])
-    }
-
-    /// The lines of wpa_supplicant's file that say how to get in.
-    fn key(&self) -> Result<String, String> {
-        let password = self.password.as_deref().filter(|password| !password.is_empty());
-        let Some(password) = password else {
-            return Ok(match self.key_mgmt {
-                KeyManagement::Owe => "key_mgmt=OWE\n  ieee80211w=2".to_owned(),
-                KeyManagement::None | KeyManagement::WpaPsk | KeyManagement::Sae => {
-                    "key_mgmt=NONE".to_owned()
-                }
-            });
-        };
-        if self.password_encrypted {
-            let is_right = password.len() == 64 && is_hex(password);
-            let wrong = || "password: an encrypted one has 64 digits".to_owned();
-            return is_right.then(|| format!("psk={password}")).ok_or_else(wrong);
-        }
-        if !(8..=63).contains(&password.len()) || password.contains(char::is_control) {
-            return Err("password: that of a wifi has 8 to 63 characters".to_owned());
-        }
-        if self.key_mgmt == KeyManagement::Sae {
-            let password = hex::encode(password.as_bytes());
-            return Ok(format!("key_mgmt=SAE\n  ieee80211w=2\n  sae_password={password}"));
-        }
-        // In the file of wpa_supplicant the quote would end the password, and the rest would be a comment.
-        if password.contains('"') && password.contains('#') {
-            return Err("password: one with both \" and # has to be given as the 64 digits that \
-                        wpa_passphrase prints, with password_encrypted = true"
-                .to_owned());
-        }
-        Ok(format!("psk=\"{password}\""))
-    }
-}
-
-fn is_hex(text: &str) -> bool {
-    text.bytes().all(|letter| letter.is_ascii_hexdigit())
 }

@@ -84,7 +84,7 @@ fn secrets_are_in_no_arguments_and_in_no_file_that_others_may_read() {
 #[test]
 fn mistake_is_named_with_its_section_and_what_is_due() {
     let cases = [
-        ("[system]\nhostnme = \"a\"", "[system] unknown field \"hostnme\", expected \"hostname\""),
+        ("[system]\nhostnme = \"a\"", "[system] unknown key \"hostnme\", expected \"hostname\""),
         ("[system]\nhostname = \"a b\"", "[system] hostname: \"a b\" has to be of letters"),
         ("[locale]\ntimezone = \"../../../etc/passwd\"", "[locale] timezone: there is no"),
         ("[user]\nname = \"Anna\"", "[user] name: \"Anna\" has to be of small letters"),
@@ -97,7 +97,7 @@ fn mistake_is_named_with_its_section_and_what_is_due() {
             "[user]\nname = \"anna\"\n[ssh]\npassword_authentication = true",
             "[ssh] authorized_keys: there is no whole public key",
         ),
-        ("[locale]\ntimezone = \"UTC\"\njoin = \"hn1abc\"", "[locale] unknown field \"join\""),
+        ("[locale]\ntimezone = \"UTC\"\njoin = \"hn1abc\"", "[locale] unknown key \"join\""),
         ("[wlan]\nssid = 1234\npassword = 12345678", "[wlan] password: a text has to be in quotes"),
         ("[wlan]\nssid = \"home\"\npassword = 'secret\"#1'", "[wlan] password: one with both"),
         (
@@ -120,7 +120,7 @@ fn mistake_is_named_with_its_section_and_what_is_due() {
         ("[hypernode]\nnetwork = \"a b\"", "[hypernode] network: has to be a short name"),
         ("[hypernode]\nnetwork = \"a\"\nname = \"a b\"", "[hypernode] name: "),
         ("[hypernode]\njoin = \"hn1abc\"", "[hypernode] join: this is no invitation: a character"),
-        ("[update]\nsource = \"/stick\"", "[update] missing field `keys`"),
+        ("[update]\nsource = \"/stick\"", "[update] missing key \"keys\""),
         ("[update]\nsource = \"/stick\"\nkeys = [\"a\"]", "[update] keys: \"a\" is no public key"),
         ("[hypernod]\njoin = \"hn1abc\"", "[hypernod] is no section: there are system, locale"),
     ];
@@ -161,7 +161,7 @@ fn file_that_is_missing_misnamed_or_no_text_is_a_mistake_with_advice() {
     let mistakes = || command.take_file().mistakes.concat();
     assert!(mistakes().contains("rpi-preseed.example.toml"), "{}", mistakes());
     std::fs::write(&file, b"[wlan]\nssid = \"M\xfcller\"").expect("it is written");
-    assert!(mistakes().contains("no text in UTF-8"), "{}", mistakes());
+    assert!(mistakes().contains("line 2 that is not saved in UTF-8"), "{}", mistakes());
     // Notepad has saved the owner's invitation beside the file that Imager wrote.
     std::fs::write(&file, IMAGER).expect("it is written");
     std::fs::write(folder.path().join("rpi-preseed.toml.txt"), "").expect("it is written");
@@ -190,13 +190,6 @@ fn only_what_is_wrong_stays_in_the_file() {
     );
     command.keep(&Table::new()).expect("it is deleted");
     assert!(!file.exists());
-}
-
-#[test]
-fn text_that_is_no_toml_is_named_with_its_line() {
-    let text = "[user]\nname = anna\n";
-    let error = text.parse::<Table>().expect_err("quotes are missing");
-    assert!(syntax(text, &error).starts_with("line 2: "), "{}", syntax(text, &error));
 }
 
 #[test]

@@ -2,15 +2,13 @@
 
 use std::fs::{self, File};
 use std::io::{self, Read, Write};
-use std::os::unix::fs::{MetadataExt, fchown};
 use std::path::{Path, PathBuf};
-
-use tempfile::NamedTempFile;
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::cli::input::file;
 use crate::shell::disk::directory::{self, LockError, folder_of};
+use crate::shell::disk::draft::Draft;
 
 /// `network.toml` becomes `network.toml.format-1`.
 pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
@@ -19,29 +17,20 @@ pub fn with_suffix(path: &Path, suffix: &str) -> PathBuf {
     name.into()
 }
 
-/// A file that is to become `path`, filled by `write` and on disk, with the owner and mode of `like`.
+/// A file that is to become `path`, filled by `write`, with the owner and mode of `like`.
 pub fn draft(
     path: &Path,
     like: &Path,
     write: impl FnOnce(&mut File) -> io::Result<()>,
-) -> Result<NamedTempFile, Failure> {
-    let make = || {
-        let like = fs::metadata(like)?;
-        let mut draft = tempfile::Builder::new().prefix(".migrate").tempfile_in(folder_of(path))?;
-        // Only root may give a file away, and only then does the node's user depend on it.
-        let _ = fchown(draft.as_file(), Some(like.uid()), Some(like.gid()));
-        draft.as_file().set_permissions(like.permissions())?;
-        write(draft.as_file_mut())?;
-        draft.as_file().sync_all().map(|()| draft)
-    };
-    make().map_err(|error| unwritable(path, &error))
+) -> Result<Draft, Failure> {
+    let made = Draft::like(path, like).and_then(|mut draft| write(draft.file()).map(|()| draft));
+    made.map_err(|error| unwritable(path, &error))
 }
 
 /// Gives a draft its name. A file of that name is an error, unless an earlier run wrote the same.
-pub fn create(draft: NamedTempFile, path: &Path) -> Result<(), Failure> {
+pub fn create(draft: Draft, path: &Path) -> Result<(), Failure> {
     if !file::is_there(path)? {
-        let named = draft.persist_noclobber(path).map_err(|error| error.error);
-        return named.and_then(|_| sync_name(path)).map_err(|error| unwritable(path, &error));
+        return draft.create(path).map_err(|error| unwritable(path, &error));
     }
     if is_same(draft.path(), path).unwrap_or(false) { Ok(()) } else { Err(in_the_way(path)) }
 }
@@ -57,8 +46,7 @@ pub fn replace(
     let kept = with_suffix(path, suffix);
     let copy = |to: &mut File| io::copy(&mut File::open(path)?, to).map(|_| ());
     create(draft(&kept, path, copy)?, &kept)?;
-    let named = draft(path, path, write)?.persist(path).map_err(|error| error.error);
-    named.and_then(|_| sync_name(path)).map_err(|error| unwritable(path, &error))?;
+    draft(path, path, write)?.replace(path).map_err(|error| unwritable(path, &error))?;
     Ok(kept)
 }
 

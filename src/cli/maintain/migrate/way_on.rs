@@ -8,6 +8,7 @@ use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::cli::input::config::{Layers, NAME};
 use crate::cli::text::output::note;
+use crate::cli::text::output::shell_word;
 use crate::shell::disk::sign_state_file::SignStateFile;
 
 /// Fails if the command would use files of the early version.
@@ -19,7 +20,7 @@ pub fn check(line: &CommandLine<'_>) -> Result<(), Failure> {
     }
     let Some((old, config)) = find(line) else { return Ok(()) };
     let message = format!("{} is from the early version with database format 1", old.display());
-    let config = config.map_or("FILE".to_owned(), |path| quoted(&path.to_string_lossy()));
+    let config = config.map_or("FILE".to_owned(), shell_word);
     let action = format!("stop the node, and run `hypernode db migrate --config {config}`");
     // For `check`, 2 says that something is critical.
     let exit = if command == ["check"] { Exit::Usage } else { Exit::Configuration };
@@ -79,12 +80,4 @@ fn of_node(layers: &Layers) -> Option<(PathBuf, Option<PathBuf>)> {
     };
     let old = network_file(layers).filter(|file| network::is_old(file)).or_else(of_state)?;
     Some((old, layers.raw.files().first().cloned()))
-}
-
-/// A path as one word for a shell.
-fn quoted(path: &str) -> String {
-    match path.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
-        true => path.to_owned(),
-        false => format!("'{}'", path.replace('\'', r"'\''")),
-    }
 }

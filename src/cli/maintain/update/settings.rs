@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 use super::source::Source;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
-use crate::cli::input::file;
+use crate::cli::input::toml_text;
 use crate::cli::text::duration;
 use crate::cli::text::number::whole;
 
@@ -23,6 +23,7 @@ const TRIAL_MIN: Duration = Duration::from_secs(1);
 /// The settings of an installed node.
 pub const FILE: &str = "/etc/hypernode-update.toml";
 const FILE_MAX: u64 = 64 * 1024;
+const DAY_MINUTES: u64 = 24 * 60;
 /// The most publishers.
 const KEYS_MAX: usize = 16;
 /// Letters at the start of a key that are not the key itself.
@@ -88,18 +89,26 @@ impl TryFrom<String> for Window {
     type Error = String;
 
     fn try_from(text: String) -> Result<Window, String> {
-        let time = |text: &str| {
-            let (hours, minutes) = text.split_once(':')?;
-            let is_number = |text: &str, below: u64| {
-                text.len() == 2 && whole(text).is_ok_and(|number| number < below)
-            };
-            (is_number(hours, 24) && is_number(minutes, 60)).then(|| format!("{hours}{minutes}"))
+        let minute = |text: &str| {
+            let (hours, minutes) =
+                text.trim().split_once([':', '.']).unwrap_or((text.trim(), "00"));
+            let (hours, minutes) =
+                (whole(hours).ok()?, whole(minutes).ok().filter(|_| minutes.len() == 2)?);
+            (hours < 24 && minutes < 60 || (hours, minutes) == (24, 0))
+                .then(|| hours % 24 * 60 + minutes)
         };
-        let parts = text.split_once('-');
-        let window = parts.and_then(|(from, until)| Some((time(from)?, time(until)?)));
+        let parts = text.split_once(['-', '–', '—']).or_else(|| text.split_once(" to "));
+        let window = parts.and_then(|(from, until)| Some((minute(from)?, minute(until)?)));
         let window = window.filter(|(from, until)| from != until);
         let (from, until) = window.ok_or(format!("{text:?} is no window such as 02:00-05:00"))?;
-        Ok(Window { from, until })
+        // The timer comes up to a minute after each quarter of an hour.
+        if from.next_multiple_of(15) >= from + (until + DAY_MINUTES - from) % DAY_MINUTES {
+            return Err(format!(
+                "the window {text:?} would never open: updates begin only at a full quarter of an hour"
+            ));
+        }
+        let digits = |minute: u64| format!("{:02}{:02}", minute / 60, minute % 60);
+        Ok(Window { from: digits(from), until: digits(until) })
     }
 }
 
@@ -118,18 +127,18 @@ impl Settings {
     /// Those of a file; without one, those of this machine.
     pub fn read(path: Option<&Path>) -> Result<Settings, Failure> {
         let path = path.unwrap_or(Path::new(FILE));
-        let text =
-            file::read(path, FILE_MAX, "settings").map_err(|failure| match failure.exit() {
-                Exit::Missing => {
-                    let name = path.display();
-                    let message =
-                        format!("there is no {name}, so no publisher of updates is trusted");
-                    Failure::new(Exit::Missing, "file_missing", message).action(EXAMPLE)
-                }
-                // It must stay root's: see above.
-                Exit::Permission => failure.action(format!("sudo chmod 644 {}", path.display())),
-                _ => failure,
-            })?;
+        let text = toml_text::read(path, FILE_MAX, "settings").map_err(|failure| match failure
+            .exit()
+        {
+            Exit::Missing => {
+                let name = path.display();
+                let message = format!("there is no {name}, so no publisher of updates is trusted");
+                Failure::new(Exit::Missing, "file_missing", message).action(EXAMPLE)
+            }
+            // It must stay root's: see above.
+            Exit::Permission => failure.action(format!("sudo chmod 644 {}", path.display())),
+            _ => failure,
+        })?;
         Settings::parse(&text).map_err(|why| {
             let message = format!("{}: {why}", path.display());
             Failure::new(Exit::Configuration, "configuration", message).action(EXAMPLE)
@@ -138,7 +147,8 @@ impl Settings {
 
     /// Reads the text of such a file, or describes the mistake in it.
     pub fn parse(text: &str) -> Result<Settings, String> {
-        let written: Written = toml::from_str(text).map_err(|error| error.to_string())?;
+        let written: Written =
+            toml::from_str(text).map_err(|error| toml_text::describe(text, &error))?;
         let Written { source, keys, channel, policy, window, trial } = written;
         let trial = trial.map_or(Ok(TRIAL), |trial| duration::parse(&trial));
         let trial = trial.map_err(|why| format!("trial: {why}"))?;
@@ -149,13 +159,13 @@ impl Settings {
             return Err(format!("keys: expected 1 to {KEYS_MAX} keys"));
         }
         let parse = |key: &String| {
-            PublicKey::from_base64(key).map_err(|_| {
+            PublicKey::from_base64(key.trim()).map_err(|_| {
                 format!("keys: {key:?} is no public key of minisign, such as RWQf6LRC…")
             })
         };
         let parsed: Vec<PublicKey> = keys.iter().map(parse).collect::<Result<_, String>>()?;
         // One signature would count for two. The first letters are only a number that minisign gives to a key.
-        let key = |at: usize| keys[at].get(KEY_NUMBER..);
+        let key = |at: usize| keys[at].trim().get(KEY_NUMBER..);
         if let Some(twice) = (1..keys.len()).find(|at| (0..*at).any(|it| key(it) == key(*at))) {
             return Err(format!("keys: {} stands there twice", keys[twice]));
         }
@@ -180,16 +190,14 @@ mod tests {
             ["2259", "2300", "0059", "0100"].map(|now| late.has(now)),
             [false, true, true, false]
         );
-        for bad in [
-            "",
-            "2-5",
-            "02:00-02:00",
-            "02:00",
-            "02:00-24:00",
-            "02:60-03:00",
-            "02:00 - 05:00",
-            "+2:00-05:00",
-        ] {
+        for typed in ["2:00-5:00", "02:00 – 05:00", "2-5", "2.00 to 5.00"] {
+            assert_eq!(window(typed), window("02:00-05:00"), "{typed}");
+        }
+        assert_eq!(window("22:00-24:00"), window("22:00-00:00"));
+        assert!(window("23:55-00:01").is_ok(), "the timer comes at midnight");
+        for bad in
+            ["", "02:00-02:00", "02:00", "02:00-24:01", "02:60-03:00", "+2:00-05:00", "02:05-02:15"]
+        {
             assert!(window(bad).is_err(), "{bad:?}");
         }
     }

@@ -124,6 +124,7 @@ packages = []"#;
             version: Some((*version).to_owned()),
         };
         MembersDocument {
+            leaving: Vec::new(),
             members: versions.iter().enumerate().map(member).collect(),
             parameters: Parameters::default(),
             own: address(own),

@@ -3,7 +3,7 @@
 use hypernode_core::contract::status::Status;
 use hypernode_core::rules::figures::LATENCY_BOUNDS_MS;
 use hypernode_core::types::clock::DAY_MS;
-use hypernode_core::types::name::title;
+use hypernode_core::types::name::{is_called, title};
 use serde::Serialize;
 
 use crate::cli::exit::Exit;
@@ -105,9 +105,7 @@ pub fn print(api: &Api, who: &str, json: bool, out: &mut Output) -> Outcome {
         return Err(Failure::new(Exit::Later, "no_seal", "no round is sealed yet")
             .action("wait until the first one is: `hypernode status` says when"));
     };
-    let is_meant = |member: &&FigureDocument| {
-        member.name.is_some_and(|name| name.as_str() == who) || member.address == who
-    };
+    let is_meant = |member: &&FigureDocument| is_called(member.name, &member.address, who);
     let Some(member) = month.members.iter().find(is_meant) else {
         let message = format!("no member has the name or address {who}");
         return Err(Failure::new(Exit::Failed, "no_member", message)

@@ -64,13 +64,13 @@ impl Directory {
         self.path.join(name).exists()
     }
 
-    /// Removes all but what makes it ours.
-    pub fn clear(&self) -> Result<(), Failure> {
+    /// Removes what has a name that a devnet gives. Other files are somebody's own.
+    pub fn clear(&self, is_ours: impl Fn(&str) -> bool) -> Result<(), Failure> {
         let remove = || -> io::Result<()> {
             for entry in fs::read_dir(&self.path)? {
                 let entry = entry?;
                 let path = entry.path();
-                if path.ends_with(MARKER) || path.ends_with(LOCK) {
+                if !entry.file_name().to_str().is_some_and(&is_ours) {
                     continue;
                 }
                 // A link is removed, not what it leads to.
@@ -141,9 +141,11 @@ mod tests {
         let outside = folder.path().join("outside");
         fs::create_dir(&outside).unwrap();
         fs::write(outside.join("keep"), "x").unwrap();
-        std::os::unix::fs::symlink(&outside, path.join("link")).unwrap();
-        directory.clear().expect("it is ours");
-        assert!(!path.join("node-1").exists() && !path.join("link").exists());
+        std::os::unix::fs::symlink(&outside, path.join("node-2")).unwrap();
+        fs::write(path.join("contract.proof"), "mine").unwrap();
+        directory.clear(|name| name.starts_with("node-")).expect("it is ours");
+        assert!(path.join("contract.proof").exists());
+        assert!(!path.join("node-1").exists() && !path.join("node-2").exists());
         assert!(outside.join("keep").exists());
         drop(directory);
 

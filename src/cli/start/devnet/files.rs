@@ -99,6 +99,15 @@ fn name(number: usize) -> String {
     format!("node-{}", number + 1)
 }
 
+/// Whether a devnet gives this name to something in its directory.
+pub(super) fn is_made_by_devnet(name: &str) -> bool {
+    let is_node = name.strip_prefix("node-").is_some_and(|number| number.parse::<u8>().is_ok());
+    let is_ledger = name
+        .strip_prefix(LEDGER_FILE)
+        .is_some_and(|end| ["", "-journal", "-wal", "-shm"].contains(&end));
+    is_node || is_ledger || name == NETWORK_FILE
+}
+
 impl DevnetFiles {
     /// Makes a devnet whose round 0 starts at `origin`. What was in the directory goes.
     pub fn make(
@@ -109,7 +118,7 @@ impl DevnetFiles {
         let root = directory.path();
         let last = root.join(name(usize::from(options.nodes) - 1));
         directory.check_socket(&last.join("api.sock"))?;
-        directory.clear()?;
+        directory.clear(is_made_by_devnet)?;
         let net = draw_net(options.nodes)?;
         let mut founders = Vec::new();
         for number in 0..options.nodes {

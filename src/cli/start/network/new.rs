@@ -5,6 +5,7 @@ use std::str::FromStr;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::Name;
@@ -14,11 +15,13 @@ use serde::Serialize;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::config::PORT;
+use crate::cli::input::config::value::{endpoint, typed_contact};
 use crate::cli::input::host_name::{self, typed};
 use crate::cli::start::launch;
 use crate::cli::start::new_node::{NewNode, anywhere};
 use crate::cli::text::duration::{self, words};
 use crate::cli::text::number::positive;
+use crate::cli::text::output::shell_word;
 use crate::cli::text::output::{Output, note};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::net::discovery::route::local_ip;
@@ -55,12 +58,16 @@ pub struct New {
     #[argh(option, long = "member")]
     pub members: Vec<OtherMember>,
 
+    /// where you are told when this node fails: a mail address, or a page such as https://ntfy.sh/a-long-name
+    #[argh(option, from_str_fn(typed_contact))]
+    pub contact: Option<Contact>,
+
     /// everything in this one directory; otherwise where an installed node has it
     #[argh(option)]
     pub dir: Option<PathBuf>,
 
     /// address and port to listen on; [::]:6969 by default, which is all addresses of the machine
-    #[argh(option)]
+    #[argh(option, from_str_fn(endpoint))]
     pub listen: Option<Endpoint>,
 
     /// only write the files
@@ -104,7 +111,7 @@ impl New {
         let node = NewNode::begin(self.dir.as_deref())?;
         let network = network(node.public_key)?;
         let file = node.write_network(&network)?;
-        node.finish(&network, &file.to_string_lossy(), listen, &[])?;
+        node.finish(&network, &file.to_string_lossy(), listen, &[], self.contact.as_ref())?;
         if self.clock == ClockSource::Synchronised && !now.synchronised {
             note(
                 "the clock of this machine is not set by a time server yet, and until then the node signs nothing: \
@@ -147,8 +154,9 @@ impl New {
             true => "Keep a copy of it: until you are four, you alone can let others in.",
             false => "Keep a copy of it.",
         })?;
+        node.advise_contact(self.contact.as_ref(), out)?;
         let config = match &self.dir {
-            Some(_) => format!(" --config {}", node.config.display()),
+            Some(_) => format!(" --config {}", shell_word(&node.config)),
             None => String::new(),
         };
         if self.no_start {
@@ -213,8 +221,8 @@ fn ms(duration: Duration) -> u64 {
 }
 
 fn clock(text: &str) -> Result<ClockSource, String> {
-    match text {
-        "synchronised" => Ok(ClockSource::Synchronised),
+    match text.to_ascii_lowercase().as_str() {
+        "synchronised" | "synchronized" => Ok(ClockSource::Synchronised),
         "local" => Ok(ClockSource::Local),
         _ => Err(format!("{text:?} is neither synchronised nor local")),
     }

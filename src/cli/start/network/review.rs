@@ -7,6 +7,11 @@ use hypernode_core::types::network::{ClockSource, Founder, Network, NetworkError
 use serde::Serialize;
 use toml::de::{DeTable, DeValue};
 
+use crate::cli::input::choice;
+use crate::cli::text::date;
+
+/// No network began before this, which is in 2001. An earlier origin is a date that was written as a number.
+const ORIGIN_MS_LOW: u64 = 1_000_000_000_000;
 /// Slots shorter than this leave a board little time to forge, send and check.
 const SLOT_MS_LOW: u64 = 2_000;
 
@@ -31,7 +36,7 @@ impl fmt::Display for Finding {
 
 /// Errors and warnings of the text of a network file. A text with an error has no warnings.
 pub fn review(text: &str) -> (Vec<Finding>, Vec<Finding>) {
-    match Network::parse(text) {
+    match choice::parse(text) {
         Ok(network) => (Vec::new(), warnings(&network, text)),
         Err(NetworkError::Syntax { line, why }) => {
             (vec![Finding { line, key: None, message: why }], Vec::new())
@@ -54,6 +59,16 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
     let founders = network.founders.len();
     if founders == 0 {
         warn("name", None, "no founders: nobody can forge the first block".to_owned());
+    }
+    if (1..ORIGIN_MS_LOW).contains(&network.clock.origin.0) {
+        let read = date::in_words(network.clock.origin);
+        warn(
+            "origin",
+            None,
+            format!(
+                "a number means Unix seconds, so this is {read}; write a date as 2027-01-01T18:00:00Z"
+            ),
+        );
     }
     if network.clock.slot_ms < SLOT_MS_LOW {
         warn("slot_seconds", None, "short for boards: 2 or more are advised".to_owned());

@@ -3,16 +3,25 @@
 use hyper::StatusCode;
 use hypernode_core::contract::event::{Answer, Request};
 use serde::Serialize;
+use serde::de::DeserializeOwned;
 
 use super::super::document::Document;
 use super::{ApiContext, ApiError, Submission};
 use crate::shell::disk::store::StoreError;
+use crate::shell::disk::text_encoding;
 use crate::shell::engine::Failure;
 
 pub(super) type Answered = Result<(StatusCode, Vec<u8>), ApiError>;
 
 pub(super) fn ok<T: Serialize>(schema: &'static str, body: T) -> Answered {
     Ok((StatusCode::OK, Document::new(schema, body).to_json()))
+}
+
+/// The JSON body of a request, also if Windows has saved it. `code` is that of the error.
+pub(super) fn parse<T: DeserializeOwned>(body: &[u8], code: &'static str) -> Result<T, ApiError> {
+    let bad = |why: &dyn std::fmt::Display| ApiError::bad(code, why.to_string());
+    let text = text_encoding::decode(body.to_vec()).map_err(|error| bad(&error))?;
+    serde_json::from_str(&text).map_err(|error| bad(&error))
 }
 
 pub(super) fn failed(failure: &Failure) -> ApiError {

@@ -38,6 +38,15 @@ impl ApiError {
         ApiError::new(StatusCode::BAD_REQUEST, code, message, "correct the request")
     }
 
+    /// The request is understood, and cannot be done as things are.
+    pub(super) fn unprocessable(
+        code: &'static str,
+        message: impl Into<String>,
+        action: &str,
+    ) -> ApiError {
+        ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, code, message, action)
+    }
+
     pub(super) fn not_found(message: impl Into<String>) -> ApiError {
         ApiError::new(
             StatusCode::NOT_FOUND,

@@ -1,8 +1,13 @@
-//! The parameters of a request: whole numbers, each named once.
+//! The parameters of a request: decoded as forms encode them, and each named once.
 
 use std::collections::BTreeMap;
 
 use super::ApiError;
+
+/// Characters of an unknown name that an error repeats.
+const NAME_SHOWN: usize = 40;
+
+type Numbers = BTreeMap<&'static str, u64>;
 
 /// Digits only: `parse` alone takes a sign.
 pub(super) fn number(text: &str) -> Option<u64> {
@@ -13,27 +18,48 @@ pub(super) fn no_query(query: &str) -> Result<(), ApiError> {
     numbers(query, &[]).map(|_| ())
 }
 
-pub(super) fn numbers<'a>(
-    query: &'a str,
+/// The value of an option that is a text.
+pub(super) fn text(query: &str, name: &str) -> Result<Option<String>, ApiError> {
+    let mut values = form_urlencoded::parse(query.as_bytes()).filter(|(it, _)| it == name);
+    match (values.next(), values.next()) {
+        (first, None) => Ok(first.map(|(_, value)| value.into_owned())),
+        (_, Some(_)) => Err(twice(name)),
+    }
+}
+
+/// The options, all of which are whole numbers.
+pub(super) fn numbers(query: &str, known: &[&'static str]) -> Result<Numbers, ApiError> {
+    numbers_beside(query, known, &[])
+}
+
+/// The same where the options `texts` may be given, too.
+pub(super) fn numbers_beside(
+    query: &str,
     known: &[&'static str],
-) -> Result<BTreeMap<&'a str, u64>, ApiError> {
+    texts: &[&'static str],
+) -> Result<Numbers, ApiError> {
     let mut found = BTreeMap::new();
-    for pair in query.split('&').filter(|pair| !pair.is_empty()) {
-        let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
-        if !known.contains(&name) {
-            let known = match known {
-                [] => "there is none here".to_owned(),
-                known => format!("there are {}", known.join(", ")),
+    let pairs = form_urlencoded::parse(query.as_bytes());
+    for (name, value) in pairs.filter(|(name, _)| !texts.contains(&&**name)) {
+        let Some(&name) = known.iter().find(|it| **it == name) else {
+            let known = match [known, texts].concat().join(", ") {
+                none if none.is_empty() => "this path takes none".to_owned(),
+                names => format!("the options are {names}"),
             };
-            return Err(ApiError::bad("bad_query", format!("no parameter has this name: {known}")));
-        }
-        let value = number(value)
+            let name: String = name.chars().take(NAME_SHOWN).collect();
+            return Err(ApiError::bad("bad_query", format!("unknown option {name:?}; {known}")));
+        };
+        let value = number(&value)
             .ok_or_else(|| ApiError::bad("bad_query", format!("{name} is a whole number")))?;
         if found.insert(name, value).is_some() {
-            return Err(ApiError::bad("bad_query", format!("{name} is there twice")));
+            return Err(twice(name));
         }
     }
     Ok(found)
+}
+
+fn twice(name: &str) -> ApiError {
+    ApiError::bad("bad_query", format!("{name} is there twice"))
 }
 
 pub(super) fn count(

@@ -3,26 +3,24 @@
 use std::ops::Range;
 
 use hyper::StatusCode;
-use hypernode_core::contract::event::{Answer, Request, WriteOrder};
+use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::monitor::health::Health;
 use hypernode_core::types::address::Address;
-use hypernode_core::types::clock::{Height, Round, Slot};
-use hypernode_core::types::hash::{Hash, TxId, hash};
+use hypernode_core::types::clock::{Height, Round};
+use hypernode_core::types::hash::{Hash, TxId};
 use hypernode_core::types::hex;
-use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Parameter;
-use hypernode_core::types::record::is_topic;
 use hypernode_core::types::tx::Tx;
 
 use super::super::document::{
     AccountDocument, BlockDocument, BlocksDocument, Document, FoundDocument, HaltDocument,
-    HeaderDocument, HeadersDocument, InvitationDocument, ListingDocument, MembersDocument,
-    MempoolDocument, NewRecord, PeersDocument, ProofDocument, RecentDocument, RecordDocument,
-    RecordsDocument, RoundDocument, SealDocument, StatusDocument, TxIdDocument, VoteOrder, verdict,
+    HeaderDocument, HeadersDocument, ListingDocument, MempoolDocument, PeersDocument,
+    ProofDocument, RecentDocument, RoundDocument, SealDocument, StatusDocument, TxIdDocument,
+    called, verdict,
 };
 use super::answer::{Answered, ask, failed, no_storage, ok, unreadable};
 use super::query::{count, no_query, number, numbers};
-use super::{ApiContext, ApiError, figures, watch};
+use super::{ApiContext, ApiError, figures, invitations, members, records, watch};
 
 /// Headers in one answer, 300 KiB of them.
 const HEADERS_MAX: u64 = 512;
@@ -49,7 +47,7 @@ const LISTS: [&str; 7] = [
 /// The methods of a path, if there is such a path.
 pub fn method(path: &str) -> Option<&'static str> {
     match path {
-        "/v1/txs" | "/v1/votes" => Some("POST"),
+        "/v1/txs" | "/v1/votes" | "/v1/invitations" | "/v1/recovery" => Some("POST"),
         "/v1/records" | "/v1/watch" => Some("GET, POST"),
         "/health" | "/v1/status" | "/v1/peers" | "/v1/mempool" | "/v1/headers" | "/v1/halt"
         | "/v1/checkpoint" | "/v1/blocks" | "/v1/round" | "/v1/members" | "/v1/figures" => {
@@ -68,7 +66,7 @@ pub fn read(context: &ApiContext, path: &str, query: &str) -> Answered {
         "/health" => no_query(query).and_then(|()| health(context)),
         "/v1/status" => no_query(query).and_then(|()| status(context)),
         "/v1/peers" => no_query(query).and_then(|()| peers(context)),
-        "/v1/members" => no_query(query).and_then(|()| members(context)),
+        "/v1/members" => no_query(query).and_then(|()| members::list(context)),
         "/v1/watch" => no_query(query).and_then(|()| watch::read(context)),
         "/v1/halt" => no_query(query).and_then(|()| halt(context)),
         "/v1/mempool" => mempool(context, query),
@@ -77,7 +75,7 @@ pub fn read(context: &ApiContext, path: &str, query: &str) -> Answered {
         "/v1/blocks/recent" => recent(context, query),
         "/v1/blocks" => blocks(context, query),
         "/v1/round" => round(context, query),
-        "/v1/records" => records(context, query),
+        "/v1/records" => records::list(context, query),
         "/v1/figures" => figures::read(context, query),
         _ => match path.rsplit_once('/') {
             Some(("/v1/blocks", height)) => no_query(query).and_then(|()| block(context, height)),
@@ -85,12 +83,26 @@ pub fn read(context: &ApiContext, path: &str, query: &str) -> Answered {
             Some(("/v1/addresses", address)) => account(context, address, query),
             Some(("/v1/txs", id)) => message(context, id, query),
             Some(("/v1/invitations", key)) => {
-                no_query(query).and_then(|()| invitation(context, key))
+                no_query(query).and_then(|()| invitations::read(context, key))
             }
-            Some(("/v1/records", number)) => no_query(query).and_then(|()| record(context, number)),
+            Some(("/v1/records", number)) => {
+                no_query(query).and_then(|()| records::own(context, number))
+            }
             Some(("/v1/proofs", id)) => proof(context, id, query),
             Some(_) | None => Err(ApiError::not_found("there is nothing of this name")),
         },
+    }
+}
+
+/// Answers a POST to a path that takes one. `key` is the header `Idempotency-Key`.
+pub async fn post(context: &ApiContext, path: &str, key: Option<&[u8]>, body: &[u8]) -> Answered {
+    match path {
+        "/v1/votes" => members::vote(context, body).await,
+        "/v1/recovery" => members::recover(context, body).await,
+        "/v1/invitations" => invitations::change(context, body).await,
+        "/v1/watch" => watch::call(context, body).await,
+        "/v1/records" => records::write(context, key, body).await,
+        _ => submit(context, body).await,
     }
 }
 
@@ -106,77 +118,6 @@ pub async fn submit(context: &ApiContext, body: &[u8]) -> Answered {
     }
 }
 
-/// Votes for a decision, or takes the vote back.
-pub async fn vote(context: &ApiContext, body: &[u8]) -> Answered {
-    let order: VoteOrder = serde_json::from_slice(body)
-        .map_err(|error| ApiError::bad("bad_vote", error.to_string()))?;
-    let decision = {
-        let engine = context.engine.borrow();
-        let state = engine.node().map_err(failed)?.sealed_state();
-        order.decision(state, engine.network()).map_err(|why| ApiError::bad_vote(&why))?
-    };
-    match ask(context, Request::Vote { decision, is_for: order.is_for }).await? {
-        Answer::Voted(Ok(())) => members(context),
-        Answer::Voted(Err(why)) | Answer::Submitted(Err(why)) => Err(ApiError::refused_vote(why)),
-        Answer::Submitted(Ok(_)) | Answer::Written(_) | Answer::Watched(_) => Err(no_storage()),
-    }
-}
-
-/// Has a record written; its answer comes when the record is on disk. `key` is the header `Idempotency-Key`.
-pub async fn write(context: &ApiContext, key: Option<&[u8]>, body: &[u8]) -> Answered {
-    let new: NewRecord = serde_json::from_slice(body)
-        .map_err(|error| ApiError::bad("bad_record", error.to_string()))?;
-    ApiError::check_record(&new)?;
-    let NewRecord { topic, content, number } = new;
-    let key = key.map(|key| hash("order", &[key]));
-    let order = WriteOrder { topic, content, number, key };
-    match ask(context, Request::Write(Box::new(order))).await? {
-        Answer::Written(Ok(number)) => record(context, &number.to_string()),
-        Answer::Written(Err(why)) => {
-            let (engine, now) = (context.engine.borrow(), context.clock.now().wall);
-            let clock = engine.network().clock;
-            let next =
-                clock.at(now).map_or(now, |(round, _)| clock.start_of(round.next(), Slot(0)));
-            Err(ApiError::refused_record(why, next.since(now).div_ceil(1000)))
-        }
-        Answer::Submitted(_) | Answer::Voted(_) | Answer::Watched(_) => Err(no_storage()),
-    }
-}
-
-/// What members have written, in the newest blocks by default.
-fn records(context: &ApiContext, query: &str) -> Answered {
-    let (topics, others): (Vec<&str>, Vec<&str>) =
-        query.split('&').partition(|pair| pair.starts_with("topic="));
-    let topic = topics.first().map(|pair| &pair["topic=".len()..]);
-    if topics.len() > 1 || !topic.is_none_or(is_topic) {
-        return Err(ApiError::bad(
-            "bad_query",
-            "a topic has letters, digits and . - _ / only, and can be given once",
-        ));
-    }
-    let others = others.join("&");
-    let numbers = numbers(&others, &["from"]);
-    let only_numbers =
-        |_| ApiError::bad("bad_query", "there are from, which is a height, and topic");
-    let from = numbers.map_err(only_numbers)?.get("from").copied().map(Height);
-    let engine = context.engine.borrow();
-    let node = engine.node().map_err(failed)?;
-    let found = engine.read(|db| RecordsDocument::search(db, node, topic, from));
-    ok("hypernode.records/1", found.map_err(unreadable)?)
-}
-
-/// A record of this node.
-fn record(context: &ApiContext, number: &str) -> Answered {
-    let bad = || ApiError::bad("bad_number", "the number of a record is a whole number");
-    let number = self::number(number).ok_or_else(bad)?;
-    let engine = context.engine.borrow();
-    let node = engine.node().map_err(failed)?;
-    match engine.read(|db| RecordDocument::own(db, node, number)).map_err(unreadable)? {
-        Some(document) => ok("hypernode.record/1", document),
-        None => Err(ApiError::not_found(format!("this node has written no record {number}"))),
-    }
-}
-
 /// The proof that a message is in a sealed block. `height` says in which.
 fn proof(context: &ApiContext, id: &str, query: &str) -> Answered {
     let height = numbers(query, &["height"])?.get("height").copied().map(Height);
@@ -189,26 +130,6 @@ fn proof(context: &ApiContext, id: &str, query: &str) -> Answered {
     match engine.read(|db| node.prove(db, height, &id)).map_err(unreadable)? {
         Some(proof) => ok("hypernode.proof/1", ProofDocument { proof: proof.to_text() }),
         None => Err(ApiError::not_found(format!("no sealed block {height} holds this message"))),
-    }
-}
-
-fn members(context: &ApiContext) -> Answered {
-    let engine = context.engine.borrow();
-    let node = engine.node().map_err(failed)?;
-    let now = context.clock.now();
-    ok("hypernode.members/1", MembersDocument::new(node, engine.network(), now))
-}
-
-/// An invitation for the owner of a one-time key.
-fn invitation(context: &ApiContext, key: &str) -> Answered {
-    let key: PublicKey =
-        key.parse().map_err(|_| ApiError::bad("bad_key", "a public key is 32 bytes in hex"))?;
-    let engine = context.engine.borrow();
-    let node = engine.node().map_err(failed)?;
-    let id = engine.network().id();
-    match InvitationDocument::new(node, id, &key, context.clock.now()) {
-        Some(document) => ok("hypernode.invitation/1", document),
-        None => Err(ApiError::cannot_invite()),
     }
 }
 
@@ -309,9 +230,15 @@ fn account(context: &ApiContext, address: &str, query: &str) -> Answered {
     let from = numbers(query, &["from"])?.get("from").copied().map(Height);
     let engine = context.engine.borrow();
     let (node, network) = (engine.node().map_err(failed)?, engine.network());
-    let address = Address::parse(address, network.prefix()).map_err(|error| {
-        ApiError::bad(error.code(), format!("this is no address of {}: {error}", network.name))
-    })?;
+    let member = called(node.sealed_state().members(), address).map(|hn| Ok(hn.address));
+    let address =
+        member.unwrap_or_else(|| Address::parse(address, network.prefix())).map_err(|error| {
+            let message = format!(
+                "no member has this name, and it is no address of {}: {error}",
+                network.name
+            );
+            ApiError::bad(error.code(), message)
+        })?;
     let round = network.clock.at(context.clock.now().wall).map_or(Round(0), |(round, _)| round);
     let state = (node.sealed_state(), round);
     let found = engine.read(|db| AccountDocument::search(db, network, state, &address, from));

@@ -3,8 +3,8 @@
 use hypernode_core::contract::event::{Answer, Request};
 
 use super::super::document::{WatchDocument, WatchOrder};
-use super::answer::{Answered, ask, failed, no_storage, ok};
-use super::{ApiContext, ApiError};
+use super::ApiContext;
+use super::answer::{Answered, ask, failed, no_storage, ok, parse};
 
 /// Who is away.
 pub fn read(context: &ApiContext) -> Answered {
@@ -15,8 +15,10 @@ pub fn read(context: &ApiContext) -> Answered {
 
 /// The same, with what the program that asks is to write.
 pub async fn call(context: &ApiContext, body: &[u8]) -> Answered {
-    let order: WatchOrder = serde_json::from_slice(body)
-        .map_err(|error| ApiError::bad("bad_watch", error.to_string()))?;
+    let mut order: WatchOrder = parse(body, "bad_watch")?;
+    if let Some(report) = order.sending.take() {
+        ask(context, Request::Sending(Box::new(report))).await?;
+    }
     let Answer::Watched(notices) = ask(context, Request::Watch(Box::new(order.call()))).await?
     else {
         return Err(no_storage());

@@ -1,5 +1,7 @@
 //! What members have done in some rounds.
 
+use std::collections::BTreeSet;
+
 use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::rules::figures::Figures;
 use hypernode_core::rules::sealed::SealedState;
@@ -57,23 +59,25 @@ impl FiguresDocument {
             return None;
         }
         let (last, after) = tables::figures_from(db, to)?;
-        let start = Round(network.first_round.0.saturating_sub(1));
-        let before = if from <= network.first_round {
-            (start, Figures::default())
-        } else {
-            tables::figures_from(db, Round(from.0 - 1))?
+        let (from, before) = match from <= network.first_round {
+            true => (network.first_round, Figures::default()),
+            false => tables::figures_from(db, Round(from.0 - 1))
+                .map(|(sealed, it)| (sealed.next(), it))?,
         };
-        let (sealed, before) = before;
+        let founders: BTreeSet<_> =
+            network.founders.iter().map(|it| network.address_of(&it.public_key)).collect();
         let Figures { rounds, members } = after.since(&before);
         let members = members.into_iter().map(|member| {
             let entry = state.registered(&member.address);
             let entry = entry.filter(|_| network.source == Source::Ledger);
+            // The round in which a member is admitted is over when that counts.
+            let first = member.since.0 + u64::from(!founders.contains(&member.address));
             FigureDocument {
                 name: state.name_of(&member.address),
                 address: member.address.to_string(),
                 reward: entry.map(|entry| entry.reward.to_string()),
                 rounds: member.rounds,
-                of_rounds: rounds.min(last.next().0.saturating_sub(member.since.0)),
+                of_rounds: rounds.min(last.next().0.saturating_sub(first)).max(member.rounds),
                 slots: member.slots,
                 blocks: member.blocks,
                 shares: member.shares,
@@ -84,7 +88,6 @@ impl FiguresDocument {
                 median_latency_ms: member.tests.median_latency_ms(),
             }
         });
-        let from = if sealed == start { network.first_round } else { sealed.next() };
         Some(FiguresDocument { from, to: last, rounds, members: members.collect() })
     }
 }

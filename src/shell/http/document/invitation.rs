@@ -8,6 +8,7 @@ use hypernode_core::types::hex;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::Voucher;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::name::Name;
 use hypernode_core::types::point::SealRef;
 use serde::{Deserialize, Serialize};
 
@@ -25,6 +26,33 @@ pub struct InvitationDocument {
     pub own: Vec<HostPort>,
     /// Where connected members can be reached.
     pub others: Vec<HostPort>,
+}
+
+/// The body of `POST /v1/invitations`. Each `key` is the public half of a one-time key.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", tag = "action", deny_unknown_fields)]
+pub(crate) enum InvitationChange {
+    Make {
+        key: PublicKey,
+    },
+    Revoke {
+        key: PublicKey,
+        until_hour: u32,
+    },
+    RevokeAll,
+    /// The request of who has this key.
+    Decline {
+        public_key: PublicKey,
+    },
+}
+
+/// `hypernode.revoked/1`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct EndedInvitations {
+    /// How many invitations no member accepts any more.
+    pub revoked: usize,
+    /// Whose requests this node no longer shows.
+    pub requests: Vec<Name>,
 }
 
 impl InvitationDocument {

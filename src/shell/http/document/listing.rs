@@ -29,6 +29,14 @@ pub struct ListingDocument {
     pub toml: String,
 }
 
+/// The body of `POST /v1/recovery`.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(crate) struct RecoveryOrder {
+    /// Names or addresses of the members that are gone for good.
+    pub gone: Vec<String>,
+}
+
 impl ListingDocument {
     /// How it is listed.
     pub fn new(listed: &Listed, names: Names<'_>) -> ListingDocument {

@@ -14,7 +14,8 @@ use hypernode_core::types::clock::{Now, Round};
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::invitation::INVITATION_MS;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::name::{self, Name};
+use hypernode_core::types::name::{self, Name, is_called};
+use hypernode_core::types::network::Source;
 use hypernode_core::types::network::{Network, Parameter, Parameters, Setting};
 use hypernode_core::types::version;
 use serde::{Deserialize, Serialize};
@@ -29,6 +30,9 @@ const UP_ROUNDS: u64 = 2;
 #[derive(Debug, Serialize, Deserialize)]
 pub struct MembersDocument {
     pub members: Vec<MemberDocument>,
+    /// Voters that are no members any more, and whose votes seals still need.
+    #[serde(default)]
+    pub leaving: Vec<MemberDocument>,
     /// Those in force since the newest seal.
     pub parameters: Parameters,
     /// The address of this node.
@@ -105,6 +109,9 @@ pub struct DecisionDocument {
     pub percent: u64,
     /// What part it needs.
     pub needed: u64,
+    /// Null unless seals would be at risk after it.
+    #[serde(default)]
+    pub warning: Option<String>,
 }
 
 /// What a client wants this node to vote for.
@@ -156,16 +163,39 @@ impl MembersDocument {
         let state = node.sealed_state();
         let ballots = node.ballots(now);
         let open = tally(&ballots, &state.voters, &Decided::from(state), network);
-        let document = |tally: &Tally| decision(tally, &ballots, state, network);
         let versions = versions(node, now);
-        MembersDocument {
-            members: state.registry.iter().map(|hn| member(hn, &versions, node, network)).collect(),
+        let listed = |hn| member(hn, &versions, node, network);
+        let leaving = state.leaving.iter().filter(|hn| !state.is_void(&hn.address));
+        let mut document = MembersDocument {
+            members: state.registry.iter().map(listed).collect(),
+            leaving: leaving.map(listed).collect(),
             parameters: state.parameters,
             own: node.address().to_string(),
             requests: node.join_requests().map(|it| request(it, node, state, network)).collect(),
-            decisions: open.iter().map(document).collect(),
+            decisions: Vec::new(),
+        };
+        for tally in &open {
+            let mut open = decision(tally, &ballots, state, network);
+            let lost = match tally.decision {
+                Decision::Drop { member } | Decision::Void { member } => Some(member.to_string()),
+                Decision::Admit { .. } | Decision::Set(_) | Decision::Unvoid { .. } => {
+                    open.replaces.clone()
+                }
+            };
+            open.warning =
+                lost.and_then(|it| document.warning(&it, network.source == Source::Members));
+            document.decisions.push(open);
         }
+        document
     }
+}
+
+/// The one of these whom somebody means by a name or an address.
+pub(crate) fn called<'a>(
+    mut among: impl Iterator<Item = &'a Registered>,
+    who: &str,
+) -> Option<&'a Registered> {
+    among.find(|hn| is_called(hn.name, &hn.address.to_string(), who))
 }
 
 fn request(
@@ -272,6 +302,7 @@ fn decision(
         yes: ballots.keys().filter(is_for).map(address).collect(),
         percent: (tally.weight * 100).checked_div(tally.total).unwrap_or(0),
         needed: NEEDED_PERCENT,
+        warning: None,
     }
 }
 
@@ -284,10 +315,7 @@ impl VoteOrder {
     /// The decision meant, if a member can be for it.
     pub fn decision(&self, state: &SealedState, network: &Network) -> Result<Decision, VoteError> {
         let find = |who: &String| {
-            let is_meant = |hn: &&Registered| {
-                hn.name.is_some_and(|name| name.as_str() == who) || hn.address.to_string() == *who
-            };
-            state.registry.iter().find(is_meant).ok_or_else(|| VoteError::NoMember(who.clone()))
+            called(state.registry.iter(), who).ok_or_else(|| VoteError::NoMember(who.clone()))
         };
         let decision = match &self.decision {
             WantedDecision::Admit { name, public_key, weight } => {
@@ -306,7 +334,7 @@ impl VoteOrder {
                 Decision::Admit { member: address, name: *name, weight }
             }
             WantedDecision::Parameter { name, value } => {
-                let known = Parameter::named(name);
+                let known = Parameter::named(&name.to_ascii_lowercase());
                 let known = known.ok_or_else(|| VoteError::NoParameter(name.clone()))?;
                 Decision::Set(Setting { parameter: known.number(), value: *value })
             }

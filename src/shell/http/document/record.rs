@@ -13,7 +13,9 @@ use hypernode_core::types::record::Record;
 use hypernode_core::types::tx::{Body, Tx};
 use serde::{Deserialize, Serialize};
 
-use super::search::{self, Searched};
+use super::names::in_block;
+use super::round::tip;
+use super::search::{self, Allowance, Searched};
 
 /// `hypernode.record/1`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -44,6 +46,9 @@ pub struct RecordsDocument {
     pub searched: Searched,
     /// From where to ask again for somebody who takes only sealed records: the first height that was not read, or is not sealed yet.
     pub follow_from: Height,
+    /// What to give as `before` to read older blocks; null if none of them has a record.
+    #[serde(default)]
+    pub older: Option<Height>,
 }
 
 /// `hypernode.proof/1`.
@@ -66,26 +71,79 @@ pub struct NewRecord {
 }
 
 impl RecordsDocument {
-    /// The records in the blocks from a height on, of all topics or of one.
+    /// How many of the newest records are shown by default, however old they are.
+    pub(crate) const NEWEST: usize = 100;
+
+    /// The first of the blocks whose records are all shown by default.
+    pub(crate) fn recent(tip: Height) -> Height {
+        search::recent(tip)
+    }
+
+    /// The records in the blocks from a height on, of all topics or of one. By default those of the last 1,000 blocks, and the newest.
     pub fn search(
         db: &dyn Reader,
         node: &Node,
         topic: Option<&str>,
         from: Option<Height>,
     ) -> RecordsDocument {
-        let (names, sealed) = (node.names(), node.sealed_height());
+        let from = from.unwrap_or_else(|| {
+            let newest = RecordsDocument::before(db, node, topic, Height(u64::MAX)).records;
+            let oldest = newest.iter().rev().take(Self::NEWEST).filter_map(|it| it.height).min();
+            let recent = search::recent(tip(db));
+            oldest.map_or(recent, |oldest| oldest.min(recent))
+        });
         let mut records = Vec::new();
-        let is_wanted = |record: &Record| topic.is_none_or(|topic| record.topic == topic);
-        let searched = search::read(db, from, |point, messages| {
-            let start = records.len();
-            records.extend(of_block(db, names, (&point, sealed), messages, |_, it| is_wanted(it)));
-            // In a block messages stand in the order of their ids. Those of one sender are read in that of their numbers.
-            records[start..].sort_by_key(|record| (record.sender, record.number));
+        let skip = |height| node.record_index().at_or_above(db, height);
+        let searched = search::read(db, Some(from), skip, |point, messages| {
+            records.extend(of_topic(db, node, (point, messages), topic));
             true
         });
-        let follow_from = searched.to.min(sealed).next().max(searched.from);
-        RecordsDocument { records, searched, follow_from }
+        RecordsDocument::new(db, node, records, searched)
     }
+
+    /// The newest records below a height, from as many blocks as one question may read.
+    pub(crate) fn before(
+        db: &dyn Reader,
+        node: &Node,
+        topic: Option<&str>,
+        limit: Height,
+    ) -> RecordsDocument {
+        let limit = limit.clamp(Height(1), tip(db).next());
+        let (mut blocks, mut from, mut allowance) = (Vec::new(), limit, Allowance::default());
+        while from > Height(1) && allowance.is_left() {
+            from = node.record_index().below(db, from).unwrap_or(Height(1));
+            blocks.extend(allowance.read(db, from).map(|block| of_topic(db, node, block, topic)));
+        }
+        let searched = Searched { from, to: Height(limit.0 - 1), next: None };
+        RecordsDocument::new(db, node, blocks.into_iter().rev().flatten().collect(), searched)
+    }
+
+    fn new(
+        db: &dyn Reader,
+        node: &Node,
+        records: Vec<RecordDocument>,
+        searched: Searched,
+    ) -> RecordsDocument {
+        let follow_from = searched.to.min(node.sealed_height()).next().max(searched.from);
+        let older = node.record_index().below(db, searched.from).map(|_| searched.from);
+        RecordsDocument { records, searched, follow_from, older }
+    }
+}
+
+/// The records of a block, of all topics or of one.
+fn of_topic(
+    db: &dyn Reader,
+    node: &Node,
+    (point, messages): (Point, Vec<Tx>),
+    topic: Option<&str>,
+) -> Vec<RecordDocument> {
+    let is_wanted =
+        |_: &PublicKey, record: &Record| topic.is_none_or(|topic| record.topic == topic);
+    let mut records =
+        of_block(db, node.names(), (&point, node.sealed_height()), messages, is_wanted);
+    // In a block messages stand in the order of their ids. Those of one sender are read in that of their numbers.
+    records.sort_by_key(|record| (record.sender, record.number));
+    records
 }
 
 impl RecordDocument {
@@ -136,7 +194,8 @@ fn of_block(
     if found.peek().is_none() {
         return Vec::new();
     }
-    let timestamp = tables::header(db, point).map(|stored| stored.header.header.timestamp);
+    let block = tables::header(db, point);
+    let timestamp = block.as_ref().map(|stored| stored.header.header.timestamp);
     let document = |tx: Tx| {
         let id = Some(tx.id());
         let Body::Record(record) = tx.body else { return None };
@@ -145,6 +204,7 @@ fn of_block(
             height: Some(point.height),
             timestamp,
             sealed: point.height <= sealed,
+            sender_name: block.as_ref().and_then(|it| in_block(db, names, it, &tx.sender).1),
             ..RecordDocument::new(names, tx.sender, record)
         })
     };

@@ -101,19 +101,24 @@ impl AccountDocument {
     ) -> AccountDocument {
         let names = Names { network, state: Some(state) };
         let (mut blocks, mut messages) = (Vec::new(), Vec::new());
-        let searched = read(db, from, |point, list| {
-            if let Some(stored) = tables::header(db, &point) {
-                let header = stored.header.header;
-                if network.address_of(&header.forger) == *address {
-                    let Point { height, hash } = point;
-                    let (round, slot) = (header.round, header.slot);
-                    blocks.push(ForgedDocument { height, hash, round, slot });
+        let searched = read(
+            db,
+            from,
+            |any| any,
+            |point, list| {
+                if let Some(stored) = tables::header(db, &point) {
+                    let header = stored.header.header;
+                    if network.address_of(&header.forger) == *address {
+                        let Point { height, hash } = point;
+                        let (round, slot) = (header.round, header.slot);
+                        blocks.push(ForgedDocument { height, hash, round, slot });
+                    }
                 }
-            }
-            let own = list.into_iter().filter(|tx| tx.sender_address(network) == *address);
-            messages.extend(own.map(|tx| SentDocument::new(Some(point.height), tx, names)));
-            true
-        });
+                let own = list.into_iter().filter(|tx| tx.sender_address(network) == *address);
+                messages.extend(own.map(|tx| SentDocument::new(Some(point), tx, db, names)));
+                true
+            },
+        );
         let registered = state.registered(address).map(|hn| RegisteredDocument {
             endpoint: hn.endpoint().to_string(),
             weight: hn.weight,
@@ -146,41 +151,71 @@ impl FoundDocument {
         id: TxId,
         from: Option<Height>,
     ) -> FoundDocument {
-        let mut found = waiting.map(|tx| SentDocument::new(None, tx, names));
-        let searched = read(db, from, |point, list| {
-            if let (None, Some(tx)) = (&found, list.into_iter().find(|tx| tx.id() == id)) {
-                found = Some(SentDocument::new(Some(point.height), tx, names));
-            }
-            found.is_none()
-        });
+        let mut found = waiting.map(|tx| SentDocument::new(None, tx, db, names));
+        let searched = read(
+            db,
+            from,
+            |any| any,
+            |point, list| {
+                if let (None, Some(tx)) = (&found, list.into_iter().find(|tx| tx.id() == id)) {
+                    found = Some(SentDocument::new(Some(point), tx, db, names));
+                }
+                found.is_none()
+            },
+        );
         FoundDocument { id, found, searched }
     }
 }
 
 impl SentDocument {
-    fn new(height: Option<Height>, tx: Tx, names: Names<'_>) -> SentDocument {
-        SentDocument { height, message: TxDocument::new(tx, names) }
+    fn new(point: Option<Point>, tx: Tx, db: &dyn Reader, names: Names<'_>) -> SentDocument {
+        let block = point.and_then(|point| tables::header(db, &point));
+        SentDocument {
+            height: point.map(|it| it.height),
+            message: TxDocument::new(tx, db, names, block.as_ref()),
+        }
     }
 }
 
-/// Reads blocks of the best chain upwards, until `wants` has enough.
+/// Reads blocks for one question, as many as it may.
+#[derive(Default)]
+pub(super) struct Allowance {
+    blocks: u64,
+    bytes: usize,
+}
+
+impl Allowance {
+    pub(super) fn is_left(&self) -> bool {
+        self.blocks <= BLOCKS_MAX && self.bytes < BYTES_MAX
+    }
+
+    /// The messages of a block of the best chain. A body that was forgotten has none to show.
+    pub(super) fn read(&mut self, db: &dyn Reader, height: Height) -> Option<(Point, Vec<Tx>)> {
+        self.blocks += 1;
+        let point = Point { height, hash: tables::main_hash(db, height)? };
+        let body = db.get(Table::Bodies, &tables::point_key(&point)).unwrap_or_default();
+        self.bytes += body.len();
+        Some((point, tables::parse(&body).unwrap_or_default()))
+    }
+}
+
+/// Where a search begins if no height is given.
+pub(super) fn recent(tip: Height) -> Height {
+    Height(tip.0.saturating_sub(BLOCKS_BACK - 1))
+}
+
+/// Reads blocks of the best chain upwards, until `wants` has enough. `skip` gives the first block from a height on that is worth reading.
 pub(super) fn read(
     db: &dyn Reader,
     from: Option<Height>,
+    skip: impl Fn(Height) -> Height,
     mut wants: impl FnMut(Point, Vec<Tx>) -> bool,
 ) -> Searched {
-    let tip = tip(db);
-    let from = from.unwrap_or(Height(tip.0.saturating_sub(BLOCKS_BACK - 1))).max(Height(1));
-    let (mut to, mut bytes) = (Height(from.0 - 1), 0);
-    while to < tip && to.0 - from.0.min(to.0) < BLOCKS_MAX && bytes < BYTES_MAX {
-        to = to.next();
-        // A body that was forgotten has no messages to show.
-        let hash = tables::main_hash(db, to);
-        let Some(point) = hash.map(|hash| Point { height: to, hash }) else { continue };
-        let body = db.get(Table::Bodies, &tables::point_key(&point)).unwrap_or_default();
-        bytes += body.len();
-        let list = tables::parse(&body).unwrap_or_default();
-        if !wants(point, list) {
+    let (tip, from) = (tip(db), from.unwrap_or_else(|| recent(tip(db))).max(Height(1)));
+    let (mut to, mut allowance) = (Height(from.0 - 1), Allowance::default());
+    while to < tip && allowance.is_left() {
+        to = skip(to.next()).min(tip);
+        if allowance.read(db, to).is_some_and(|(point, list)| !wants(point, list)) {
             return Searched { from, to, next: None };
         }
     }

@@ -6,7 +6,7 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::title;
-use hypernode_core::types::watch::{Notice, Occasion, WatchCall};
+use hypernode_core::types::watch::{Notice, Occasion, SendingReport, WatchCall};
 use serde::{Deserialize, Serialize};
 
 /// `hypernode.watch/1`.
@@ -55,6 +55,9 @@ pub struct NoticeDocument {
     pub event: Occasion,
     pub at: Timestamp,
     pub switched_off: bool,
+    /// Whether it is for the owner of this node. Only then may the contact lead into a private network.
+    #[serde(default)]
+    pub own: bool,
 }
 
 /// What a program that watches sends to this node.
@@ -69,6 +72,9 @@ pub struct WatchOrder {
     pub mute_until: Option<Timestamp>,
     /// Whether the owner wants to see a test message.
     pub test: bool,
+    /// What it can send. A program that does not say it is taken to send everything.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sending: Option<SendingReport>,
 }
 
 /// A notice that was written.
@@ -107,7 +113,7 @@ impl WatchDocument {
         let heard = node.sealed_state().heard.iter().map(|heard| &heard.public_key);
         let there = heard.filter(|key| presence.is_there(key)).map(|key| called(names, key));
         WatchDocument {
-            contact: own.contact.clone(),
+            contact: watchers.contact().cloned(),
             watchers: own.watchers.iter().map(|key| called(names, key)).collect(),
             muted_until: Some(own.muted_until).filter(|until| *until > now),
             cut_off: presence.cut_off(),
@@ -116,15 +122,16 @@ impl WatchDocument {
             last_test: watchers
                 .last_test()
                 .map(|told| TestDocument { by: called(names, &told.by), at: told.at }),
-            notices: notices.iter().map(|notice| NoticeDocument::new(notice, names)).collect(),
+            notices: notices.iter().map(|notice| NoticeDocument::new(notice, node)).collect(),
         }
     }
 }
 
 impl NoticeDocument {
-    fn new(notice: &Notice, names: Names<'_>) -> NoticeDocument {
+    fn new(notice: &Notice, node: &Node) -> NoticeDocument {
         NoticeDocument {
-            member: called(names, &notice.member),
+            member: called(node.names(), &notice.member),
+            own: notice.member == node.public_key(),
             public_key: notice.member,
             contact: notice.contact.clone(),
             event: notice.occasion,

@@ -1,0 +1,35 @@
+//! Who was a member earlier. The sealed state forgets a member that has left, but the seals keep each registry.
+
+use crate::contract::tables::{self, Reader};
+use crate::types::address::Address;
+use crate::types::name::Name;
+use crate::types::network::{Founder, Network};
+
+/// How many registries are read for one question. One of a large network has 400 KiB.
+const REGISTRIES_MAX: usize = 64;
+
+/// What a member was called at a seal.
+pub fn name_at(db: &dyn Reader, network: &Network, index: u64, member: &Address) -> Option<Name> {
+    match tables::registry_at(db, index) {
+        Some((_, registry)) => registry.iter().find(|hn| hn.address == *member)?.name,
+        None => founder(network, member)?.name,
+    }
+}
+
+/// Whether an address was registered at any time up to a seal.
+pub(crate) fn was_member(db: &dyn Reader, network: &Network, last: u64, member: &Address) -> bool {
+    founder(network, member).is_some() || was_registered(db, (0, last), member)
+}
+
+/// Whether an address was registered at one of the seals after `after`, up to `last`.
+pub(crate) fn was_registered(db: &dyn Reader, (after, last): (u64, u64), member: &Address) -> bool {
+    let earlier = |(at, _): &(u64, _)| tables::registry_at(db, at.checked_sub(1)?);
+    let registries = std::iter::successors(tables::registry_at(db, last), earlier);
+    let mut registries = registries.take(REGISTRIES_MAX).take_while(|(at, _)| *at > after);
+    registries.any(|(_, registry)| registry.iter().any(|hn| hn.address == *member))
+}
+
+/// The founder with this address.
+fn founder<'a>(network: &'a Network, member: &Address) -> Option<&'a Founder> {
+    network.founders.iter().find(|it| network.address_of(&it.public_key) == *member)
+}

@@ -1,0 +1,43 @@
+//! What an owner is told when the node has lost its place among the members.
+
+use super::{Health, Reason};
+use crate::contract::status::{Standing, Status};
+
+/// Why a node that was a member is not one any more.
+pub fn lost(status: &Status) -> Option<Reason> {
+    let (what, way_back) = match status.ledger {
+        Some(_) => (
+            "this node has lost its registration",
+            "`hypernode registry explain` shows what the ledger says, and `hypernode members` whether it was voided",
+        ),
+        None => ("the members have dropped this node", "to come back, ask them to admit it again"),
+    };
+    let (code, text) = match status.standing? {
+        Standing::Observer | Standing::Member => return None,
+        Standing::StillNeeded => (
+            "still_needed",
+            format!(
+                "{what}, but its vote is still needed for seals: keep it running until `status` says that it is no member"
+            ),
+        ),
+        Standing::Former => (
+            "dropped",
+            format!(
+                "{what}: it is no member any more, signs nothing, and may be switched off; {way_back}"
+            ),
+        ),
+    };
+    Some(Reason::new(code, Health::Degraded, text))
+}
+
+/// For the other members: seals depend on somebody who has left.
+pub fn leaving(status: &Status) -> Option<Reason> {
+    let is_news = !status.leaving.is_empty() && status.standing != Some(Standing::StillNeeded);
+    let text = || {
+        format!(
+            "no longer registered, but still needed for seals until enough other members run: {}; ask the owners to keep the nodes running",
+            status.leaving.join(", ")
+        )
+    };
+    is_news.then(|| Reason::new("voters_leaving", Health::Healthy, text()))
+}

@@ -1,0 +1,27 @@
+//! Hands each request of a client to the part that it is for.
+
+use super::Node;
+use crate::contract::event::{Answer, Request};
+use crate::contract::event_context::EventContext;
+
+impl Node {
+    pub(super) fn answer_client(&mut self, ctx: &mut EventContext, request: Request) -> Answer {
+        match request {
+            Request::Submit(tx) => Answer::Submitted(self.submit(ctx, *tx)),
+            Request::Vote { decision, is_for } => {
+                Answer::Voted(self.vote_on(ctx, decision, is_for))
+            }
+            Request::Write(order) => Answer::Written(self.write(ctx, *order)),
+            Request::Watch(call) => Answer::Watched(self.call_watch(ctx, &call)),
+            Request::Sending(report) => {
+                self.watchers.report(ctx, *report, &self.peers);
+                Answer::Watched(Vec::new())
+            }
+            Request::Invitation(order) => Answer::Voted(self.handle_invitation(ctx, *order)),
+            Request::ForgeAlone => {
+                self.forges_alone_after = Some(self.chain.sealed().seal.index);
+                Answer::Voted(Ok(()))
+            }
+        }
+    }
+}

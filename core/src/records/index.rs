@@ -1,0 +1,194 @@
+//! Which sealed blocks hold records, so that a reader need not open the many that hold none.
+//!
+//! The index is a list on disk that can be walked in both directions. It follows the seals in small steps, and remembers how far it has
+//! come. So it also fills in what an older version has stored, and a reader takes every block above that height as one that may hold
+//! records.
+
+use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::rules::sealed::Anchor;
+use crate::types::clock::{Height, Monotonic};
+use crate::types::point::Point;
+use crate::types::tx::Body;
+
+/// One step reads so many blocks at most, and none after it has read so many messages.
+const STEP_BLOCKS: u64 = 256;
+const STEP_MESSAGES: usize = 1_000;
+/// The pause between two steps. It leaves most of the time to other work.
+const PAUSE_MS: u64 = 50;
+/// Progress without records is stored only after so many blocks: an idle network writes nothing for the index.
+const STORE_BLOCKS: u64 = 4_096;
+
+/// Writes the index, and finds blocks in it.
+#[derive(Debug, Clone, Copy)]
+pub struct RecordIndex {
+    /// The index is complete up to here.
+    indexed: Height,
+    /// The same as the database has it.
+    stored: Height,
+    /// The highest block in the index; 0 if there is none.
+    newest: Height,
+    /// How many records the blocks up to `indexed` hold, if a seal has told us.
+    records: Option<u64>,
+    next_step: Monotonic,
+}
+
+impl RecordIndex {
+    /// Goes on where the database says.
+    pub(crate) fn open(db: &dyn Reader) -> RecordIndex {
+        let stored = db.get(Table::OwnRecords, &Extra::Indexed.key(&[]));
+        let stored = stored.and_then(|value| tables::parse(&value)).unwrap_or_default();
+        let newest = db.last(Table::OwnRecords).and_then(|(key, _)| height_in(&key));
+        let (newest, next_step) = (newest.unwrap_or_default(), Monotonic(0));
+        RecordIndex { indexed: stored, stored, newest, records: None, next_step }
+    }
+
+    /// When the next step is to be taken, if there is one.
+    pub(crate) fn due(&self, sealed: &Anchor) -> Option<Monotonic> {
+        (self.indexed != sealed.checkpoint.height).then_some(self.next_step)
+    }
+
+    /// Takes a step towards the newest seal.
+    pub(crate) fn tick(&mut self, db: &mut Overlay, sealed: &Anchor, now: Monotonic) {
+        if self.due(sealed).is_none_or(|at| now < at) {
+            return;
+        }
+        let (end, newest) = (sealed.checkpoint.height, self.newest);
+        let records = sealed.state.writers.iter().map(|writer| writer.last).sum();
+        if self.indexed > end {
+            self.cut_back(db, end);
+        } else if records == 0 || self.records == Some(records) {
+            self.indexed = end;
+        } else {
+            self.read_on(db, end);
+            self.next_step = now.plus(PAUSE_MS);
+        }
+        self.records = (self.indexed == end).then_some(records);
+        let is_far = self.indexed < self.stored || self.indexed.0 >= self.stored.0 + STORE_BLOCKS;
+        if self.newest != newest || is_far {
+            self.stored = self.indexed;
+            db.put(Table::OwnRecords, Extra::Indexed.key(&[]), &self.stored);
+        }
+    }
+
+    fn read_on(&mut self, db: &mut Overlay, end: Height) {
+        let (last, mut read) = (end.min(Height(self.indexed.0 + STEP_BLOCKS)), 0);
+        while self.indexed < last && read < STEP_MESSAGES {
+            let height = self.indexed.next();
+            let point = tables::main_hash(db, height).map(|hash| Point { height, hash });
+            let messages = point.and_then(|point| tables::body(db, &point)).unwrap_or_default();
+            if messages.iter().any(|tx| matches!(tx.body, Body::Record(_))) {
+                db.put(Table::OwnRecords, key_of(height), &self.newest);
+                self.newest = height;
+            }
+            (self.indexed, read) = (height, read + messages.len());
+        }
+    }
+
+    /// A checkpoint in the network file has taken seals back.
+    fn cut_back(&mut self, db: &mut Overlay, end: Height) {
+        while self.newest > end {
+            let before = before(db, self.newest);
+            db.delete(Table::OwnRecords, key_of(self.newest));
+            self.newest = before;
+        }
+        self.indexed = end;
+    }
+
+    /// The lowest height from `from` on whose block may hold records.
+    pub fn at_or_above(&self, db: &dyn Reader, from: Height) -> Height {
+        if from > self.indexed {
+            return from;
+        }
+        let next = db.next(Table::OwnRecords, &key_of(from)).and_then(|(key, _)| height_in(&key));
+        next.unwrap_or(self.indexed.next())
+    }
+
+    /// The highest height below `limit` whose block may hold records.
+    pub fn below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
+        let found = match self.at_or_above(db, limit) {
+            _ if limit > self.indexed.next() => Height(limit.0 - 1),
+            next if next > self.indexed => self.newest,
+            next => before(db, next),
+        };
+        (found > Height(0)).then_some(found)
+    }
+}
+
+fn key_of(height: Height) -> Vec<u8> {
+    Extra::RecordBlock.key(&height.0.to_be_bytes())
+}
+
+fn height_in(key: &[u8]) -> Option<Height> {
+    Some(Height(u64::from_be_bytes(Extra::RecordBlock.rest(key)?.try_into().ok()?)))
+}
+
+/// The block with records before one that is in the index.
+fn before(db: &dyn Reader, height: Height) -> Height {
+    let value = db.get(Table::OwnRecords, &key_of(height));
+    value.and_then(|value| tables::parse(&value)).filter(|it| *it < height).unwrap_or_default()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::single_node::SingleNode;
+    use crate::fixture::{self, key};
+    use crate::types::clock::{Round, Slot};
+    use crate::types::record::Record;
+    use crate::types::tx::Tx;
+
+    /// A sealed chain with one block in each round, and a record in the blocks of these heights.
+    fn chain(blocks: u64, with_records: &[u64]) -> SingleNode {
+        let mut node = SingleNode::new(fixture::network(1, &[]));
+        let first = node.builder.network.first_round.0;
+        for height in 1..=blocks {
+            let round = Round(first + height);
+            let record = with_records.iter().position(|it| *it == height).map(|at| {
+                let (topic, content) = (String::new(), "x".to_owned());
+                let body = Body::Record(Record { number: at as u64 + 1, topic, content });
+                Tx::sign(round, body, &key(1), &node.builder.network, &node.builder.verifier)
+            });
+            let block = node.forge((round, Slot(0)), record.into_iter().collect(), 1);
+            node.take(&block);
+            if height % 50 == 0 {
+                node.seal();
+            }
+        }
+        node.seal();
+        node
+    }
+
+    fn step(node: &mut SingleNode) -> RecordIndex {
+        let mut index = RecordIndex::open(&node.disk);
+        node.event(0, |node, db| index.tick(db, node.chain.sealed(), Monotonic(0)));
+        index
+    }
+
+    fn downwards(index: &RecordIndex, db: &dyn Reader, limit: u64) -> Vec<u64> {
+        let first = index.below(db, Height(limit));
+        std::iter::successors(first, |at| index.below(db, *at)).map(|at| at.0).collect()
+    }
+
+    #[test]
+    fn old_chain_is_indexed_in_steps_and_across_restarts() {
+        let mut node = chain(STEP_BLOCKS + 3, &[2, 100, STEP_BLOCKS + 2]);
+        let index = step(&mut node);
+        // What is not indexed yet may hold records.
+        assert_eq!(downwards(&index, &node.disk, 260), [259, 258, 257, 100, 2]);
+        let index = step(&mut node);
+        assert_eq!(index.due(node.chain.sealed()), None);
+        assert_eq!(downwards(&index, &node.disk, 260), [258, 100, 2]);
+        assert_eq!(downwards(&index, &node.disk, 100), [2]);
+        let above = [1, 2, 3, 259, 300].map(|from| index.at_or_above(&node.disk, Height(from)).0);
+        assert_eq!(above, [2, 2, 100, 260, 300]);
+    }
+
+    #[test]
+    fn blocks_of_seals_that_were_taken_back_leave_the_index() {
+        let mut node = chain(9, &[2, 7]);
+        let mut index = step(&mut node);
+        let shorter = chain(5, &[2]).chain.sealed().clone();
+        node.event(0, |_, db| index.tick(db, &shorter, Monotonic(PAUSE_MS)));
+        assert_eq!(downwards(&RecordIndex::open(&node.disk), &node.disk, 8), [7, 6, 2]);
+    }
+}

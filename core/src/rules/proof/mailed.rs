@@ -1,0 +1,65 @@
+//! Proofs that went through a mail, a chat or an editor.
+//!
+//! These break long lines, quote them, and put a greeting around them. So a proof is read as words: its title, then the names of its
+//! parts, each followed by hex digits in any number of pieces. Nothing is believed for being found: the proof is checked afterwards.
+
+use super::{Proof, ProofError, TITLE};
+use crate::types::text::mailed_words;
+
+const PARTS: [&str; 8] =
+    ["network", "listed", "message", "in-block", "block", "writer", "in-history", "seal"];
+/// How many words after a proof may look like a piece of it, such as "Ada" or "2027".
+const STRAY_WORDS_MAX: usize = 4;
+/// Digits in a line of a wrapped proof. Mails leave 72 characters alone, also after some quoting.
+const WRAPPED_DIGITS: usize = 64;
+
+impl Proof {
+    /// The first proof in a text, and whether the text holds nothing else.
+    pub fn find(text: &str) -> Result<(Proof, bool), ProofError> {
+        let lines = text.lines().enumerate();
+        let words = lines.flat_map(|(at, line)| mailed_words(line).map(move |word| (at + 1, word)));
+        let mut words = words.peekable();
+        let mut is_alone = true;
+        while words.next_if(|(_, word)| !word.eq_ignore_ascii_case(TITLE)).is_some() {
+            is_alone = false;
+        }
+        let (title_line, _) = words.next().ok_or(ProofError::Missing)?;
+        // For each line of the clean text, the line on which it begins here.
+        let mut sources = vec![title_line];
+        let (mut clean, mut ends) = (TITLE.to_owned(), [0; STRAY_WORDS_MAX + 1]);
+        let is_hex = |word: &str| word.bytes().all(|byte| byte.is_ascii_hexdigit());
+        while let Some((line, word)) = words.next_if(|(_, it)| PARTS.contains(it) || is_hex(it)) {
+            if PARTS.contains(&word) {
+                clean.extend(["\n", word, " "]);
+                sources.push(line);
+            } else {
+                clean.push_str(&word.to_ascii_lowercase());
+            }
+            ends.rotate_right(1);
+            ends[0] = clean.len();
+        }
+        let stop = words.next().map(|(line, _)| line);
+        let error = match Proof::parse(&clean) {
+            Ok(proof) => return Ok((proof, is_alone && stop.is_none())),
+            Err(ProofError::Text(line)) if line < sources.len() => sources[line - 1],
+            Err(_) => stop.or(sources.last().copied()).unwrap_or(title_line),
+        };
+        // Without its last seal a proof would still parse, and hide that this seal is damaged.
+        let last_part = clean.rfind(' ').unwrap_or_default();
+        let mut shorter = ends[1..].iter().filter(|end| **end > last_part);
+        let found = shorter.find_map(|end| Proof::parse(&clean[..*end]).ok());
+        found.map(|proof| (proof, false)).ok_or(ProofError::Text(error))
+    }
+
+    /// The text of the proof in lines so short that no mail breaks them. [`Proof::find`] reads it, and [`Proof::parse`] does not.
+    pub fn to_wrapped_text(&self) -> String {
+        let mut text = String::new();
+        for word in self.to_text().split_whitespace() {
+            for piece in word.as_bytes().chunks(WRAPPED_DIGITS) {
+                text.extend(piece.iter().copied().map(char::from));
+                text.push('\n');
+            }
+        }
+        text
+    }
+}

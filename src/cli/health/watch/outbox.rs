@@ -1,0 +1,225 @@
+//! Messages to the owner of this node that have not arrived yet.
+//!
+//! A message leaves only when it was sent. One that has failed is tried again, so that the owner learns afterwards that the line was down.
+//! One that is *held back*, because the owner has muted messages, has no contact, or has had too many like it today, is sent later if what
+//! it says still holds.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use serde::{Deserialize, Serialize};
+
+use super::condition::Event;
+use super::tell::{Message, NotSent, Retry};
+use crate::cli::text::output::note;
+
+/// How many messages about the past wait at most. Those about the present are bounded by what can be wrong at once.
+const PAST_MAX: usize = 100;
+/// Messages of one kind, about one member, in a day at most. Some of them others can bring about as often as they like.
+const DAILY_MAX: u32 = 10;
+/// The same for slots that this node has missed: when one is missed, others often follow.
+const MISSED_MAX: u32 = 3;
+const DAY: u64 = 24 * 60 * 60;
+
+/// The messages that wait, the oldest first.
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Outbox {
+    waiting: VecDeque<Waiting>,
+    /// How many messages of each kind were sent in the day that began then.
+    counts: BTreeMap<String, (u64, u32)>,
+    /// When to try again. It is not saved: whoever has repaired something starts the command again, and it tries at once.
+    #[serde(skip)]
+    retry: Retry,
+    /// Why the last try has failed.
+    #[serde(skip)]
+    error: Option<String>,
+    /// Whether the program has said that it needs a contact.
+    #[serde(skip)]
+    has_no_contact: bool,
+}
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Waiting {
+    #[serde(flatten)]
+    message: Message,
+    /// The condition that it reports, as long as that holds.
+    condition: Option<String>,
+    #[serde(default)]
+    is_held: bool,
+}
+
+impl Outbox {
+    /// A condition has begun.
+    pub fn begun(&mut self, condition: &str, message: Message) {
+        self.waiting.push_back(Waiting {
+            message,
+            condition: Some(condition.to_owned()),
+            is_held: false,
+        });
+    }
+
+    /// A condition has ended, and there may be a message about that.
+    pub fn ended(&mut self, condition: &str, message: Option<Message>) {
+        if let Some(at) =
+            self.waiting.iter().position(|it| it.condition.as_deref() == Some(condition))
+        {
+            if self.waiting[at].is_held || message.is_none() {
+                self.waiting.remove(at);
+                return;
+            }
+            self.waiting[at].condition = None;
+        }
+        message.into_iter().for_each(|message| self.happened(message));
+    }
+
+    /// Something is over as soon as it has happened.
+    pub fn happened(&mut self, message: Message) {
+        self.waiting.push_back(Waiting { message, condition: None, is_held: false });
+        let past: Vec<usize> =
+            (0..self.waiting.len()).filter(|at| self.waiting[*at].condition.is_none()).collect();
+        if past.len() > PAST_MAX {
+            self.waiting.remove(past[0]);
+        }
+    }
+
+    /// Why the message that is to go next has not arrived.
+    pub fn error(&self) -> Option<&String> {
+        self.error.as_ref().filter(|_| !self.waiting.is_empty())
+    }
+
+    /// Something has changed that may let a message through.
+    pub fn try_at_once(&mut self) {
+        (self.retry, self.error, self.has_no_contact) = (Retry::default(), None, false);
+    }
+
+    /// Sends the oldest message that may go. Only one, because sending blocks: a node that is not polled for three minutes assumes that we
+    /// have stopped.
+    pub fn send(
+        &mut self,
+        now: u64,
+        is_muted: bool,
+        mut send: impl FnMut(&Message) -> Result<(), NotSent>,
+    ) {
+        self.counts.retain(|_, (day, _)| now < *day + DAY);
+        let (counts, is_muted) = (&self.counts, is_muted || self.has_no_contact);
+        let left = |message: &Message| {
+            let sent = counts.get(&kind(message)).map_or(0, |(_, count)| *count);
+            daily_max(message.event).saturating_sub(sent)
+        };
+        let is_held = |it: &Waiting| is_muted || left(&it.message) == 0;
+        self.waiting.iter_mut().for_each(|it| it.is_held |= is_held(it));
+        self.waiting.retain(|it| !(it.is_held && it.message.event == Event::SlotMissed));
+        let next = self.waiting.iter().position(|it| !is_held(it));
+        let Some(at) = next.filter(|_| self.retry.is_due(now)) else { return };
+        let mut message = self.waiting[at].message.clone();
+        if left(&message) == 1 {
+            message.text += " There were many messages like this one: the next one comes tomorrow at the earliest.";
+        }
+        match send(&message) {
+            Ok(()) => {
+                self.counts.entry(kind(&message)).or_insert((now, 0)).1 += 1;
+                self.waiting.remove(at);
+                self.try_at_once();
+            }
+            Err(NotSent::NoContact) => {
+                self.has_no_contact = true;
+                self.waiting.iter_mut().for_each(|it| it.is_held = true);
+            }
+            Err(NotSent::Failed(why)) => {
+                let (event, wait) = (message.event.name(), self.retry.failed(now));
+                note(format_args!(
+                    "the message {event} could not be sent: {why}; the next try is in {wait} s, or when this command starts again"
+                ));
+                self.error = Some(why);
+            }
+        }
+    }
+}
+
+fn kind(message: &Message) -> String {
+    format!("{} {}", message.event.name(), message.member.as_deref().unwrap_or_default())
+}
+
+fn daily_max(event: Event) -> u32 {
+    match event {
+        Event::SlotMissed => MISSED_MAX,
+        // Each follows a message that has counted, and without it the owner would believe that the trouble goes on.
+        Event::MemberBack | Event::Over => u32::MAX,
+        Event::MemberAway
+        | Event::CutOff
+        | Event::SealLate
+        | Event::DecisionOpen
+        | Event::Disk
+        | Event::Clock
+        | Event::Update
+        | Event::Trouble
+        | Event::Test => DAILY_MAX,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn message(event: Event, at: u64) -> Message {
+        Message { event, member: Some("ben".to_owned()), at, text: String::new() }
+    }
+
+    /// The times of all messages that can be sent now.
+    fn sent(outbox: &mut Outbox, now: u64) -> Vec<u64> {
+        let mut times = Vec::new();
+        for _ in 0..5 {
+            outbox.send(now, false, |message| {
+                times.push(message.at);
+                Ok(())
+            });
+        }
+        times
+    }
+
+    #[test]
+    fn message_that_cannot_be_sent_is_kept_and_tried_ever_more_seldom() {
+        let (mut outbox, mut tries) = (Outbox::default(), Vec::new());
+        outbox.begun("line", message(Event::CutOff, 7));
+        for now in 0..1_000 {
+            outbox.send(now, false, |_| {
+                tries.push(now);
+                Err(NotSent::Failed("no line".to_owned()))
+            });
+        }
+        assert_eq!((tries, outbox.error().is_some()), (vec![0, 60, 180, 420, 900], true));
+        outbox.ended("line", Some(message(Event::Over, 8)));
+        assert_eq!((sent(&mut outbox, 10_000), outbox.error()), (vec![7, 8], None));
+    }
+
+    #[test]
+    fn message_that_was_held_back_is_sent_if_it_still_holds() {
+        for is_muted in [true, false] {
+            let mut outbox = Outbox::default();
+            outbox.begun("told", message(Event::Clock, 1));
+            assert_eq!(sent(&mut outbox, 0), [1]);
+            outbox.begun("passes", message(Event::MemberAway, 2));
+            outbox.begun("stays", message(Event::Disk, 3));
+            outbox.happened(message(Event::SlotMissed, 4));
+            outbox.send(10, is_muted, |_| if is_muted { Ok(()) } else { Err(NotSent::NoContact) });
+            outbox.ended("passes", Some(message(Event::MemberBack, 5)));
+            outbox.ended("told", Some(message(Event::Over, 6)));
+            outbox.try_at_once();
+            assert_eq!(sent(&mut outbox, 100), [3, 6]);
+        }
+    }
+
+    #[test]
+    fn nobody_can_fill_the_mailbox_of_an_owner_and_the_last_state_arrives() {
+        let (mut outbox, mut count) = (Outbox::default(), 0);
+        for at in 0..100 {
+            outbox.begun("ben", message(Event::MemberAway, at));
+            count += sent(&mut outbox, at).len();
+            outbox.ended("ben", Some(message(Event::MemberBack, at)));
+            count += sent(&mut outbox, at).len();
+        }
+        assert_eq!(count, 2 * DAILY_MAX as usize);
+        outbox.begun("ben", message(Event::MemberAway, 100));
+        assert_eq!((sent(&mut outbox, 100), sent(&mut outbox, DAY)), (vec![], vec![100]));
+    }
+}

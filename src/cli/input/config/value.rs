@@ -1,0 +1,202 @@
+//! What the texts of the configuration mean. Capital letters, spaces and the usual other spellings are taken.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use hypernode_core::types::contact::Contact;
+use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::host_port::{HostPort, PEERS_MAX, PORT};
+use log::LevelFilter;
+
+use crate::cli::text::number::{size, whole};
+use crate::shell::disk::store::MAP_MAX_BYTES;
+use crate::shell::memory::MemoryClass;
+
+/// What the machine decides.
+pub const AUTO: &str = "auto";
+const MIB: u64 = 1 << 20;
+/// No machine with less runs a node.
+const MEMORY_MIN: u64 = 256 * MIB;
+
+/// Where a node listens. A port alone means all addresses, and an address alone the usual port.
+pub fn endpoint(text: &str) -> Result<Endpoint, String> {
+    let named =
+        text.to_ascii_lowercase().replacen("localhost", &Ipv4Addr::LOCALHOST.to_string(), 1);
+    let port = named.trim_start_matches(['*', ':']);
+    let alone =
+        named.trim_matches(['[', ']']).parse::<IpAddr>().ok().map(|ip| Endpoint { ip, port: PORT });
+    let endpoint =
+        alone.or_else(|| named.parse().ok()).or_else(|| format!("[::]:{port}").parse().ok());
+    match endpoint {
+        Some(Endpoint { port: 0, .. }) => Err("0 is no port".to_owned()),
+        Some(endpoint) => Ok(endpoint),
+        None => {
+            Err(format!("{text:?} is neither a port nor IP:PORT, such as {PORT} or 0.0.0.0:{PORT}"))
+        }
+    }
+}
+
+/// Where this node can be reached; with an empty text it finds that out itself.
+pub fn public(text: &str) -> Result<Option<HostPort>, String> {
+    (!text.is_empty()).then(|| HostPort::typed(text)).transpose()
+}
+
+/// Whether something is switched on.
+pub fn is_on(text: &str) -> Result<bool, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "on" | "true" | "yes" | "1" => Ok(true),
+        "off" | "false" | "no" | "0" => Ok(false),
+        _ => Err(format!("{text:?}: write on or off")),
+    }
+}
+
+/// An empty text is no host.
+pub fn peers(text: &str) -> Result<Vec<HostPort>, String> {
+    let list = HostPort::typed_list(text)?;
+    if list.len() > PEERS_MAX {
+        return Err(format!("{} peers are given, and {PEERS_MAX} are possible", list.len()));
+    }
+    Ok(list)
+}
+
+/// Whether the owner pays for the traffic on the line.
+pub fn is_metered(text: &str) -> Result<bool, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "metered" => Ok(true),
+        "unmetered" => Ok(false),
+        _ => Err(format!("{text:?}: write metered or unmetered")),
+    }
+}
+
+/// Where the owner is told; an empty text is nowhere.
+pub fn contact(text: &str) -> Result<Option<Contact>, String> {
+    (!text.is_empty()).then(|| typed_contact(text)).transpose()
+}
+
+/// A mail address, or the address of a page, also without `mailto:` or `https://`.
+pub fn typed_contact(text: &str) -> Result<Contact, String> {
+    // As mail programs show it: Anna <anna@example.org>.
+    let inner = text.trim().strip_suffix('>').and_then(|it| it.rsplit_once('<'));
+    let bare = inner.map_or(text.trim(), |(_, address)| address);
+    let (scheme, rest) = bare.split_once(':').unwrap_or_default();
+    let whole = match scheme.to_ascii_lowercase().as_str() {
+        "mailto" => format!("mailto:{}", rest.trim_start_matches([' ', '/'])),
+        scheme @ ("https" | "http") => format!("{scheme}:{rest}"),
+        _ if bare.contains('@') && !bare.contains('/') => format!("mailto:{bare}"),
+        _ if bare.contains('/') && !bare.contains("://") => format!("https://{bare}"),
+        _ => bare.to_owned(),
+    };
+    Contact::parse_own(&whole).map_err(|error| format!("{text:?}: {error}"))
+}
+
+/// A memory class, that of a machine with so much memory, or that of this machine.
+pub fn memory(text: &str) -> Result<MemoryClass, String> {
+    if text.eq_ignore_ascii_case(AUTO) {
+        return Ok(MemoryClass::of_machine());
+    }
+    let joined = text.replace(' ', "");
+    let named =
+        MemoryClass::ALL.into_iter().find(|class| class.name().eq_ignore_ascii_case(&joined));
+    let sized =
+        || size(text).filter(|bytes| *bytes >= MEMORY_MIN).map(|it| MemoryClass::of(it, false));
+    named.or_else(sized).ok_or_else(|| {
+        let names = MemoryClass::ALL.map(MemoryClass::name).join(", ");
+        format!("{text:?} is not {AUTO}, nor one of {names}")
+    })
+}
+
+/// Bytes of a map, in whole MiB; nothing when the memory class decides.
+pub fn map_size(text: &str) -> Result<Option<u64>, String> {
+    if text.eq_ignore_ascii_case(AUTO) {
+        return Ok(None);
+    }
+    let bytes = size(text).filter(|bytes| *bytes >= MIB);
+    let bytes =
+        bytes.ok_or(format!("{text:?} is neither {AUTO} nor a size such as 512MiB or 1GiB"))?;
+    let what = match cfg!(target_pointer_width = "32") {
+        true => "a 32-bit process maps in one piece",
+        false => "a database may have",
+    };
+    match bytes <= MAP_MAX_BYTES {
+        true => Ok(Some(bytes.next_multiple_of(MIB))),
+        false => {
+            Err(format!("{text} is more than {}GiB, the most that {what}", MAP_MAX_BYTES >> 30))
+        }
+    }
+}
+
+/// How much is logged.
+pub fn level(text: &str) -> Result<LevelFilter, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "error" | "errors" | "err" => Ok(LevelFilter::Error),
+        "warn" | "warning" | "warnings" => Ok(LevelFilter::Warn),
+        "info" => Ok(LevelFilter::Info),
+        "debug" => Ok(LevelFilter::Debug),
+        "trace" => Ok(LevelFilter::Trace),
+        _ => Err(format!("{text:?} is not error, warn, info, debug or trace")),
+    }
+}
+
+/// The number of a process; nothing when none is set.
+pub fn lives_with(text: &str) -> Result<Option<u32>, String> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    u32::try_from(whole(text)?).map(Some).map_err(|_| format!("{text} is no process"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_spellings_mean_the_same() {
+        for (typed, clean) in [
+            ("6970", "[::]:6970"),
+            (":6970", "[::]:6970"),
+            ("localhost:1", "127.0.0.1:1"),
+            ("0.0.0.0", "0.0.0.0:6969"),
+            ("[::1]", "[::1]:6969"),
+        ] {
+            assert_eq!(endpoint(typed).unwrap().to_string(), clean);
+        }
+        assert_eq!(peers("anna.local; [::1] ::2"), peers("anna.local:6969, [::1]:6969,[::2]:6969"));
+        assert_eq!(peers(""), Ok(Vec::new()));
+        for (typed, clean) in [
+            ("anna@example.org", "mailto:anna@example.org"),
+            ("Anna B <anna@example.org>", "mailto:anna@example.org"),
+            ("MAILTO: anna@example.org", "mailto:anna@example.org"),
+            ("ntfy.sh/Anna", "https://ntfy.sh/Anna"),
+            ("Https://ntfy.example.org:8443/abc", "https://ntfy.example.org:8443/abc"),
+        ] {
+            assert_eq!(typed_contact(typed).unwrap().as_str(), clean);
+        }
+        for typed in ["512MiB", "512 mb", "0.5G"] {
+            assert_eq!(
+                (map_size(typed), memory(typed)),
+                (Ok(Some(512 << 20)), Ok(MemoryClass::Small))
+            );
+        }
+        for class in MemoryClass::ALL {
+            assert_eq!(memory(class.name()), Ok(class));
+        }
+        assert_eq!((map_size("Auto"), memory("2 GB")), (Ok(None), Ok(MemoryClass::Medium)));
+        assert_eq!((level("WARNING"), is_on("No")), (Ok(LevelFilter::Warn), Ok(false)));
+        assert_eq!((lives_with("12"), lives_with("")), (Ok(Some(12)), Ok(None)));
+    }
+
+    #[test]
+    fn what_has_no_meaning_or_two_is_refused() {
+        for bad in ["127.0.0.1:+6969", "127.0.0.1:0", "0", "70000", "example.org:1", ""] {
+            assert!(endpoint(bad).is_err(), "{bad:?}");
+        }
+        let over = map_size(&format!("{}MiB", (MAP_MAX_BYTES >> 20) + 1));
+        assert!(over.is_err_and(|why| why.contains("the most that")), "no map can be so large");
+        for bad in ["", "512", "0MiB", "1.024MiB", "1,5GiB", "-1GiB", "99999999999GiB"] {
+            assert!(map_size(bad).is_err() && memory(bad).is_err(), "{bad:?}");
+        }
+        for bad in ["anna", "example.org", "http://example.org/a", "ftp://example.org/a"] {
+            assert!(contact(bad).is_err(), "{bad:?}");
+        }
+        assert!(lives_with("4294967296").is_err());
+    }
+}

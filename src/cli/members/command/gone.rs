@@ -1,0 +1,124 @@
+//! `members gone`: goes on without voters that will never come back (`docs/operate/recovery.md`).
+//!
+//! No seal can come then, so nothing can be decided by votes. Each owner who stays tells the own node instead. The node computes a
+//! checkpoint that brings new voters, the same one on every node, and this command lists it in the network file.
+
+use std::path::Path;
+use std::time::Duration;
+
+use argh::{ArgsInfo, FromArgs};
+use hypernode_core::types::name::title;
+use smol::Timer;
+
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::{self, Api};
+use crate::cli::input::config::Layers;
+use crate::cli::input::{choice, file};
+use crate::cli::text::output::{Output, note};
+use crate::shell::http::document::{ListingDocument, RecoveryOrder};
+
+const PAUSE: Duration = Duration::from_secs(1);
+/// How many rounds the node gets for a block of its own, and how many seconds to take the new file.
+const ROUNDS_MAX: u64 = 8;
+const RELOAD_SECONDS: u32 = 120;
+
+/// Go on without members that will never come back, when no round can be sealed without them. Everybody who stays gives this command with
+/// the same names. Be sure that they are gone: if they do the same, there are two networks.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "gone")]
+pub struct Gone {
+    /// names or addresses of all who are gone
+    #[argh(positional)]
+    pub members: Vec<String>,
+}
+
+impl Gone {
+    /// Lists the checkpoint, and has the node take it.
+    pub fn run(self, api: &Api, config: Option<&Path>, json: bool, out: &mut Output) -> Outcome {
+        let gone = self.members.iter().flat_map(|word| word.split(',')).filter(|it| !it.is_empty());
+        let order = RecoveryOrder { gone: gone.map(str::to_owned).collect() };
+        if order.gone.is_empty() {
+            return Err(Failure::usage(
+                "who is gone? `hypernode status` says which voters are not heard",
+            ));
+        }
+        let Some(path) = Layers::read(config)?.network_file() else {
+            return Err(Failure::new(
+                Exit::Configuration,
+                "network",
+                "this network is built in, and has no file",
+            )
+            .action("see \"List a checkpoint\" in the manual"));
+        };
+        let text = ask(api, &order)?;
+        let listing: ListingDocument = api::parse(&text)?;
+        list(&path, &listing)?;
+        api.reload()?;
+        wait_for_seal(api, listing.index)?;
+        if json {
+            return out.line(text).map(|()| Exit::Done);
+        }
+        let voters: Vec<String> =
+            listing.electorate.iter().map(|it| title(it.name, &it.address)).collect();
+        let (index, id, gone) = (listing.index, listing.id, order.gone.join(" "));
+        out.line(format_args!(
+            "This node goes on from seal {index}, with the id {id}. The voters are {}.",
+            voters.join(", ")
+        ))?;
+        if voters.len() > 1 {
+            out.line(format_args!("Each of the others runs `sudo hypernode members gone {gone}`, and must see the same id. Then rounds are sealed again."))?;
+        }
+        out.line(
+            "After that, remove who is gone with `hypernode members drop`, and renew your proofs.",
+        )?;
+        Ok(Exit::Done)
+    }
+}
+
+/// The checkpoint as JSON. The node may need some rounds before it has the block for it.
+fn ask(api: &Api, order: &RecoveryOrder) -> Result<String, Failure> {
+    let mut answer = api.post("/v1/recovery", order);
+    for second in 0..ROUNDS_MAX * api.status()?.round_ms / 1000 {
+        match &answer {
+            Err(failure) if failure.is("not_ready") && second == 0 => {
+                note(format_args!("{}; waiting for it", failure.message()))
+            }
+            Err(failure) if failure.is("not_ready") => {}
+            Ok(_) | Err(_) => break,
+        }
+        smol::block_on(Timer::after(PAUSE));
+        answer = api.post("/v1/recovery", order);
+    }
+    answer
+}
+
+/// Adds a checkpoint to a network file, unless the file has it.
+fn list(path: &Path, listing: &ListingDocument) -> Result<(), Failure> {
+    let listed = choice::load_file(path)?.listed(listing.index).map(|it| it.checkpoint.id());
+    if listed == Some(listing.id) {
+        return Ok(());
+    }
+    let text = format!("{}\n\n{}", choice::read(path)?.trim_end(), listing.toml);
+    choice::parse(&text).map_err(|error| {
+        let message = format!("{} cannot take seal {}", path.display(), listing.index);
+        let failure = Failure::new(Exit::Configuration, "network", message).because(&error);
+        failure.action("it lists that seal or a later one already: restart the node, so that it reads the file")
+    })?;
+    file::rewrite(path, &text)
+}
+
+fn wait_for_seal(api: &Api, index: u64) -> Result<(), Failure> {
+    for _ in 0..RELOAD_SECONDS {
+        if api.status().is_ok_and(|status| status.seal.adopted >= index) {
+            return Ok(());
+        }
+        smol::block_on(Timer::after(PAUSE));
+    }
+    Err(Failure::new(
+        Exit::Later,
+        "not_ready",
+        "the network file lists the new seal, but the node has not taken it",
+    )
+    .action("its log says why; restart it"))
+}

@@ -1,0 +1,129 @@
+//! The tables of `members`: who belongs to the network, who wants to, and what is being decided.
+
+use std::path::Path;
+
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::name::title;
+
+use super::work;
+use crate::cli::failure::Failure;
+use crate::cli::input::api::{self, Api};
+use crate::cli::text::duration::words;
+use crate::cli::text::output::{Output, shell_word};
+use crate::cli::text::table::Table;
+use crate::shell::host::clock::SystemClock;
+use crate::shell::http::document::{
+    DecisionDocument, FiguresDocument, MemberDocument, MemberState, MembersDocument,
+    RequestDocument,
+};
+
+/// The members and what they are deciding.
+pub fn text(api: &Api, config: Option<&Path>, json: bool, out: &Output) -> Result<String, Failure> {
+    let text = api.text("/v1/members")?;
+    if json {
+        return Ok(text);
+    }
+    let mut answer: MembersDocument = api::parse(&text)?;
+    answer.members.sort_by_key(|member| member.name);
+    let mut text = members(&answer.members, work::of_month(api).as_ref(), out);
+    for MemberDocument { name, address, .. } in &answer.leaving {
+        let who = title(*name, address);
+        text += &format!(
+            "\n\n{who} is no member any more, but its vote is still needed for seals: its node must keep running."
+        );
+    }
+    if !answer.requests.is_empty() {
+        text += &format!("\n\n{}", requests(&answer.requests, out));
+        text += &ways_to_admit(&answer, config);
+    }
+    if !answer.decisions.is_empty() {
+        text += &format!("\n\n{}", decisions(&answer.decisions, out));
+    }
+    Ok(text)
+}
+
+/// A command for each request that this node has not voted for.
+fn ways_to_admit(answer: &MembersDocument, config: Option<&Path>) -> String {
+    let config = config.map(|path| format!(" --config {}", shell_word(path))).unwrap_or_default();
+    let way = |RequestDocument { name, public_key, .. }: &RequestDocument| {
+        let admit = format!("hypernode members{config} admit {name}");
+        let is_taken = answer.members.iter().any(|member| member.name == Some(*name));
+        let alike = answer.requests.iter().filter(|other| other.name == *name).count();
+        match (is_taken, alike) {
+            (true, _) => format!(
+                "\nIf the member {name} has lost the key, and has told you this one himself: {admit} {public_key}"
+            ),
+            (false, 1) => format!("\nTo admit {name}: {admit}"),
+            (false, _) => format!("\nTo admit this {name}: {admit} {public_key}"),
+        }
+    };
+    answer.requests.iter().filter(|request| !request.voted).map(way).collect()
+}
+
+fn members(list: &[MemberDocument], work: Option<&FiguresDocument>, out: &Output) -> String {
+    let heads = [
+        "name", "address", ">weight", "votes", ">present", ">blocks", ">tests", ">ping", "state",
+        "version",
+    ];
+    let mut table = Table::new(&heads);
+    for MemberDocument { name, address, weight, votes, state, since, version, .. } in list {
+        let [present, blocks, tests, ping] = work::columns(work, address);
+        table.row(vec![
+            name.map_or_else(|| "-".to_owned(), |name| name.to_string()),
+            out.address(address),
+            weight.to_string(),
+            if *votes { "yes" } else { "no" }.to_owned(),
+            present,
+            blocks,
+            tests,
+            ping,
+            match (state, since) {
+                (MemberState::New, _) => "new".to_owned(),
+                (MemberState::Up, _) => "up".to_owned(),
+                (MemberState::Away, None) => "away".to_owned(),
+                (MemberState::Away, Some(since)) => format!("away for {}", time_since(*since)),
+                (MemberState::Void, _) => "void".to_owned(),
+            },
+            version.clone().unwrap_or_else(|| "-".to_owned()),
+        ]);
+    }
+    table.text_within(out.columns())
+}
+
+/// Who wants to join.
+fn requests(list: &[RequestDocument], out: &Output) -> String {
+    let mut table = Table::new(&["wants to join", "invited by", "public key"]);
+    for RequestDocument { name, public_key, invited_by, .. } in list {
+        table.row(vec![name.to_string(), invited_by.clone(), public_key.to_string()]);
+    }
+    table.text_within(out.columns())
+}
+
+/// How much time has passed since a moment in Unix seconds.
+fn time_since(seconds: u64) -> String {
+    let now = SystemClock::start().now().wall;
+    words(now.since(Timestamp::from_secs(seconds)))
+}
+
+/// What is open, and who is for it.
+pub fn decisions(list: &[DecisionDocument], out: &Output) -> String {
+    let mut table = Table::new(&[
+        "decision", "about", "name", ">weight", ">value", "replaces", ">percent", ">needed",
+        "for it",
+    ]);
+    for decision in list {
+        table.row(vec![
+            decision.kind.clone(),
+            decision.subject.clone(),
+            decision.name.map_or_else(String::new, |name| name.to_string()),
+            decision.weight.map_or_else(String::new, |weight| weight.to_string()),
+            decision.value.map_or_else(String::new, |value| value.to_string()),
+            decision.replaces.clone().unwrap_or_default(),
+            decision.percent.to_string(),
+            decision.needed.to_string(),
+            decision.yes.join(", "),
+        ]);
+    }
+    let warnings = list.iter().filter_map(|decision| decision.warning.as_ref());
+    warnings.fold(table.text_within(out.columns()), |text, it| format!("{text}\nWarning: {it}."))
+}

@@ -1,0 +1,199 @@
+//! Casts the votes of this node, and says what will come of them.
+
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::name::{Name, is_called, title};
+
+use super::list;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::{self, Api};
+use crate::cli::input::host_name::typed;
+use crate::cli::text::output::{Output, note};
+use crate::shell::http::document::{
+    EndedInvitations, InvitationChange, MembersDocument, RequestDocument, VoteOrder, WantedDecision,
+};
+
+/// The node that votes, and how its answer is printed.
+pub struct Ballot<'a> {
+    pub api: &'a Api,
+    pub json: bool,
+}
+
+impl Ballot<'_> {
+    /// Votes for new members.
+    pub fn admit(&self, who: &[String], weight: u8, is_for: bool, out: &mut Output) -> Outcome {
+        if !(1..=3).contains(&weight) {
+            return Err(Failure::usage("--weight: expected 1, 2 or 3"));
+        }
+        let admit = |(name, public_key)| WantedDecision::Admit { name, public_key, weight };
+        self.cast(applicants(who, &self.members()?)?.into_iter().map(admit).collect(), is_for, out)
+    }
+
+    /// Votes for dropping this node.
+    pub fn leave(&self, is_for: bool, out: &mut Output) -> Outcome {
+        let status = self.api.status()?;
+        if status.ledger.is_some() {
+            return Err(Failure::new(
+                Exit::Failed,
+                "ballot",
+                "on this network the PoW ledger says who is registered",
+            )
+            .action("unregister there: see \"Register on a PoW ledger\" in the manual"));
+        }
+        let own = title(status.name, &status.address);
+        self.cast(vec![WantedDecision::Drop { member: status.address }], is_for, out)?;
+        if is_for && !self.json {
+            out.line(format_args!("\nAsk the others to run: hypernode members drop {own}"))?;
+            out.line(
+                "Keep this node running until `hypernode status` says that it may be switched off.",
+            )?;
+        }
+        Ok(Exit::Done)
+    }
+
+    /// Ends a request to join, as far as this node can.
+    pub fn decline(&self, who: &str, out: &mut Output) -> Outcome {
+        let mut requests = self.members()?.requests;
+        requests.retain(|it| {
+            is_called(Some(it.name), &it.public_key.to_string(), &who.to_ascii_lowercase())
+        });
+        let [RequestDocument { name, public_key, invited_by, .. }] = &requests[..] else {
+            let (code, message) = match requests.len() {
+                0 => ("no_request", format!("nobody called {who} has asked to join")),
+                count => ("ambiguous", format!("{count} want to join as {who}")),
+            };
+            return Err(Failure::new(Exit::Failed, code, message)
+                .action("give a name or a public key that `hypernode members` shows"));
+        };
+        let text = self
+            .api
+            .post("/v1/invitations", &InvitationChange::Decline { public_key: *public_key })?;
+        let EndedInvitations { revoked, .. } = api::parse(&text)?;
+        out.line(match (self.json, revoked) {
+            (true, _) => text,
+            (false, 0) => format!("This node no longer shows the request of {name}. The others still see it, unless {invited_by} declines it, too."),
+            (false, _) => format!("The request of {name} is over for all members, and its invitation is revoked."),
+        })?;
+        Ok(Exit::Done)
+    }
+
+    /// Votes for decisions, or takes the votes back.
+    pub fn cast(&self, decisions: Vec<WantedDecision>, is_for: bool, out: &mut Output) -> Outcome {
+        let (before, mut text, mut keys) = (self.members()?, String::new(), Vec::new());
+        for decision in decisions {
+            if let Some(warning) = warning(&decision, &before).filter(|_| is_for && !self.json) {
+                note(format_args!(
+                    "warning: {warning}; the same command with --no takes the vote back"
+                ));
+            }
+            if let WantedDecision::Admit { public_key, .. } = decision {
+                keys.push(public_key);
+            }
+            text = self.api.post("/v1/votes", &VoteOrder { decision, is_for })?;
+        }
+        if self.json {
+            return out.line(text).map(|()| Exit::Done);
+        }
+        let answer: MembersDocument = api::parse(&text)?;
+        for request in answer.requests.iter().filter(|request| keys.contains(&request.public_key)) {
+            let RequestDocument { name, public_key, invited_by, .. } = request;
+            out.line(format_args!(
+                "{name} was invited by {invited_by}, and has the key {public_key}"
+            ))?;
+        }
+        out.line(self.outcome(&answer, is_for))?;
+        if !answer.decisions.is_empty() {
+            out.line(format_args!("\n{}", list::decisions(&answer.decisions, out)))?;
+        }
+        Ok(Exit::Done)
+    }
+
+    fn outcome(&self, answer: &MembersDocument, is_for: bool) -> String {
+        let has_vote = answer.members.iter().any(|it| it.address == answer.own && it.votes);
+        match (is_for, has_vote, self.api.why_no_seal()) {
+            (false, _, _) => "Your node does not vote for it any more. If a block of this round has the vote already, it still counts at the end of \
+                              the round."
+                .to_owned(),
+            (true, _, Some(why)) => format!("Your node is for it. But only a seal decides, and none can come at present: {why}."),
+            (true, false, None) => "Your node is for it, but has no vote yet: it gets one when four members or more run.".to_owned(),
+            (true, true, None) => "Your node votes for it. The next seals count the vote, and show those of the others.".to_owned(),
+        }
+    }
+
+    fn members(&self) -> Result<MembersDocument, Failure> {
+        self.api.value("/v1/members")
+    }
+}
+
+/// What a member should know about seals before it votes for a decision.
+fn warning(decision: &WantedDecision, known: &MembersDocument) -> Option<String> {
+    let (who, is_dropped) = match decision {
+        WantedDecision::Drop { member } => (member.as_str(), true),
+        WantedDecision::Void { member } => (member.as_str(), false),
+        WantedDecision::Admit { name, public_key, .. } => {
+            let is_same = known
+                .members
+                .iter()
+                .any(|it| it.name == Some(*name) && it.public_key == Some(*public_key));
+            (!is_same).then_some((name.as_str(), true))?
+        }
+        WantedDecision::Rename { .. }
+        | WantedDecision::Parameter { .. }
+        | WantedDecision::Unvoid { .. } => return None,
+    };
+    let member = known.members.iter().find(|it| is_called(it.name, &it.address, who))?;
+    known.warning(&member.address, is_dropped)
+}
+
+/// Names with their keys: those that were given, or those of the requests to join.
+fn applicants(
+    words: &[String],
+    known: &MembersDocument,
+) -> Result<Vec<(Name, PublicKey)>, Failure> {
+    let (mut found, mut words) = (Vec::new(), words.iter().peekable());
+    while let Some(word) = words.next() {
+        let name = typed(word).map_err(|error| Failure::usage(format!("{word:?}: {error}")))?;
+        let key = match words.next_if(|next| is_like_key(next)) {
+            Some(key) => key.parse().map_err(|error| {
+                Failure::usage(format!("{key} is no public key: {error}"))
+                    .action("copy all 64 characters of what `hypernode key show` prints there")
+            })?,
+            None => key_of(name, known)?,
+        };
+        found.push((name, key));
+    }
+    if found.is_empty() {
+        return Err(Failure::usage("whom? `hypernode members` lists who wants to join"));
+    }
+    Ok(found)
+}
+
+/// Whether somebody means this as a public key, perhaps only a part of one.
+fn is_like_key(word: &str) -> bool {
+    word.len() >= 16 && word.bytes().all(|byte| byte.is_ascii_hexdigit())
+}
+
+/// The key of the one who wants to join under this name.
+fn key_of(name: Name, known: &MembersDocument) -> Result<PublicKey, Failure> {
+    let wanted: Vec<&RequestDocument> =
+        known.requests.iter().filter(|request| request.name == name).collect();
+    let failure = |code, message: String| {
+        Err(Failure::new(Exit::Failed, code, message).action(format!(
+            "ask for the public key (`hypernode key show`), and give it: hypernode members admit {name} KEY"
+        )))
+    };
+    let is_member = known.members.iter().any(|member| member.name == Some(name));
+    match wanted[..] {
+        [] => failure("no_request", format!("nobody called {name} has asked to join")),
+        // It could be somebody else who wants to take the place of the member.
+        [request] if is_member => {
+            let (key, message) = (request.public_key, format!("{name} is a member already"));
+            Err(Failure::new(Exit::Failed, "name_taken", message).action(format!(
+                "if this is somebody else, admit him under another name: hypernode members admit OTHER-NAME {key}; if {name} has \
+                 lost the key, and has told you the new one himself, give it after the name: it takes the place of the old one"
+            )))
+        }
+        [request] => Ok(request.public_key),
+        _ => failure("ambiguous", format!("{} want to join as {name}", wanted.len())),
+    }
+}

@@ -1,0 +1,131 @@
+//! Has a record written exactly once, and waits for its seal, also while the node restarts.
+
+use std::time::Duration;
+
+use hypernode_core::monitor::health;
+use smol::Timer;
+
+use crate::cli::exit::Exit;
+use crate::cli::failure::Failure;
+use crate::cli::input::api::{self, Api};
+use crate::cli::text::output::note;
+use crate::shell::host::clock::SystemClock;
+use crate::shell::http::document::{NewRecord, RecordDocument, StatusDocument};
+
+/// Between two questions to the node.
+const PAUSE: Duration = Duration::from_millis(500);
+/// How long we ask again when the node may have taken an order without answering it.
+const ANSWER_MS: u64 = 30_000;
+/// How long we wait for a node that has accepted the record and is gone. An update takes less.
+const RESTART_MS: u64 = 5 * 60_000;
+
+/// What is to be written, and the key that makes it safe to ask again.
+pub struct Order<'a> {
+    pub api: &'a Api,
+    pub new: &'a NewRecord,
+    pub key: &'a str,
+}
+
+impl Order<'_> {
+    /// Returns when the record is on the node's disk.
+    pub fn place(&self) -> Result<RecordDocument, Failure> {
+        let clock = SystemClock::start();
+        let mut answer = self.post();
+        if !answer.as_ref().is_err_and(|failure| failure.is("unreachable")) {
+            return answer;
+        }
+        while answer.as_ref().is_err_and(is_temporary) && clock.now().mono.0 < ANSWER_MS {
+            smol::block_on(Timer::after(PAUSE));
+            answer = self.post();
+        }
+        answer.map_err(|failure| match is_temporary(&failure) {
+            true => failure.action(
+                "it may have accepted the text: look at `hypernode read` before you write it again",
+            ),
+            false => failure,
+        })
+    }
+
+    /// Returns when a seal covers the record. Says so once when that cannot happen soon.
+    pub fn wait(&self, mut record: RecordDocument) -> Result<RecordDocument, Failure> {
+        let (clock, mut last_answer) = (SystemClock::start(), 0);
+        let (mut said_gone, mut said_stuck) = (false, false);
+        while !record.sealed {
+            let accepted = format!("record {} is accepted, and not sealed yet", record.number);
+            smol::block_on(Timer::after(PAUSE));
+            match self.look(record.number) {
+                Ok((found, why_no_seal)) => {
+                    (record, last_answer) = (found, clock.now().mono.0);
+                    if let Some(why) = why_no_seal.filter(|_| !record.sealed && !said_stuck) {
+                        said_stuck = true;
+                        note(format_args!(
+                            "{accepted}: {why}. Ctrl-C ends the waiting, and the node keeps the record"
+                        ));
+                    }
+                }
+                Err(failure)
+                    if is_temporary(&failure) && clock.now().mono.0 < last_answer + RESTART_MS =>
+                {
+                    if !std::mem::replace(&mut said_gone, true) {
+                        note(format_args!(
+                            "{accepted}: {}; waiting for the node",
+                            failure.message()
+                        ));
+                    }
+                }
+                Err(failure) => {
+                    let action = format!(
+                        "do not write it anew: the same text with `hypernode write --number {}` goes on waiting",
+                        record.number
+                    );
+                    let failure = failure.after(&accepted);
+                    return Err(if is_temporary(&failure) {
+                        failure.action(action)
+                    } else {
+                        failure
+                    });
+                }
+            }
+        }
+        Ok(record)
+    }
+
+    /// The record as it is now, and why no seal can come.
+    fn look(&self, number: u64) -> Result<(RecordDocument, Option<String>), Failure> {
+        let StatusDocument { verdict, .. } = self.api.value("/v1/status")?;
+        let record = match self.api.value::<RecordDocument>(&format!("/v1/records/{number}")) {
+            Ok(record) if record.check(self.new).is_ok() => record,
+            Err(failure) if !failure.is("not_found") => return Err(failure),
+            // The node has a new database, or has given the record another number.
+            Ok(_) | Err(_) => self.post()?,
+        };
+        let dropped = verdict.reasons.iter().find(|reason| reason.code == "dropped");
+        if let Some(reason) = dropped.filter(|_| record.height.is_none()) {
+            return Err(Failure::new(Exit::Failed, "not_a_member", reason.text.as_str()));
+        }
+        Ok((record, health::why_no_seal(&verdict).map(str::to_owned)))
+    }
+
+    fn post(&self) -> Result<RecordDocument, Failure> {
+        let answer = self.api.post_once("/v1/records", Some(self.key), self.new)?;
+        let record: RecordDocument = api::parse(&answer)?;
+        record.check(self.new).map(|()| record)
+    }
+}
+
+/// Whether the same question may get an answer in a moment.
+fn is_temporary(failure: &Failure) -> bool {
+    matches!(failure.exit(), Exit::Unreachable | Exit::Storage) || failure.is("not_ready")
+}
+
+impl RecordDocument {
+    /// Fails if this is not what was to be written. That is so when somebody asks for a number that is taken.
+    pub fn check(&self, wanted: &NewRecord) -> Result<(), Failure> {
+        if (&self.topic, &self.content) == (&wanted.topic, &wanted.content) {
+            return Ok(());
+        }
+        let message = format!("record {} of this node has another text", self.number);
+        let action = "without --number a new one is written";
+        Err(Failure::new(Exit::Failed, "number_taken", message).action(action))
+    }
+}

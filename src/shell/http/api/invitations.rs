@@ -1,0 +1,98 @@
+//! The part of the API that makes invitations, revokes them, and declines requests to join.
+
+use hypernode_core::contract::event::{Answer, InvitationOrder, Request};
+use hypernode_core::node::Node;
+use hypernode_core::rules::refusal::Refusal;
+use hypernode_core::types::invitation::OpenInvitation;
+use hypernode_core::types::key::PublicKey;
+
+use super::answer::{Answered, ask, failed, no_storage, ok, parse, unreadable};
+use super::{ApiContext, ApiError};
+use crate::shell::http::document::{EndedInvitations, InvitationChange, InvitationDocument};
+
+/// An invitation for the owner of a one-time key. The node does not remember it.
+pub fn read(context: &ApiContext, key: &str) -> Answered {
+    let bad = |_| ApiError::bad("bad_key", "a public key is 32 bytes in hex");
+    ok("hypernode.invitation/1", sign(context, &key.parse().map_err(bad)?)?)
+}
+
+/// Does what the body says.
+pub async fn change(context: &ApiContext, body: &[u8]) -> Answered {
+    let change = parse(body, "bad_invitation")?;
+    if let InvitationChange::Make { key } = change {
+        let document = sign(context, &key)?;
+        let until_hour = document.voucher().map_or(0, |voucher| voucher.until_hour);
+        order(context, InvitationOrder::Remember(OpenInvitation { key, until_hour })).await?;
+        return ok("hypernode.invitation/1", document);
+    }
+    let (wanted, ended) = ending(context, &change)?;
+    order(context, wanted).await?;
+    ok("hypernode.revoked/1", ended)
+}
+
+fn sign(context: &ApiContext, key: &PublicKey) -> Result<InvitationDocument, ApiError> {
+    let engine = context.engine.borrow();
+    let (node, id) = (engine.node().map_err(failed)?, engine.network().id());
+    InvitationDocument::new(node, id, key, context.clock.now()).ok_or_else(ApiError::cannot_invite)
+}
+
+/// What the core has to do to end invitations or a request, and what comes of it.
+fn ending(
+    context: &ApiContext,
+    change: &InvitationChange,
+) -> Result<(InvitationOrder, EndedInvitations), ApiError> {
+    let (engine, now) = (context.engine.borrow(), context.clock.now());
+    let node = engine.node().map_err(failed)?;
+    let invitations = match *change {
+        InvitationChange::Make { .. } | InvitationChange::RevokeAll => {
+            engine.read(|db| node.open_invitations(db, now)).map_err(unreadable)?
+        }
+        InvitationChange::Revoke { key, until_hour } => {
+            let is_member =
+                |key| node.sealed_state().registered(&engine.network().address_of(&key));
+            if node.applicant_of(&key).and_then(is_member).is_some() {
+                let message = "who has used this invitation is a member already";
+                return Err(ApiError::unprocessable(
+                    "used",
+                    message,
+                    "see `hypernode members drop --help`",
+                ));
+            }
+            vec![OpenInvitation { key, until_hour }]
+        }
+        InvitationChange::Decline { public_key } => {
+            let found = node.join_requests().find(|it| it.request.applicant == public_key);
+            let invited =
+                found.ok_or_else(|| ApiError::not_found("nobody with this key wants to join"))?;
+            let (key, until_hour) =
+                (invited.request.invitation, invited.request.voucher.until_hour);
+            if invited.inviter != node.public_key() {
+                let ended = EndedInvitations { revoked: 0, requests: vec![invited.request.name] };
+                return Ok((InvitationOrder::Decline(key), ended));
+            }
+            vec![OpenInvitation { key, until_hour }]
+        }
+    };
+    let ended = ended(node, &invitations);
+    Ok((InvitationOrder::Revoke(invitations), ended))
+}
+
+fn ended(node: &Node, invitations: &[OpenInvitation]) -> EndedInvitations {
+    let requests = node.join_requests().map(|invited| &invited.request);
+    let requests =
+        requests.filter(|request| invitations.iter().any(|it| it.key == request.invitation));
+    EndedInvitations { revoked: invitations.len(), requests: requests.map(|it| it.name).collect() }
+}
+
+async fn order(context: &ApiContext, order: InvitationOrder) -> Result<(), ApiError> {
+    match ask(context, Request::Invitation(Box::new(order))).await? {
+        Answer::Voted(Ok(())) => Ok(()),
+        Answer::Voted(Err(Refusal::PoolFull)) => Err(ApiError::unprocessable(
+            "not_revoked",
+            "not all could be revoked: a member can revoke 64 invitations of its own in two weeks, and none that has expired",
+            "an invitation admits nobody: decline the requests that you do not want",
+        )),
+        Answer::Voted(Err(_)) => Err(ApiError::cannot_invite()),
+        Answer::Submitted(_) | Answer::Written(_) | Answer::Watched(_) => Err(no_storage()),
+    }
+}

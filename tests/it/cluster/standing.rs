@@ -1,0 +1,122 @@
+//! Members learn where they stand: when they are dropped, still needed, declined, or the last ones left.
+
+use super::village::Village;
+use super::*;
+
+fn said(output: &Output) -> String {
+    text(output) + &String::from_utf8_lossy(&output.stderr)
+}
+
+#[test]
+fn dropped_voter_is_told_when_it_is_still_needed_and_when_it_may_go() {
+    let mut net = Village::running(&["anna", "ben", "cleo", "dora"]);
+    text(&net.on("cleo", &["write", "--wait", "I owe you"]));
+    let first = said(&net.on("anna", &["members", "drop", "Cleo"]));
+    assert!(first.contains("warning: without cleo no voter is left to spare"), "{first}");
+    net.kill("dora");
+    wait_for("dora's absence", || {
+        text(&net.on("ben", &["members"])).contains("away").then_some(())
+    });
+    let second = said(&net.on("ben", &["members", "drop", "cleo"]));
+    assert!(second.contains("warning: cleo is still needed"), "{second}");
+    text(&net.on("cleo", &["members", "leave"]));
+
+    assert_eq!(net.wait_for_reason("cleo", "still_needed")["health"], "degraded");
+    net.wait_for_reason("anna", "voters_leaving");
+    assert!(
+        text(&net.on("anna", &["members"])).contains("cleo is no member any more, but its vote")
+    );
+    net.start("dora");
+    assert_eq!(net.wait_for_reason("cleo", "dropped")["health"], "degraded");
+    net.wait_for_words("cleo.log", "the members have dropped this node");
+    net.kill("cleo");
+    net.start("cleo");
+    net.wait_for_reason("cleo", "dropped");
+    assert!(text(&net.on("cleo", &["read"])).contains("  cleo 1  -  I owe you"));
+}
+
+#[test]
+fn survivors_go_on_with_one_command_each() {
+    let mut net = Village::running(&["anna", "ben", "cleo", "dora"]);
+    let gone = |net: &Village, name: &str, who: &[&str]| {
+        net.ask(name, &[&["members", "gone"], who].concat())
+    };
+    assert_eq!(gone(&net, "anna", &["cleo", "dora"])["error"]["code"], "not_gone");
+    net.kill("cleo");
+    net.kill("dora");
+    net.wait_for_reason("anna", "votes_missing");
+    assert!(
+        text(&net.on("anna", &["members", "drop", "dora"])).contains("none can come at present")
+    );
+    assert!(
+        text(&net.on("ben", &["write", "kept"])).contains("waits until rounds are sealed again")
+    );
+    assert_eq!(gone(&net, "anna", &["dora"])["error"]["code"], "not_needed");
+
+    let first = gone(&net, "anna", &["cleo", "dora"]);
+    // The second owner comes some rounds later.
+    let round = || net.ask("ben", &["status"])["round"].as_u64().unwrap();
+    let later = round() + 2;
+    wait_for("two rounds", || (round() >= later).then_some(()));
+    let second = gone(&net, "ben", &["Dora", "cleo"]);
+    assert!(first["id"].is_string() && first["id"] == second["id"], "{first} {second}");
+    text(&net.on("ben", &["write", "--wait", "--number", "1", "kept"]));
+
+    // Right after a seal the last one has no block to go on from, and no peer to forge one with.
+    net.kill("ben");
+    wait_for("its absence", || gone(&net, "anna", &["ben", "cleo", "dora"]).get("id").cloned());
+    wait_for("a seal", || {
+        net.on("anna", &["write", "--wait", "alone"]).status.success().then_some(())
+    });
+}
+
+#[test]
+fn revoked_invitations_and_declined_requests_are_over() {
+    let net = Village::running(&["anna", "ben"]);
+    let invite = || {
+        let config = net.ask("anna", &["config", "show"]);
+        let listen = config["settings"].as_array().unwrap().iter().find(|it| it["key"] == "listen");
+        let address = listen.unwrap()["value"].as_str().unwrap().to_owned();
+        net.ask("anna", &["invite", "--address", &address])["invitation"]
+            .as_str()
+            .unwrap()
+            .to_owned()
+    };
+    let join = |name: &str, line: &str| {
+        let words =
+            ["join", line, "--json", "--no-start", "--name", name, "--contact", "a@example.org"];
+        json(&hypernode(&[&words[..], &["--dir", &net.path(name)]].concat()))
+    };
+    let wait_for_requests = |name: &str, count: usize| {
+        let requests = || net.ask(name, &["members"])["requests"].as_array().unwrap().len();
+        wait_for("the requests", || (requests() == count).then_some(()));
+    };
+    let [first, second, third, fourth] = [(); 4].map(|()| invite());
+    assert_eq!(
+        (&join("eve", &first)["name"], &join("fay", &second)["name"]),
+        (&"eve".into(), &"fay".into())
+    );
+    let config = fs::read_to_string(net.path("eve/hypernode.toml")).unwrap();
+    assert!(config.contains("contact = \"mailto:a@example.org\""), "{config}");
+    wait_for_requests("ben", 2);
+
+    assert_eq!(
+        net.ask("ben", &["members", "decline", "fay"])["revoked"],
+        0,
+        "anna has invited her"
+    );
+    wait_for_requests("ben", 1);
+    wait_for_requests("anna", 2);
+    assert_eq!(net.ask("anna", &["members", "decline", "Eve"])["revoked"], 1);
+    wait_for_requests("ben", 0);
+
+    assert_eq!(net.ask("ben", &["invite", "--revoke", &third])["error"]["code"], "not_ours");
+    assert_eq!(net.ask("anna", &["invite", "--revoke", &third])["revoked"], 1);
+    let rest = net.ask("anna", &["invite", "--revoke"]);
+    assert_eq!((&rest["revoked"], &rest["requests"][0]), (&2.into(), &"fay".into()));
+    for (name, line) in [("eve", &first), ("gus", &third), ("hal", &fourth)] {
+        // Ben may not have heard of it yet, and then takes the request for a moment.
+        wait_for("a refusal", || (join(name, line)["error"]["code"] == "used").then_some(()));
+    }
+    assert_eq!(join("ida", &invite())["name"], "ida");
+}

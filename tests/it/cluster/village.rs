@@ -1,0 +1,127 @@
+//! A network of founders whose nodes a test stops and starts as it likes.
+
+#![allow(clippy::unwrap_used, reason = "a test that cannot go on says so")]
+
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU16, Ordering};
+
+use super::*;
+
+/// So that the villages of one process listen on different ports.
+static PORT: AtomicU16 = AtomicU16::new(7_100);
+
+pub struct Village {
+    pub folder: tempfile::TempDir,
+    processes: BTreeMap<String, Child>,
+}
+
+impl Village {
+    /// Makes the files of these founders, each with a network file of its own. Rounds take three seconds.
+    pub fn of(names: &[&str]) -> Village {
+        let village = Village { folder: tempfile::tempdir().unwrap(), processes: BTreeMap::new() };
+        let now = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs();
+        let mut network = format!(
+            "name = \"lab\"\norigin = {now}\nslot_seconds = 1\nslots = 2\nseal_slots = 1\nsource = \"members\"\n[constants]\nclock = \"local\"\n"
+        );
+        for name in names {
+            fs::create_dir(village.path(name)).unwrap();
+            let key = village.path(&format!("{name}/key.pem"));
+            let key = &json(&hypernode(&["key", "new", "--json", &key]))["public_key"];
+            let endpoint = Village::free_endpoint();
+            network += &format!(
+                "[[founders]]\nname = \"{name}\"\npublic_key = {key}\nendpoint = \"{endpoint}\"\n"
+            );
+        }
+        for name in names {
+            let file = village.path(&format!("{name}/network.toml"));
+            fs::write(&file, &network).unwrap();
+            text(&hypernode(&["init", "--network", &file, "--dir", &village.path(name)]));
+        }
+        village
+    }
+
+    /// The same, running and healthy.
+    pub fn running(names: &[&str]) -> Village {
+        let mut village = Village::of(names);
+        names.iter().for_each(|name| village.start(name));
+        names.iter().for_each(|name| village.wait_until_healthy(name));
+        village
+    }
+
+    /// An address of this process, so that other runs of the tests do not take it.
+    pub fn free_endpoint() -> String {
+        let [_, high, middle, low] = std::process::id().to_be_bytes();
+        format!("127.{}.{middle}.{low}:{}", 50 + high % 50, PORT.fetch_add(1, Ordering::Relaxed))
+    }
+
+    pub fn path(&self, name: &str) -> String {
+        self.folder.path().join(name).display().to_string()
+    }
+
+    /// Adds a line to the configuration of a node.
+    pub fn configure(&self, name: &str, line: &str) {
+        let file = self.path(&format!("{name}/hypernode.toml"));
+        fs::write(&file, fs::read_to_string(&file).unwrap() + line + "\n").unwrap();
+    }
+
+    pub fn command(&self, name: &str, words: &[&str]) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_hypernode"));
+        command.args(["--config", &self.path(name)]).args(words).current_dir(self.folder.path());
+        command.env("HYPERNODE_PORT_MAPPING", "off").env("HYPERNODE_LOCAL_DISCOVERY", "off");
+        command.stdin(Stdio::null());
+        command
+    }
+
+    pub fn on(&self, name: &str, words: &[&str]) -> Output {
+        self.command(name, words).output().unwrap()
+    }
+
+    pub fn ask(&self, name: &str, words: &[&str]) -> Value {
+        json(&self.on(name, &[&["--json"], words].concat()))
+    }
+
+    /// Runs a command until the village ends. What it says goes into the file `LABEL.log`.
+    pub fn spawn(&mut self, label: &str, name: &str, words: &[&str]) {
+        let log = fs::File::create(self.path(&format!("{label}.log"))).unwrap();
+        let process =
+            self.command(name, words).stdout(log.try_clone().unwrap()).stderr(log).spawn();
+        assert!(self.processes.insert(label.to_owned(), process.unwrap()).is_none());
+    }
+
+    pub fn start(&mut self, name: &str) {
+        self.spawn(name, name, &["run"]);
+    }
+
+    pub fn kill(&mut self, label: &str) {
+        let mut process = self.processes.remove(label).unwrap();
+        process.kill().unwrap();
+        process.wait().unwrap();
+    }
+
+    /// Waits until a file holds these words, and returns its text.
+    pub fn wait_for_words(&self, file: &str, words: &str) -> String {
+        let read = || fs::read_to_string(self.path(file)).ok();
+        wait_for(&format!("{words:?} in {file}"), || read().filter(|text| text.contains(words)))
+    }
+
+    pub fn wait_until_healthy(&self, name: &str) {
+        wait_for("health", || (self.ask(name, &["status"])["health"] == "healthy").then_some(()));
+    }
+
+    /// Waits until a node gives this reason for its health, and returns that.
+    pub fn wait_for_reason(&self, name: &str, code: &str) -> Value {
+        wait_for(code, || {
+            let status = self.ask(name, &["status"]);
+            status["reasons"].as_array()?.iter().find(|it| it["code"] == code).cloned()
+        })
+    }
+}
+
+impl Drop for Village {
+    fn drop(&mut self) {
+        for process in self.processes.values_mut() {
+            let _ = process.kill();
+            let _ = process.wait();
+        }
+    }
+}
