@@ -17,6 +17,9 @@ number=0 result=0 return=$(printf '\r') mark=$(printf '\357\273\277')
 # The last line may lack its end.
 while IFS= read -r line || [ -n "$line" ]; do
     number=$((number + 1))
+    case $line in "$(printf '\377\376')"* | "$(printf '\376\377')"*)
+        echo "this is UTF-16: pass it through iconv -f utf-16 -t utf-8" >&2 && exit 1 ;;
+    esac
     # Windows puts these around lines.
     line=${line%"$return"} && line=${line#"$mark"}
     [ -n "$line" ] || continue

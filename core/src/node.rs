@@ -343,6 +343,8 @@ impl Node {
             Message::Seals { request, seals } => self.sealed(ctx, from, *request, seals, bytes),
             Message::Addresses(message) => self.receive_addresses(ctx, from, message),
             Message::Join(request) => self.join(ctx, from, request),
+            // Only the command `join` asks for these.
+            Message::Recoveries(_) => {}
             Message::Revoked(list) => self.receive_revocations(ctx, from, list),
             Message::Sending(sending) => self.receive_sending(from, *sending),
             Message::Watch(message) => self.receive_watch(ctx, from, message),

@@ -93,6 +93,7 @@ impl Traffic {
             | Message::Joined { .. }
             | Message::Sending(_)
             | Message::Revoked(_)
+            | Message::Recoveries(_)
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => 0,

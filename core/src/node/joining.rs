@@ -14,8 +14,10 @@ use crate::types::invitation::{
     INVITATION_MS, JoinRequest, JoinVerdict, OpenInvitation, Revocation, Voucher,
 };
 use crate::types::key::PublicKey;
+use crate::types::message::RECOVERIES_BYTES_MAX;
 use crate::types::message::{Message, REVOCATIONS_MAX};
 use crate::types::name::Name;
+use crate::types::network::Listed;
 use crate::types::network::Source;
 use crate::types::point::SealRef;
 
@@ -101,6 +103,11 @@ impl Node {
             | JoinVerdict::NotInvited
             | JoinVerdict::Full => Vec::new(),
         };
+        let recoveries = self.network.checkpoints.iter().filter(|listed| listed.voters.is_some());
+        let recoveries: String = recoveries.map(Listed::to_toml).collect();
+        if !definition.is_empty() && (1..=RECOVERIES_BYTES_MAX).contains(&recoveries.len()) {
+            ctx.out.send(to, Message::Recoveries(recoveries));
+        }
         ctx.out.send(to, Message::Joined { verdict, definition });
     }
 

@@ -94,6 +94,7 @@ impl Node {
             | Message::Joined { .. }
             | Message::Sending(_)
             | Message::Revoked(_)
+            | Message::Recoveries(_)
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => {}

@@ -175,7 +175,13 @@ pub enum Message {
     Sending(Sending),
     /// Invitations that those who made them have taken back.
     Revoked(Vec<Revocation>),
+    /// Goes before `Joined`: the listed checkpoints that have brought new voters, as a network file has them. They have no
+    /// certificate, so a newcomer cannot get past them otherwise.
+    Recoveries(String),
 }
+
+/// The longest text of [`Message::Recoveries`]: about 500 voters in all. It must fit into a frame that older versions skip.
+pub(crate) const RECOVERIES_BYTES_MAX: usize = 63 * 1024;
 
 /// The proof of who a peer is. The signature covers the hash of the connection's Noise handshake, so nobody can use it on another
 /// connection.
@@ -342,6 +348,7 @@ impl Message {
             Message::WantAncestors { .. } => 31,
             Message::Sending(_) => 96,
             Message::Revoked(_) => 97,
+            Message::Recoveries(_) => 98,
         }
     }
 
@@ -378,6 +385,7 @@ impl Message {
             | Message::Joined { .. }
             | Message::Sending(_)
             | Message::Revoked(_)
+            | Message::Recoveries(_)
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => &[],

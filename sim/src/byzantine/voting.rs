@@ -104,6 +104,7 @@ impl BadVoter {
             | Message::Joined { .. }
             | Message::Sending(_)
             | Message::Revoked(_)
+            | Message::Recoveries(_)
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => false,

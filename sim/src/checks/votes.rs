@@ -133,6 +133,7 @@ impl Checks {
             | Message::Joined { .. }
             | Message::Sending(_)
             | Message::Revoked(_)
+            | Message::Recoveries(_)
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => {}

@@ -262,6 +262,8 @@ fn test(api: &Api, json: bool, out: &mut Output) -> Outcome {
     let begun = now();
     let order = WatchOrder { test: true, ..WatchOrder::default() };
     let mut text = api.post("/v1/watch", &order)?;
+    let (who, seconds) = (watchers.join(", "), PAUSE.as_secs() * u64::from(TEST_LOOKS));
+    note(format_args!("asked {who} for a test message; waiting up to {seconds} s"));
     for _ in 0..TEST_LOOKS {
         let answer: WatchDocument = api::parse(&text)?;
         if let Some(sent) = answer.last_test.filter(|sent| sent.at >= Timestamp::from_secs(begun)) {

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::rules::proof::Proven;
+use hypernode_core::rules::proof::{ProofError, Root};
 use hypernode_core::types::clock::{Slot, Timestamp};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::{PublicKey, Verifier};
@@ -69,7 +70,18 @@ impl Verify {
         let due = stamp::file_record(&self.file)?;
         let proven = proof.check(&network, &Verifier::default()).map_err(|error| {
             let message = format!("{} proves nothing", path.display());
-            Failure::new(Exit::Failed, "not_proven", message).because(&error)
+            let failure = Failure::new(Exit::Failed, "not_proven", message).because(&error);
+            let start = |root: &Root| root.listed.as_ref().map(|(checkpoint, _)| checkpoint.index);
+            match (error == ProofError::OtherRoot, start(&proof.root) < start(&Root::of(&network)))
+            {
+                (true, true) => failure.action(
+                    "the proof is older: a member renews it with `hypernode stamp --renew`",
+                ),
+                (true, false) => failure.action(
+                    "the network file is older: get the present one from a member whom you trust",
+                ),
+                (false, _) => failure,
+            }
         })?;
         if (&proven.record.topic, &proven.record.content) != (&due.topic, &due.content) {
             let file = self.file.display();

@@ -222,20 +222,27 @@ async fn converse(
     let key = invitation.one_time_key();
     let request = JoinRequest::sign(&key, invitation.voucher, applicant, name, &id, &verifier);
     visitor.send(&Message::Join(Box::new(request)));
+    let mut recoveries = String::new();
     let (verdict, definition) = loop {
-        if let Message::Joined { verdict, definition } = &*visitor.hear().await? {
+        let message = visitor.hear().await?;
+        if let Message::Recoveries(text) = &*message {
+            recoveries.clone_from(text);
+        }
+        if let Message::Joined { verdict, definition } = &*message {
             break (*verdict, definition.clone());
         }
     };
     let standing = check(verdict)?;
-    Ok(Told { standing, network: network_of(invitation, &definition, checkpoint)? })
+    Ok(Told { standing, network: network_of(invitation, &definition, checkpoint, &recoveries)? })
 }
 
-/// The network, if this is the definition of the one to which we were invited. The seal that we know is listed in it.
+/// The network, if this is the definition of the one to which we were invited. The seal that we know is listed in it, after
+/// the checkpoints that brought new voters. The blocks below that seal name these, so the node does not get past a false one.
 fn network_of(
     invitation: &Invitation,
     definition: &[u8],
     checkpoint: Option<Checkpoint>,
+    recoveries: &str,
 ) -> Result<Network, Failure> {
     let other = || {
         Failure::new(Exit::Failed, "other_network", "the member describes another network")
@@ -244,9 +251,22 @@ fn network_of(
     if hash("network", &[definition]) != invitation.network_id {
         return Err(other());
     }
-    let mut network =
-        Network::from_definition(definition).map_err(|error| other().because(&error))?;
-    network.checkpoints = checkpoint.map(Listed::new).into_iter().collect();
+    let bare = Network::from_definition(definition).map_err(|error| other().because(&error))?;
+    let mut network = Network::parse(&format!("{}\n{recoveries}", bare.to_toml()))
+        .map_err(|error| other().because(&error))?;
+    if network.id() != bare.id() {
+        return Err(other());
+    }
+    let last = network.checkpoints.last().map(|listed| listed.checkpoint);
+    if last != checkpoint {
+        if last.is_some_and(|last| last.index >= invitation.seal.index) {
+            let message =
+                "since this invitation was made, the network has gone on without some members";
+            return Err(Failure::new(Exit::Failed, "other_history", message)
+                .action("ask your friend for a new invitation"));
+        }
+        network.checkpoints.extend(checkpoint.map(Listed::new));
+    }
     // Read again as the node will read it, which checks the listed seal, too.
     Network::parse(&network.to_toml()).map_err(|error| other().because(&error))
 }

@@ -81,6 +81,7 @@ impl Owed {
             | Message::Joined { .. }
             | Message::Sending(_)
             | Message::Revoked(_)
+            | Message::Recoveries(_)
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => {}

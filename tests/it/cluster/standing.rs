@@ -7,6 +7,20 @@ fn said(output: &Output) -> String {
     text(output) + &String::from_utf8_lossy(&output.stderr)
 }
 
+fn invite(net: &Village) -> String {
+    let config = net.ask("anna", &["config", "show"]);
+    let listen = config["settings"].as_array().unwrap().iter().find(|it| it["key"] == "listen");
+    let address = listen.unwrap()["value"].as_str().unwrap().to_owned();
+    net.ask("anna", &["invite", "--address", &address])["invitation"].as_str().unwrap().to_owned()
+}
+
+fn join(net: &Village, name: &str, line: &str) -> Value {
+    let words =
+        ["join", line, "--json", "--no-start", "--name", name, "--contact", "a@example.org"];
+    let place = ["--dir", &net.path(name), "--listen", &Village::free_endpoint()];
+    json(&hypernode(&[&words[..], &place].concat()))
+}
+
 #[test]
 fn dropped_voter_is_told_when_it_is_still_needed_and_when_it_may_go() {
     let mut net = Village::running(&["anna", "ben", "cleo", "dora"]);
@@ -42,6 +56,7 @@ fn survivors_go_on_with_one_command_each() {
         net.ask(name, &[&["members", "gone"], who].concat())
     };
     assert_eq!(gone(&net, "anna", &["cleo", "dora"])["error"]["code"], "not_gone");
+    let early = invite(&net);
     net.kill("cleo");
     net.kill("dora");
     net.wait_for_reason("anna", "votes_missing");
@@ -58,9 +73,25 @@ fn survivors_go_on_with_one_command_each() {
     let round = || net.ask("ben", &["status"])["round"].as_u64().unwrap();
     let later = round() + 2;
     wait_for("two rounds", || (round() >= later).then_some(()));
+    let again = gone(&net, "anna", &["cleo", "dora"])["error"]["message"].to_string();
+    assert!(again.contains(first["id"].as_str().unwrap()), "{again}");
     let second = gone(&net, "ben", &["Dora", "cleo"]);
     assert!(first["id"].is_string() && first["id"] == second["id"], "{first} {second}");
     text(&net.on("ben", &["write", "--wait", "--number", "1", "kept"]));
+
+    let members = net.ask("anna", &["members"]);
+    let mut members = members["members"].as_array().unwrap().iter();
+    assert_eq!(members.find(|it| it["name"] == "dora").unwrap()["state"], "away");
+
+    // The checkpoint has no certificate, so a newcomer gets it with the network file.
+    let said = join(&net, "fay", &early);
+    assert_eq!(said["error"]["code"], "other_history", "{said}");
+    assert_eq!(join(&net, "ida", &invite(&net))["name"], "ida");
+    net.start("ida");
+    wait_for("the record at ida", || {
+        String::from_utf8_lossy(&net.on("ida", &["read"]).stdout).contains("kept").then_some(())
+    });
+    net.kill("ida");
 
     // Right after a seal the last one has no block to go on from, and no peer to forge one with.
     net.kill("ben");
@@ -73,25 +104,12 @@ fn survivors_go_on_with_one_command_each() {
 #[test]
 fn revoked_invitations_and_declined_requests_are_over() {
     let net = Village::running(&["anna", "ben"]);
-    let invite = || {
-        let config = net.ask("anna", &["config", "show"]);
-        let listen = config["settings"].as_array().unwrap().iter().find(|it| it["key"] == "listen");
-        let address = listen.unwrap()["value"].as_str().unwrap().to_owned();
-        net.ask("anna", &["invite", "--address", &address])["invitation"]
-            .as_str()
-            .unwrap()
-            .to_owned()
-    };
-    let join = |name: &str, line: &str| {
-        let words =
-            ["join", line, "--json", "--no-start", "--name", name, "--contact", "a@example.org"];
-        json(&hypernode(&[&words[..], &["--dir", &net.path(name)]].concat()))
-    };
+    let join = |name: &str, line: &str| join(&net, name, line);
     let wait_for_requests = |name: &str, count: usize| {
         let requests = || net.ask(name, &["members"])["requests"].as_array().unwrap().len();
         wait_for("the requests", || (requests() == count).then_some(()));
     };
-    let [first, second, third, fourth] = [(); 4].map(|()| invite());
+    let [first, second, third, fourth] = [(); 4].map(|()| invite(&net));
     assert_eq!(
         (&join("eve", &first)["name"], &join("fay", &second)["name"]),
         (&"eve".into(), &"fay".into())
@@ -118,5 +136,5 @@ fn revoked_invitations_and_declined_requests_are_over() {
         // Ben may not have heard of it yet, and then takes the request for a moment.
         wait_for("a refusal", || (join(name, line)["error"]["code"] == "used").then_some(()));
     }
-    assert_eq!(join("ida", &invite())["name"], "ida");
+    assert_eq!(join("ida", &invite(&net))["name"], "ida");
 }

@@ -205,6 +205,7 @@ impl Fixture {
             | Message::Joined { .. }
             | Message::Sending(_)
             | Message::Revoked(_)
+            | Message::Recoveries(_)
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_)
@@ -295,6 +296,7 @@ fn answer(builder: &ChainBuilder, nature: &Nature, message: &Message) -> Option<
         | Message::Joined { .. }
         | Message::Sending(_)
         | Message::Revoked(_)
+        | Message::Recoveries(_)
         | Message::Watch(_)
         | Message::Test(_)
         | Message::Tip(_)

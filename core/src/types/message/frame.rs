@@ -7,7 +7,7 @@ use std::fmt;
 
 use super::{
     BLOCK_IDS_MAX, BODIES_MAX, HEADERS_MAX, IDS_MAX, LOCATOR_MAX, Message, QUORUM_BYTES_MAX,
-    REVOCATIONS_MAX, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES, VOTES_MAX,
+    RECOVERIES_BYTES_MAX, REVOCATIONS_MAX, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES, VOTES_MAX,
 };
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::codec::{self, CodecError};
@@ -77,7 +77,7 @@ pub fn parse_head(head: [u8; FRAME_HEAD]) -> Result<(u8, usize), FrameError> {
 impl Message {
     /// Whether frames of this kind are skipped unread.
     pub fn is_skipped(kind: u8) -> bool {
-        kind >= KIND_LATER && !matches!(kind, 96 | 97)
+        kind >= KIND_LATER && !matches!(kind, 96..=98)
     }
 
     /// The whole frame.
@@ -131,6 +131,7 @@ impl Message {
             Message::Test(message) => codec::encode_after(&head, message),
             Message::Sending(sending) => codec::encode_after(&head, sending),
             Message::Revoked(list) => codec::encode_after(&head, list),
+            Message::Recoveries(text) => codec::encode_after(&head, text),
         };
         let length = u32::try_from(frame.len() - FRAME_HEAD).expect("limits are far below 4 GiB");
         frame[1..FRAME_HEAD].copy_from_slice(&length.to_be_bytes());
@@ -230,6 +231,7 @@ impl Message {
         Ok(Some(match kind {
             96 => Message::Sending(codec::decode(body, max)?),
             97 => Message::Revoked(codec::decode(body, max)?),
+            98 => Message::Recoveries(codec::decode(body, max)?),
             _ => return Ok(None),
         }))
     }
@@ -262,6 +264,7 @@ impl Message {
             Message::Test(TestMessage::Answer { answer: TestAnswer::Solution(bytes), .. }) => {
                 bytes.len() <= BANDWIDTH_BYTES
             }
+            Message::Recoveries(text) => text.len() <= RECOVERIES_BYTES_MAX,
             Message::Revoked(list) => list.len() <= REVOCATIONS_MAX,
             Message::Hello(_)
             | Message::Sending(_)

@@ -6,7 +6,7 @@ use hypernode_core::node::Node;
 use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Now;
-use hypernode_core::types::network::Network;
+use hypernode_core::types::network::{Listed, Network};
 
 use super::answer::{Answered, ask, failed, no_storage, ok, parse, unreadable};
 use super::{ApiContext, ApiError};
@@ -102,10 +102,19 @@ fn check_survivors(
             * u64::from(!gone.contains(&network.address_of(&voter.public_key)));
     }
     if is_two_thirds(left, all) {
+        let last = network.listed(node.status(now).seal.index).filter(|it| it.voters.is_some());
+        if let Some(Listed { checkpoint, .. }) = last {
+            let (index, id) = (checkpoint.index, checkpoint.id());
+            return Err(ApiError::unprocessable(
+                "not_needed",
+                format!("this node goes on from seal {index} already, with the id {id}"),
+                "the others who stay must give the same command, and see the same id",
+            ));
+        }
         let action = "if seals are missing all the same, `hypernode status` says who else is silent; to remove a member, see `hypernode members drop --help`";
         return Err(ApiError::unprocessable(
             "not_needed",
-            "the other voters can seal without them".to_owned(),
+            "the other voters have enough weight to seal without them, if they all run".to_owned(),
             action,
         ));
     }

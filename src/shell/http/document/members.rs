@@ -250,6 +250,10 @@ fn member(
         votes: heard.is_some_and(|heard| is_voter(heard.public_key)),
         state: match heard {
             _ if state.is_void(&hn.address) => MemberState::Void,
+            // A listed checkpoint forgets when those were heard who are gone.
+            None if state.figures.of(&hn.address).is_some_and(|it| it.rounds > 0) => {
+                MemberState::Away
+            }
             None => MemberState::New,
             Some(_) if since.is_none() => MemberState::Up,
             Some(_) => MemberState::Away,
