@@ -19,6 +19,7 @@ use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostName;
 use hypernode_core::types::key::PublicKey;
 use smol::channel::{Receiver, Sender};
+use smol::future::FutureExt;
 use smol::{LocalExecutor, Task, Timer};
 
 use port_mapping::PortMapper;
@@ -26,8 +27,8 @@ use resolver::Resolver;
 
 /// How often we look at the machine's address.
 const LOOK_PAUSE: Duration = Duration::from_secs(3);
-/// While that stays the same, the router is asked at every tenth look. A router that restarts forgets its mappings without telling us.
-const LOOKS_PER_REQUEST: u32 = 10;
+/// While that stays the same, it is reported at every tenth look.
+const LOOKS_PER_REPORT: u32 = 10;
 /// Results that wait for the driver. Beyond them the tasks wait.
 const RESULTS_MAX: usize = 8;
 
@@ -116,9 +117,11 @@ async fn watch_uplink(
         if results.send(Discovery::Uplink(family, uplink)).await.is_err() {
             return;
         }
-        for _ in 0..LOOKS_PER_REQUEST {
-            Timer::after(LOOK_PAUSE).await;
-            if route::local_ip(listen, family) != local {
+        let due = mapper.as_ref().and_then(PortMapper::due);
+        for _ in 0..LOOKS_PER_REPORT {
+            let renewal = async { due.map_or_else(Timer::never, Timer::at).await };
+            let woken = Timer::after(LOOK_PAUSE).or(renewal).await;
+            if Some(woken) == due || route::local_ip(listen, family) != local {
                 break;
             }
         }
@@ -127,7 +130,7 @@ async fn watch_uplink(
 
 async fn ask_router(mapper: Option<&mut PortMapper>, local: IpAddr) -> Mapping {
     match mapper.zip(route::router(Family::of(local), port_mapping::ROUTER_PORT)) {
-        Some((mapper, router)) => mapper.request(local, router).await,
+        Some((mapper, router)) => mapper.keep(local, router).await,
         None => Mapping::NotAsked,
     }
 }

@@ -5,7 +5,7 @@
 
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use hypernode_core::contract::discovery::Mapping;
 use hypernode_core::types::endpoint::{Endpoint, Family};
@@ -14,15 +14,17 @@ use hypernode_core::types::key::PublicKey;
 use smol::future::FutureExt;
 use smol::{Async, Timer};
 
+use lease::Lease;
+
+mod lease;
+
 /// The UDP port of the router, in both protocols.
 pub const ROUTER_PORT: u16 = 5351;
-/// For how long we ask, in seconds.
-const LIFETIME: u32 = 600;
+/// For how long we ask, in seconds: the least that RFC 6887 recommends. A router that restarts forgets its mappings, and we learn
+/// that when we renew.
+const LIFETIME: u32 = 120;
 /// A request is sent up to three times. We wait so many milliseconds for each answer.
 const WAITS_MS: [u64; 3] = [250, 500, 1_000];
-/// A mapping counts as lost when the router has been silent for so many requests in a row. Wifi loses packets, and the mapping outlives them.
-const SILENCES_MAX: u32 = 4;
-
 /// The first byte of a packet is its version, the second its operation. An answer has the highest bit of that set.
 const PCP: u8 = 2;
 const PCP_MAP: u8 = 1;
@@ -40,51 +42,69 @@ pub struct PortMapper {
     /// PCP renews a mapping only for the nonce that has made it. So this must be the same after a restart.
     nonce: [u8; 12],
     port: u16,
-    /// The last mapping: our address, and the outer endpoint.
-    granted: Option<(IpAddr, Endpoint)>,
-    silences: u32,
+    /// What the router has said, with our address and the router's at that time.
+    lease: Option<((IpAddr, SocketAddr), Lease)>,
 }
 
 impl PortMapper {
     /// For the node with this key, which listens on this port.
     pub fn new(key: &PublicKey, port: u16) -> PortMapper {
         let nonce = *hash("port mapping", &[&key.0]).0.first_chunk().expect("a hash has 32 bytes");
-        PortMapper { nonce, port, granted: None, silences: 0 }
+        PortMapper { nonce, port, lease: None }
     }
 
     /// Makes or renews the mapping for our address `local`. Takes about five seconds at most.
     pub async fn request(&mut self, local: IpAddr, router: SocketAddr) -> Mapping {
-        let held = self.granted.filter(|(ip, _)| *ip == local).map(|(_, outer)| outer);
-        let outer_port = held.map_or(self.port, |outer| outer.port);
-        let mapping = self.ask(local, router, outer_port).await.unwrap_or(Mapping::NoAnswer);
-        match (mapping, held) {
-            (Mapping::Granted(outer), _) => {
-                (self.granted, self.silences) = (Some((local, outer)), 0)
-            }
-            (Mapping::NoAnswer, Some(outer)) if self.silences < SILENCES_MAX => {
-                self.silences += 1;
-                return Mapping::Granted(outer);
-            }
-            (Mapping::NoAnswer | Mapping::Refused | Mapping::NotAsked, _) => self.granted = None,
-        }
-        mapping
+        let before = self.lease_for(local, router);
+        let outer_port = before.and_then(Lease::outer).map_or(self.port, |outer| outer.port);
+        let answer = self.ask(local, router, outer_port).await.unwrap_or((Mapping::NoAnswer, 0));
+        let lease = Lease::after(before, answer, now(), self.nonce[0]);
+        self.lease = Some(((local, router), lease));
+        lease.mapping(now())
     }
 
-    async fn ask(&self, local: IpAddr, router: SocketAddr, outer_port: u16) -> io::Result<Mapping> {
+    /// The mapping as it is now. The router is asked only when that is due.
+    pub(super) async fn keep(&mut self, local: IpAddr, router: SocketAddr) -> Mapping {
+        match self.lease_for(local, router) {
+            Some(lease) if now() < lease.due => lease.mapping(now()),
+            Some(_) | None => self.request(local, router).await,
+        }
+    }
+
+    /// When the router is to be asked next.
+    pub(super) fn due(&self) -> Option<Instant> {
+        self.lease.map(|(_, lease)| lease.due).filter(|due| *due > now())
+    }
+
+    fn lease_for(&self, local: IpAddr, router: SocketAddr) -> Option<Lease> {
+        self.lease.filter(|(of, _)| *of == (local, router)).map(|(_, lease)| lease)
+    }
+
+    /// The router's answer, and for how many seconds it holds.
+    async fn ask(
+        &self,
+        local: IpAddr,
+        router: SocketAddr,
+        outer_port: u16,
+    ) -> io::Result<(Mapping, u32)> {
         // A connected socket gets datagrams from the router only.
         let socket = Async::<UdpSocket>::bind((local, 0))?;
         socket.get_ref().connect(router)?;
         let request = self.pcp_request(local, outer_port);
-        let by_pcp = exchange(&socket, &request, |it| self.pcp_answer(it, Family::of(local))).await;
-        if local.is_ipv6() || matches!(by_pcp, Ok(Mapping::Granted(_) | Mapping::Refused)) {
+        let by_pcp = exchange(&socket, &request, |it| {
+            Some((self.pcp_answer(it, Family::of(local))?, seconds(it, 4)))
+        })
+        .await;
+        if local.is_ipv6() || matches!(by_pcp, Ok((Mapping::Granted(_) | Mapping::Refused, _))) {
             return by_pcp;
         }
         let Some(outer_ip) = exchange(&socket, &[PMP, PMP_ADDRESS], pmp_address).await? else {
-            return Ok(Mapping::Refused);
+            return Ok((Mapping::Refused, 0));
         };
         let ports = [self.port.to_be_bytes(), outer_port.to_be_bytes()].concat();
         let request = [&[PMP, PMP_MAP_TCP, 0, 0][..], &ports, &LIFETIME.to_be_bytes()].concat();
-        exchange(&socket, &request, |it| self.pmp_answer(it, outer_ip)).await
+        exchange(&socket, &request, |it| Some((self.pmp_answer(it, outer_ip)?, seconds(it, 12))))
+            .await
     }
 
     /// RFC 6887, sections 7.1 and 11.1.
@@ -159,6 +179,18 @@ fn granted(outer: Endpoint, lifetime: [u8; 4]) -> Mapping {
     }
 }
 
+fn seconds(bytes: &[u8], at: usize) -> u32 {
+    field(bytes, at).map_or(0, u32::from_be_bytes)
+}
+
+#[allow(
+    clippy::disallowed_methods,
+    reason = "a mapping ends by the router's clock, not by the network's"
+)]
+fn now() -> Instant {
+    Instant::now()
+}
+
 fn field<const N: usize>(bytes: &[u8], at: usize) -> Option<[u8; N]> {
     bytes.get(at..)?.first_chunk().copied()
 }
@@ -230,7 +262,7 @@ mod tests {
     fn router_without_pcp_is_asked_with_nat_pmp() {
         let mapping = mapping_by(|request| match request {
             [0, 0] => vec![0, 128, 0, 0, 0, 0, 0, 1, 9, 9, 9, 9],
-            [0, 2, 0, 0, 0x1b, 0x39, 0x1b, 0x39, 0, 0, 2, 88] => {
+            [0, 2, 0, 0, 0x1b, 0x39, 0x1b, 0x39, 0, 0, 0, 120] => {
                 vec![0, 130, 0, 0, 0, 0, 0, 1, 0x1b, 0x39, 0, 80, 0, 0, 2, 88]
             }
             _ => vec![0, 129, 0, UNSUPPORTED_VERSION, 0, 0, 0, 1],
