@@ -1,6 +1,6 @@
 //! What following the PoW ledger costs: `cargo bench --bench ledger`.
 //!
-//! A ledger of a million rows is made, then read from nothing as a node does it, in a process of its own each time so that
+//! A ledger of 600,000 blocks is made in the order in which Bismuth writes, then read from nothing as a node does it, in a process of its own each time so that
 //! making it does not count; beside it the `sqlite3` command sums up the same file. Both take turns, medians count, and
 //! nothing is asserted: read the ratios, and keep them in `docs/performance.md`.
 
@@ -26,7 +26,9 @@ use hypernode_core::types::rng::Rng;
 use rusqlite::{Connection, params};
 use rustix::time::{ClockId, clock_gettime};
 
-const ROWS: usize = 1_000_000;
+const BLOCKS: u64 = 600_000;
+/// Blocks that Bismuth writes together, sorted by their signed heights.
+const BATCH: u64 = 2;
 const ADDRESSES: u32 = 100_000;
 /// The first of the addresses register, each once.
 const OWNERS: u32 = 1_000;
@@ -61,9 +63,9 @@ fn main() -> Result<()> {
 fn compare() -> Result<()> {
     let folder = tempfile::tempdir()?;
     let path = folder.path().join("ledger.db");
-    let blocks = make(&path)?;
+    let rows = make(&path)?;
     let megabytes = std::fs::metadata(&path)?.len() / 1_000_000;
-    println!("{ROWS} rows in {blocks} blocks, {megabytes} MB\n");
+    println!("{rows} rows in {BLOCKS} blocks, {megabytes} MB\n");
     let path = path.to_str().ok_or("a path is text here")?;
     let ours = std::env::current_exe()?;
     let sqlite = Command::new("sqlite3").arg("-version").output();
@@ -95,6 +97,10 @@ fn compare() -> Result<()> {
         let ratio = read.as_secs_f64() / sum.as_secs_f64();
         println!("| first read, {name} time | {read:.2?} | {sum:.2?} for {beside} | {ratio:.2} |");
     }
+    let first = median(reads.iter().map(|time| time[0]));
+    let second = Duration::from_micros(median(figures.iter().map(|turn| turn[11])));
+    let ratio = second.as_secs_f64() / first.as_secs_f64();
+    println!("| second start, CPU time | {second:.2?} | {first:.2?} for the first | {ratio:.3} |");
     print_figures(&figures);
     Ok(())
 }
@@ -145,6 +151,7 @@ fn follow(path: &Path) -> Result<()> {
     let summary = [cpu_time(ClockId::ThreadCPUTime) - cpu, wall.elapsed()];
     let with_summary = peak.max(anonymous()?);
     let registered = follower.registry().by_owner().len();
+    let second = second_start(path, folder.path(), &follower)?.as_micros();
 
     let mut writer = Connection::open(path)?;
     writer.busy_timeout(Duration::from_secs(10))?;
@@ -166,21 +173,33 @@ fn follow(path: &Path) -> Result<()> {
     let [[longest_cpu, longest_wall], [summary_cpu, summary_wall]] =
         [longest.map(us), summary.map(us)];
     println!("{before} {peak} {longest_cpu} {longest_wall} {} {}", following[0], following[1]);
-    println!("{summary_cpu} {summary_wall} {with_summary} {looks} {registered}");
+    println!("{summary_cpu} {summary_wall} {with_summary} {looks} {registered} {second}");
     Ok(())
+}
+
+/// The CPU time of a start that finds the summary of the first one.
+fn second_start(path: &Path, folder: &Path, first: &LedgerFollower) -> Result<Duration> {
+    let begun = cpu_time(ClockId::ThreadCPUTime);
+    let mut follower = LedgerFollower::new(Rc::new(Network::main()));
+    let mut watch = Watch::new(path, folder, 180_000);
+    while !look(&mut watch, &mut follower)?.1 {}
+    let took = cpu_time(ClockId::ThreadCPUTime) - begun;
+    if follower.registry() == first.registry() { Ok(took) } else { Err("another registry".into()) }
 }
 
 /// One look, and what it finds taken in: so long the loop of a node is held. CPU and wall time, and whether that is all.
 fn look(watch: &mut Watch, follower: &mut LedgerFollower) -> Result<([Duration; 2], bool)> {
     let (cpu, wall) = (cpu_time(ClockId::ThreadCPUTime), Instant::now());
-    let Event::Ledger(news) = watch.look(follower) else {
-        return Err("no summary is there".into());
-    };
-    let end = match &news {
-        LedgerNews::Blocks { end, .. } => *end,
-        other => return Err(format!("not expected: {other:?}").into()),
-    };
-    follower.receive(&news);
+    let event = watch.look(follower);
+    let mut end = false;
+    if let Event::LedgerSummary(bytes) = &event {
+        follower.resume(bytes);
+    } else if let Event::Ledger(LedgerNews::Fault(fault)) = &event {
+        return Err(fault.to_string().into());
+    } else if let Event::Ledger(news) = &event {
+        end = matches!(news, LedgerNews::Blocks { end: true, .. });
+        follower.receive(news);
+    }
     Ok(([cpu_time(ClockId::ThreadCPUTime) - cpu, wall.elapsed()], end))
 }
 
@@ -240,20 +259,26 @@ fn median<T: Ord + Copy>(values: impl Iterator<Item = T>) -> T {
     values[values.len() / 2]
 }
 
-/// Writes the ledger; the number of its blocks comes back.
-fn make(path: &Path) -> Result<u64> {
+/// Writes the ledger; the number of its rows comes back.
+fn make(path: &Path) -> Result<usize> {
     let mut connection = Connection::open(path)?;
     connection.execute_batch("PRAGMA journal_mode = OFF; PRAGMA synchronous = OFF")?;
     let transaction = connection.transaction()?;
-    transaction.execute(TABLE, [])?;
+    // Rows of this name go into a temporary table first.
+    transaction.execute(&TABLE.replace("TABLE ", "TABLE main."), [])?;
+    transaction.execute(&TABLE.replace("TABLE ", "TABLE temp."), [])?;
     let mut source = Source::new();
-    let (mut rows, mut blocks) = (0, 0);
-    while rows < ROWS {
-        rows += source.add_block(&transaction, source.first - EARLIER + blocks)?;
-        blocks += 1;
+    let mut rows = 0;
+    for block in 0..BLOCKS {
+        rows += source.add_block(&transaction, source.first - EARLIER + block)?;
     }
+    transaction.execute_batch(&format!(
+        "INSERT INTO main.transactions SELECT * FROM temp.transactions \
+         ORDER BY (abs(block_height) - 1) / {BATCH}, block_height, rowid; \
+         CREATE INDEX main.`Block Height Index` ON transactions (block_height)"
+    ))?;
     transaction.commit()?;
-    Ok(blocks)
+    Ok(rows)
 }
 
 /// Where rows come from: the same each time.
@@ -283,7 +308,8 @@ impl Source {
     /// Adds the rows of a block: payments, what an owner does, the reward, mirror rows. Says how many.
     fn add_block(&mut self, connection: &Connection, height: u64) -> Result<usize> {
         let start = height + EARLIER - self.first;
-        let payments = 8 + self.rng.index(10);
+        // Most of Bismuth's blocks have the reward alone.
+        let payments = if self.rng.one_in(20) { 1 + self.rng.index(17) } else { 0 };
         let signed = i64::try_from(height)?;
         for _ in 0..payments {
             // Owners get and never pay, so that all of them stay.
@@ -296,6 +322,7 @@ impl Source {
             let addresses = [sender, recipient].map(|at| self.addresses[at].clone());
             add(connection, signed, addresses, [&amount, "0.01", "0"], ["0", "a note"])?;
         }
+        let mut rows = payments + 2;
         let (owner, other) = ((start / 2) as usize, self.addresses[OWNERS as usize].clone());
         // The height at which an owner registers, one in ten blocks.
         let registers = start.checked_sub(EARLIER).filter(|at| at % 10 == 0).map(|at| at / 10);
@@ -309,6 +336,7 @@ impl Source {
                 let content = ["hypernode:register", &data];
                 add(connection, signed, [sender.clone(), sender], ["0", "0", "0"], content)?;
             }
+            None if start >= EARLIER => rows -= 1,
             None => {
                 let amount = (10_000 * (1 + start % 3) + 5).to_string();
                 add(connection, signed, paid, [&amount, "0.01", "0"], ["0", ""])?;
@@ -321,7 +349,7 @@ impl Source {
             let addresses = [sender.to_owned(), other.clone()];
             add(connection, -signed, addresses, ["8", "0", "0"], ["0", "0"])?;
         }
-        Ok(payments + 2 + mirrors)
+        Ok(rows + mirrors)
     }
 }
 

@@ -5,5 +5,6 @@
 
 pub mod ballot;
 pub mod join_requests;
+pub mod leavers;
 pub mod ledger;
 pub mod past;

@@ -28,7 +28,10 @@ fn bash_completes_commands_options_and_files() {
     let offered = |words: &[&str]| offered(folder.path(), words);
     let files = ["completions", "my node.toml"];
     assert_eq!(offered(&["hypernode", "stat"]), ["status"]);
-    assert_eq!(offered(&["hypernode", "registry", ""]), ["explain", "list", "feed", "register"]);
+    assert_eq!(
+        offered(&["hypernode", "registry", ""]),
+        ["explain", "list", "feed", "register", "colors"]
+    );
     let options = offered(&["hypernode", "status", "--"]);
     for option in ["--help", "--config", "--api", "--json", "--watch"] {
         assert!(options.iter().any(|offered| offered == option), "{option} of {options:?}");

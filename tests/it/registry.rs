@@ -1,5 +1,6 @@
 //! Registration on the PoW ledger: the vectors, ledgers made to confuse, and what the commands say.
 
+mod bismuth;
 mod hostile;
 mod python;
 

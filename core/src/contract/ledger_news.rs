@@ -38,7 +38,15 @@ pub enum LedgerFault {
     Disordered,
 }
 
+/// What a compressed ledger lacks.
+const COMPRESSED: &str = "it is compressed: sums from `Hyperblock` stand in for its old rows, so registrations are missing";
+
 impl LedgerFault {
+    /// The fault of a ledger whose old rows were replaced by sums.
+    pub fn compressed() -> LedgerFault {
+        LedgerFault::Foreign(COMPRESSED.to_owned())
+    }
+
     /// Stable name of the fault, for programs.
     pub fn code(&self) -> &'static str {
         match self {
@@ -54,6 +62,10 @@ impl LedgerFault {
     pub fn action(&self) -> &'static str {
         match self {
             LedgerFault::Missing(_) => "name the ledger of the PoW node, and let this user read it",
+            LedgerFault::Foreign(why) if why == COMPRESSED => {
+                "use the full ledger: set full_ledger=True in Bismuth's config.txt, let it fetch \
+                 the ledger again, and name ledger.db, not hyper.db"
+            }
             LedgerFault::Foreign(_) => "name the ledger of the PoW node, not another database",
             LedgerFault::Locked => "the PoW node is writing: it is tried again",
             LedgerFault::Damaged(_) => "let the PoW node fetch its ledger again",
@@ -68,6 +80,7 @@ impl fmt::Display for LedgerFault {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             LedgerFault::Missing(why) => write!(f, "it cannot be opened: {why}"),
+            LedgerFault::Foreign(why) if why == COMPRESSED => f.write_str(why),
             LedgerFault::Foreign(why) => write!(f, "it is no PoW ledger: {why}"),
             LedgerFault::Locked => f.write_str("it is locked"),
             LedgerFault::Damaged(why) => write!(f, "it is damaged: {why}"),

@@ -32,7 +32,7 @@ use crate::types::codec;
 use crate::types::hash::{Hash, hash};
 use crate::types::network::{LEDGER_SPAN_MAX, Network, Source};
 pub use crate::types::pow::PowBlockRef;
-use crate::types::pow::{PowAddress, PowBlock};
+use crate::types::pow::{AddressForms, PowAddress, PowBlock};
 
 mod status;
 
@@ -59,7 +59,8 @@ struct JournalEntry {
     undo: Undo,
 }
 
-/// What is saved for the next start: the state after the newest block below the journal.
+/// What is saved for the next start: the state after the newest block below the journal. Where `Bis1` addresses count, their
+/// texts follow it.
 #[derive(Serialize, Deserialize)]
 struct Summary {
     /// Digest of the parameters that decide who is registered. With others the summary is worth nothing.
@@ -96,7 +97,7 @@ impl LedgerFollower {
     /// A follower that has not read anything.
     pub fn new(network: Rc<Network>) -> LedgerFollower {
         LedgerFollower {
-            registry: Registry::new(Scope::new(&network)),
+            registry: Registry::of(&network),
             network,
             base: None,
             journal: VecDeque::new(),
@@ -112,14 +113,19 @@ impl LedgerFollower {
     /// parameters is ignored, and so is one that comes when blocks have been read already. Whether it belongs to this ledger
     /// is not checked here: if it does not, the reader will not find its block and says so.
     pub fn resume(&mut self, bytes: &[u8]) {
-        let Ok(summary) = codec::decode::<Summary>(bytes, SUMMARY_BYTES_MAX) else { return };
+        let forms = self.network.address_forms();
+        let decoded = match forms {
+            AddressForms::Hex => codec::decode(bytes, SUMMARY_BYTES_MAX).map(|it| (it, Vec::new())),
+            AddressForms::All => codec::decode::<(Summary, Vec<String>)>(bytes, SUMMARY_BYTES_MAX),
+        };
+        let Ok((summary, texts)) = decoded else { return };
         let scope = self.registry.scope().clone();
         if summary.rules != rules_digest(&scope) || self.tip().is_some() {
             return;
         }
         let Summary { block, balances, registered, .. } = summary;
         let Some(registry) = Registry::restore(scope, balances, registered) else { return };
-        self.registry = registry;
+        self.registry = registry.with_texts(forms, &texts);
         self.base = Some(block);
         self.revision += 1;
     }
@@ -135,7 +141,10 @@ impl LedgerFollower {
             balances: registry.balances().collect(),
             registered: registry.by_owner().copied().collect(),
         };
-        Some(codec::encode(&summary))
+        Some(match self.network.address_forms() {
+            AddressForms::Hex => codec::encode(&summary),
+            AddressForms::All => codec::encode(&(summary, registry.texts().collect::<Vec<_>>())),
+        })
     }
 
     /// The newest block taken in. The reader goes on after it.

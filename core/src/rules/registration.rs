@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::address::Address;
 use crate::types::endpoint::Endpoint;
-use crate::types::pow::{DATA_MAX, Order, PowAddress};
+use crate::types::pow::{AddressForms, DATA_MAX, Order, PowAddress};
 
 /// Whether a row succeeded, or which check failed first. Each has a stable code.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -88,12 +88,12 @@ impl fmt::Display for Verdict {
         f.write_str(match self {
             Verdict::Ok => "accepted",
             Verdict::BadData => "the data is not ip:port:address[,key=value]…, each key once",
-            Verdict::BadSender => "the sender is not 56 lower-case hex digits",
+            Verdict::BadSender => "the sender is no PoW address that this network takes",
             Verdict::BadSource => "source= is not the sender",
             Verdict::BadIp => "no IPv4 address that a masternode of this network can have",
             Verdict::BadPort => "the port is not 1 to 65535, without sign or leading zero",
             Verdict::BadAddress => "no address of a masternode of this network",
-            Verdict::BadReward => "reward= is not 56 lower-case hex digits",
+            Verdict::BadReward => "reward= is no PoW address that this network takes",
             Verdict::SenderTaken => "the sender has a masternode registered already",
             Verdict::IpTaken => "another masternode has this IP",
             Verdict::AddressTaken => "another masternode has this address",
@@ -105,20 +105,35 @@ impl fmt::Display for Verdict {
 }
 
 impl Registration {
-    /// Reads a row that registers a masternode. The sender becomes its owner.
+    /// Reads a row that registers a masternode, on a network that takes hex addresses only.
     pub fn read(order: &Order, terms: &Terms) -> Result<Registration, Verdict> {
+        Registration::read_with(order, terms, AddressForms::Hex)
+    }
+
+    /// Reads a row that registers a masternode. The sender becomes its owner.
+    pub fn read_with(
+        order: &Order,
+        terms: &Terms,
+        forms: AddressForms,
+    ) -> Result<Registration, Verdict> {
         let data = Data::split(&order.data).ok_or(Verdict::BadData)?;
-        let owner = PowAddress::parse(&order.sender).ok_or(Verdict::BadSender)?;
+        let owner = forms.read(&order.sender).ok_or(Verdict::BadSender)?;
         data.check_source(&order.sender)?;
         let ip = ip_of(data.ip, terms).ok_or(Verdict::BadIp)?;
         let port = port_of(data.port).ok_or(Verdict::BadPort)?;
         let address =
             Address::parse(data.address, terms.prefix).map_err(|_| Verdict::BadAddress)?;
         let reward = match data.options.get("reward") {
-            Some(reward) => PowAddress::parse(reward).ok_or(Verdict::BadReward)?,
+            Some(reward) => forms.read(reward).ok_or(Verdict::BadReward)?,
             None => owner,
         };
         Ok(Registration { owner, endpoint: SocketAddrV4::new(ip, port), address, reward })
+    }
+
+    /// The texts of the owner's address and of the reward address in a row.
+    pub(crate) fn texts(order: &Order) -> impl Iterator<Item = &str> {
+        let reward = Data::split(&order.data).and_then(|data| data.options.get("reward").copied());
+        [order.sender.as_str()].into_iter().chain(reward)
     }
 
     /// The data field that `read` turns into this registration.

@@ -22,7 +22,7 @@ use crate::rules::registration::{Registration, Removal, Terms, Verdict};
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered};
 use crate::types::network::Network;
-use crate::types::pow::{COIN, Order, OrderKind, PowAddress, PowBlock, PowRow};
+use crate::types::pow::{AddressForms, COIN, Order, OrderKind, PowAddress, PowBlock, PowRow};
 
 /// How many coins an owner must hold for each unit of weight.
 pub const COLLATERAL: i128 = 10_000;
@@ -42,6 +42,9 @@ pub struct Scope {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Registry {
     scope: Scope,
+    forms: AddressForms,
+    /// The text of each `Bis1` address that was ever registered. Who has left may still be owed rewards.
+    texts: BTreeMap<PowAddress, String>,
     balances: Balances,
     by_owner: BTreeMap<PowAddress, Registered>,
     owners: BTreeMap<Address, PowAddress>,
@@ -92,10 +95,17 @@ impl Scope {
 }
 
 impl Registry {
-    /// The registry before the first block: no balances, and nobody registered.
+    /// The registry of a network before the first block: no balances, and nobody registered.
+    pub fn of(network: &Network) -> Registry {
+        Registry { forms: network.address_forms(), ..Registry::new(Scope::new(network)) }
+    }
+
+    /// An empty registry that takes hex addresses only. [`Registry::of`] takes what the network says.
     pub fn new(scope: Scope) -> Registry {
         Registry {
             scope,
+            forms: AddressForms::Hex,
+            texts: BTreeMap::new(),
             balances: Balances::default(),
             by_owner: BTreeMap::new(),
             owners: BTreeMap::new(),
@@ -124,6 +134,23 @@ impl Registry {
         Some(registry)
     }
 
+    /// A restored registry that takes these forms of addresses, and knows these texts.
+    pub(crate) fn with_texts(mut self, forms: AddressForms, texts: &[String]) -> Registry {
+        self.forms = forms;
+        texts.iter().for_each(|text| self.remember(text));
+        self
+    }
+
+    /// The texts of all `Bis1` addresses that were ever registered.
+    pub(crate) fn texts(&self) -> impl Iterator<Item = &String> {
+        self.texts.values()
+    }
+
+    /// An address as the ledger writes it. A `Bis1` address that was never registered here is shown as its digest.
+    pub fn text_of(&self, address: &PowAddress) -> String {
+        self.texts.get(address).cloned().unwrap_or_else(|| address.to_string())
+    }
+
     /// The parameters that this registry was built with.
     pub fn scope(&self) -> &Scope {
         &self.scope
@@ -146,6 +173,11 @@ impl Registry {
 
     /// Checks a registration against the registry and the balances as they are now. Returns its weight, or why it fails.
     pub fn judge(&self, registration: &Registration) -> Result<u8, Verdict> {
+        self.judge_after_fee(registration, 0)
+    }
+
+    /// The same for a registration that is not sent yet: its owner will have paid a fee, in units, when it counts.
+    pub fn judge_after_fee(&self, registration: &Registration, fee: i128) -> Result<u8, Verdict> {
         let Registration { owner, endpoint, address, .. } = registration;
         if self.by_owner.contains_key(owner) {
             return Err(Verdict::SenderTaken);
@@ -156,7 +188,7 @@ impl Registry {
         if self.owners.contains_key(address) {
             return Err(Verdict::AddressTaken);
         }
-        weight_of(self.balance(owner)).ok_or(Verdict::NoCollateral)
+        weight_of(self.balance(owner) - fee).ok_or(Verdict::NoCollateral)
     }
 
     /// Takes in the next block: first all amounts, then drops, then registrations and removals. Returns how to take it back,
@@ -210,8 +242,9 @@ impl Registry {
     }
 
     fn register(&mut self, order: &Order, height: u64) -> Result<Change, Verdict> {
-        let registration = Registration::read(order, &self.scope.terms)?;
+        let registration = Registration::read_with(order, &self.scope.terms, self.forms)?;
         let weight = self.judge(&registration)?;
+        Registration::texts(order).for_each(|text| self.remember(text));
         let Registration { owner, endpoint, address, reward } = registration;
         let (ip, port) = (*endpoint.ip(), endpoint.port());
         let hn = Registered { address, name: None, ip, port, weight, owner, reward, since: height };
@@ -221,7 +254,7 @@ impl Registry {
 
     fn unregister(&mut self, order: &Order) -> Result<Change, Verdict> {
         let removal = Removal::read(order)?;
-        let sender = PowAddress::parse(&order.sender);
+        let sender = self.forms.read(&order.sender);
         let fits = |hn: &&Registered| removal.fits(&hn.endpoint(), &hn.address);
         let hn = if sender == Some(self.scope.controller) {
             let prefix = self.scope.terms.prefix;
@@ -236,6 +269,12 @@ impl Registry {
         let hn = *hn;
         self.remove(&hn);
         Ok(Change::Removed(hn))
+    }
+
+    fn remember(&mut self, text: &str) {
+        if let Some(address) = self.forms.read(text).filter(PowAddress::is_digest) {
+            self.texts.insert(address, text.to_owned());
+        }
     }
 
     fn add(&mut self, hn: Registered) {

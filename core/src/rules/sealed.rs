@@ -381,7 +381,7 @@ fn genesis_round(network: &Network) -> Round {
     Round(network.first_round.0.saturating_sub(1))
 }
 
-fn genesis_state(network: &Network) -> SealedState {
+pub(crate) fn genesis_state(network: &Network) -> SealedState {
     let round = genesis_round(network);
     let mut founders: Vec<_> = network
         .founders

@@ -12,6 +12,7 @@ use super::hash::Hash;
 use super::host_port::HostPort;
 use super::key::PublicKey;
 use super::name::Name;
+use super::pow::AddressForms;
 
 mod bounds;
 mod file;
@@ -46,6 +47,7 @@ pub struct Network {
     /// How many parameters this program knows: those with lower numbers. It is no part of the file. A test sets another number to
     /// play an older or a newer version.
     pub parameters_known: u16,
+    address_forms: AddressForms,
     id: Hash,
 }
 
@@ -189,6 +191,11 @@ impl Network {
     /// The identity of the network: H("network", definition) (§2).
     pub fn id(&self) -> Hash {
         self.id
+    }
+
+    /// Which addresses of the PoW ledger can own a masternode or get its rewards.
+    pub fn address_forms(&self) -> AddressForms {
+        self.address_forms
     }
 
     /// First byte of this network's addresses.

@@ -14,6 +14,10 @@ use super::clock::Timestamp;
 use super::hash::Hash;
 use super::hex;
 
+mod bis1;
+
+pub use bis1::AddressForms;
+
 /// Units in a coin. All amounts are whole numbers of units.
 pub const COIN: i128 = 100_000_000;
 /// The largest amount, 10^11 coins. Negative amounts have the same bound.
@@ -37,8 +41,8 @@ const DIGITS: [u8; 256] = {
 /// The value of characters that are no hex digits. It is higher than that of any digit.
 const NO_DIGIT: u8 = 0xf0;
 
-/// An address on the PoW ledger that can register masternodes: 56 lower-case hex digits. The ledger has other forms of
-/// addresses, too. They can hold coins but not register, so they are ignored.
+/// An address on the PoW ledger that can register masternodes: the bytes of 56 lower-case hex digits, or the digest of an
+/// address that begins with `Bis1` (`pow/bis1.rs`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct PowAddress(pub [u8; 28]);
 
@@ -225,7 +229,7 @@ pub fn coins(units: i128) -> String {
 
 impl fmt::Display for PowAddress {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&hex::encode(&self.0))
+        f.write_str(&self.digest_text().unwrap_or_else(|| hex::encode(&self.0)))
     }
 }
 
@@ -244,7 +248,7 @@ impl<'de> Deserialize<'de> for PowAddress {
         if deserializer.is_human_readable() {
             let text = String::deserialize(deserializer)?;
             let error = || serde::de::Error::custom("expected 56 lower-case hex digits");
-            PowAddress::parse(&text).ok_or_else(error)
+            PowAddress::from_shown(&text).ok_or_else(error)
         } else {
             <[u8; 28]>::deserialize(deserializer).map(PowAddress)
         }

@@ -1,22 +1,24 @@
-//! `registry explain|list|feed|register`: what a PoW ledger says of masternodes (`docs/protocol.md` §5).
+//! `registry explain|list|feed|register|colors`: what a PoW ledger says of masternodes (`docs/protocol.md` §5).
 
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::ledger_news::LedgerFault;
+use hypernode_core::rules::registry::Registry as Read;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
-use hypernode_core::types::pow::PowAddress;
 use serde::Serialize;
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::text::output::Output;
+use colors::Colors;
 use explain::Explain;
 use feed::Feed;
 use list::List;
 use register::Register;
 
+mod colors;
 mod explain;
 mod feed;
 mod list;
@@ -39,6 +41,7 @@ pub enum Action {
     List(List),
     Feed(Feed),
     Register(Register),
+    Colors(Colors),
 }
 
 /// A registered HN.
@@ -48,8 +51,8 @@ struct RegisteredRow {
     ip: String,
     port: u16,
     weight: u8,
-    owner: PowAddress,
-    reward: PowAddress,
+    owner: String,
+    reward: String,
 }
 
 impl Registry {
@@ -59,6 +62,7 @@ impl Registry {
             Action::Explain(Explain { json, .. })
             | Action::List(List { json, .. })
             | Action::Feed(Feed { json, .. })
+            | Action::Colors(Colors { json, .. })
             | Action::Register(Register { json, .. }) => *json,
         }
     }
@@ -70,19 +74,20 @@ impl Registry {
             Action::List(list) => list.run(out),
             Action::Feed(feed) => feed.run(out),
             Action::Register(register) => register.run(out),
+            Action::Colors(colors) => colors.run(out),
         }
     }
 }
 
-impl From<&Registered> for RegisteredRow {
-    fn from(hn: &Registered) -> RegisteredRow {
+impl RegisteredRow {
+    fn new(hn: &Registered, registry: &Read) -> RegisteredRow {
         RegisteredRow {
             address: hn.address,
             ip: hn.ip.to_string(),
             port: hn.port,
             weight: hn.weight,
-            owner: hn.owner,
-            reward: hn.reward,
+            owner: registry.text_of(&hn.owner),
+            reward: registry.text_of(&hn.reward),
         }
     }
 }

@@ -1,20 +1,23 @@
 //! `rewards`: shares a sum among the masternodes, by their weight and by the rounds in which they were there.
 
 use std::cmp::Reverse;
+use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::name::{Name, title};
+use hypernode_core::types::pow::PowAddress;
 use serde::Serialize;
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::api::Api;
+use crate::cli::text::date;
 use crate::cli::text::number::whole;
-use crate::cli::text::output::Output;
+use crate::cli::text::output::{Output, note};
 use crate::cli::text::table::Table;
-use crate::shell::http::document::FiguresDocument;
+use crate::shell::http::document::{FigureDocument, FiguresDocument, PeriodDocument};
 
 /// Amounts have eight decimals, as on the PoW ledger.
 const DECIMALS: usize = 8;
@@ -33,13 +36,13 @@ pub struct Rewards {
     #[argh(option)]
     pub api: Option<PathBuf>,
 
-    /// first round that counts
-    #[argh(option, from_str_fn(whole))]
-    pub from: u64,
+    /// first round that counts, or first day in UTC, as in 2026-12-01
+    #[argh(option, from_str_fn(limit))]
+    pub from: Limit,
 
-    /// last round that counts; it must be sealed
-    #[argh(option, from_str_fn(whole))]
-    pub to: u64,
+    /// last round that counts, or last day; it must be sealed
+    #[argh(option, from_str_fn(limit))]
+    pub to: Limit,
 
     /// what is shared, such as 1250.5; 100 otherwise, so that the shares are in percent
     #[argh(option, from_str_fn(amount), default = "HUNDRED")]
@@ -52,6 +55,14 @@ pub struct Rewards {
     /// print one JSON object
     #[argh(switch)]
     pub json: bool,
+}
+
+/// One end of a period. A round belongs to the day on which it begins. Times are Unix seconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Limit {
+    Round(u64),
+    /// From its first second to the first one after it. The two are equal for a moment.
+    Time(u64, u64),
 }
 
 #[derive(Serialize)]
@@ -67,7 +78,7 @@ struct Answer {
 struct Reward {
     name: Option<Name>,
     address: String,
-    /// Null where there is no PoW ledger, and for who has left it.
+    /// Null where there is no PoW ledger, and for founders.
     reward_address: Option<String>,
     /// In how many rounds it was there.
     rounds: u64,
@@ -77,20 +88,32 @@ struct Reward {
 impl Rewards {
     /// Prints who gets how much.
     pub fn run(self, out: &mut Output) -> Outcome {
-        if self.from > self.to {
+        let is_reversed = match (self.from, self.to) {
+            (Limit::Round(from), Limit::Round(to)) => from > to,
+            (Limit::Time(since, _), Limit::Time(_, until)) => since >= until,
+            (Limit::Round(_), Limit::Time(..)) | (Limit::Time(..), Limit::Round(_)) => false,
+        };
+        if is_reversed {
             return Err(Failure::usage("--from is after --to"));
         }
         if self.csv && self.json {
             return Err(Failure::usage("--csv and --json exclude each other"));
         }
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
-        let path = format!("/v1/figures?from={}&to={}", self.from, self.to);
-        let FiguresDocument { from, to, rounds, members } = api.value(&path)?;
+        let first = match self.from {
+            Limit::Round(round) => format!("from={round}"),
+            Limit::Time(since, _) => format!("since={since}"),
+        };
+        let last = match self.to {
+            Limit::Round(round) => format!("to={round}"),
+            Limit::Time(_, until) => format!("until={until}"),
+        };
+        let PeriodDocument { figures, left } =
+            api.value(&format!("/v1/figures?{first}&{last}&left=1"))?;
+        let FiguresDocument { from, to, rounds, members } = figures;
+        let members = payees(members, left);
         if from > to {
-            let message = format!(
-                "rounds {} to {} were sealed together with rounds before them",
-                self.from, self.to
-            );
+            let message = "these rounds were sealed together with rounds before them";
             return Err(Failure::new(Exit::Failed, "sealed_together", message)
                 .action("begin earlier: the seal counts for all of them"));
         }
@@ -109,17 +132,7 @@ impl Rewards {
         });
         let mut rewards: Vec<Reward> = rewards.collect();
         rewards.sort_by_key(|reward| (reward.name, reward.address.clone()));
-        // On a network without a PoW ledger nobody has such an address.
-        let has_addresses = rewards.iter().any(|reward| reward.reward_address.is_some());
-        let unknown = rewards.iter().find(|it| it.reward_address.is_none() && it.rounds > 0);
-        if let Some(reward) = unknown.filter(|_| has_addresses && self.csv) {
-            let who = title(reward.name, &reward.address);
-            let message = format!(
-                "{who} has left the registry since, so its reward address is not known any more"
-            );
-            return Err(Failure::new(Exit::Failed, "no_address", message)
-                .action("find it with `hypernode registry explain`, and pay by the amounts that this command prints without --csv"));
-        }
+        warn_of_missing_addresses(&mut rewards);
         if self.json {
             out.json("rewards", &Answer { from, to, amount: text(self.amount), rewards })?;
         } else if self.csv {
@@ -143,6 +156,52 @@ impl Rewards {
         }
         Ok(Exit::Done)
     }
+}
+
+/// One entry for each member and reward address, by address. Who has left without being heard is no payee.
+fn payees(members: Vec<FigureDocument>, left: Vec<FigureDocument>) -> Vec<FigureDocument> {
+    let mut payees: BTreeMap<_, FigureDocument> = BTreeMap::new();
+    for member in members.into_iter().chain(left.into_iter().filter(|it| it.rounds > 0)) {
+        let bytes = bs58::decode(&member.address).into_vec().unwrap_or_default();
+        let payee = payees.entry((bytes, member.reward.clone()));
+        payee
+            .and_modify(|it| {
+                (it.rounds, it.shares) = (it.rounds + member.rounds, it.shares + member.shares)
+            })
+            .or_insert(member);
+    }
+    payees.into_values().collect()
+}
+
+/// Says who cannot be paid by this list, and leaves its address empty. The others' lines stay as they are.
+fn warn_of_missing_addresses(rewards: &mut [Reward]) {
+    // On a network without a PoW ledger nobody has such an address.
+    let has_addresses = rewards.iter().any(|reward| reward.reward_address.is_some());
+    for reward in rewards {
+        let who = title(reward.name, &reward.address);
+        let shown = reward.reward_address.as_deref().and_then(PowAddress::from_shown);
+        if shown.is_some_and(|it| it.is_digest()) {
+            reward.reward_address = None;
+            note(format_args!(
+                "{who} has a Bis1 reward address, which only the PoW ledger knows: ask a node that has read it"
+            ));
+        } else if has_addresses && reward.reward_address.is_none() && reward.rounds > 0 {
+            note(format_args!("{who} is a founder, and has no reward address"));
+        }
+    }
+}
+
+/// A round, a day or a moment from its text.
+fn limit(text: &str) -> Result<Limit, String> {
+    if let Ok(round) = whole(text) {
+        return Ok(Limit::Round(round));
+    }
+    let (since, until) = date::span(text).ok_or_else(|| {
+        format!(
+            "{text:?} is no round, and no date in UTC such as 2026-12-01 or \"2026-12-01 18:00\""
+        )
+    })?;
+    Ok(Limit::Time(since, until))
 }
 
 /// Splits a sum in these proportions so that the parts add up to it exactly. What is left over after rounding down goes, one unit each, to
@@ -199,6 +258,20 @@ mod tests {
                 let parts = split(total, &shares);
                 assert_eq!(parts.iter().sum::<u64>(), total, "{shares:?}");
             }
+        }
+    }
+
+    #[test]
+    fn period_ends_at_a_round_a_day_or_a_moment() {
+        let (day, six) = (1_796_083_200, 1_796_148_000);
+        assert_eq!(limit("2026"), Ok(Limit::Round(2026)));
+        assert_eq!(limit("2026-12-01"), Ok(Limit::Time(day, day + 86_400)));
+        for text in ["2026-12-01 18:00", "2026-12-01T18:00:00Z", "2026-12-01 18:00:00+00:00"] {
+            assert_eq!(limit(text), Ok(Limit::Time(six, six)), "{text}");
+        }
+        for bad in ["", "-1", "2026-02-30", "1.12.2026", "2026-12-01T18:00:00+01:00", "1969-01-01"]
+        {
+            assert!(limit(bad).is_err(), "{bad:?}");
         }
     }
 

@@ -6,6 +6,7 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::network::{
     Constants, Founder, LedgerRules, Listed, Network as Subject, Parameters, Source,
 };
+use hypernode_core::types::pow::AddressForms;
 use serde::Serialize;
 
 use crate::cli::exit::Exit;
@@ -82,6 +83,8 @@ struct Report<'a> {
     parameters: Parameters,
     /// Null where the members decide who belongs to the network.
     ledger: Option<&'a LedgerRules>,
+    /// Which addresses of the ledger can register; null without one.
+    ledger_addresses: Option<AddressForms>,
 }
 
 /// A listed checkpoint.
@@ -195,6 +198,7 @@ fn report(network: &Subject) -> Report<'_> {
         constants: &network.constants,
         parameters: network.parameters,
         ledger: (network.source == Source::Ledger).then_some(&network.ledger),
+        ledger_addresses: (network.source == Source::Ledger).then(|| network.address_forms()),
     }
 }
 
@@ -251,6 +255,9 @@ fn print(network: &Subject, out: &mut Output) -> Result<(), Failure> {
     if network.source == Source::Ledger {
         out.line("\n[ledger]")?;
         out.text(toml::to_string(&network.ledger).expect("they are plain data"))?;
+        if network.address_forms() == AddressForms::All {
+            out.line("addresses = \"all\"")?;
+        }
     }
     Ok(())
 }

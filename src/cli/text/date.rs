@@ -17,6 +17,20 @@ pub fn in_words(at: Timestamp) -> String {
     moment(at).format(form).unwrap_or_default()
 }
 
+/// The Unix seconds at which a day such as `2026-12-17` begins and ends. For a moment, with or without seconds, both are that.
+pub fn span(text: &str) -> Option<(u64, u64)> {
+    let seconds = |text: String| {
+        let moment = humantime::parse_rfc3339_weak(&text).ok()?;
+        moment.duration_since(std::time::UNIX_EPOCH).ok().map(|it| it.as_secs())
+    };
+    let text = text.trim().trim_end_matches("+00:00").trim_end_matches('Z');
+    match text.matches(':').count() {
+        0 => seconds(format!("{text} 00:00:00")).map(|start| (start, start + 86_400)),
+        1 => seconds(format!("{text}:00")).map(|at| (at, at)),
+        _ => seconds(text.to_owned()).map(|at| (at, at)),
+    }
+}
+
 fn moment(at: Timestamp) -> OffsetDateTime {
     let seconds = i64::try_from(at.0 / 1000).unwrap_or(i64::MAX);
     OffsetDateTime::from_unix_timestamp(seconds).unwrap_or(OffsetDateTime::UNIX_EPOCH)

@@ -1,30 +1,31 @@
 //! Reads the companion's PoW ledger (`docs/protocol.md` §5): an SQLite file that somebody else writes.
 //!
 //! Read-only, without waiting for a lock, and in slices: between two of them nothing is held, so that neither the loop nor
-//! the companion's writer waits for long. Rows are read in the order of the file, which is that of the chain; where it
-//! is not, by height. What is in a cell is never trusted, and never an error of ours.
+//! the companion's writer waits for long. Rows are read in the order of the file while that is the order of the chain, and
+//! else by height: Bismuth writes the mirror rows of a batch of blocks first. What is in a cell is never trusted, and never
+//! an error of ours.
 
-use std::fs::{self, Metadata};
-use std::io;
-use std::os::unix::fs::MetadataExt;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 use std::time::{Duration, Instant};
 
-use rusqlite::limits::Limit;
-use rusqlite::{Connection, ErrorCode, OpenFlags, Statement, params, params_from_iter};
+use rusqlite::{Connection, ErrorCode, Statement, params, params_from_iter};
 
-use gather::{BLOCK_ROWS_MAX, Gather, Raw};
+use access::Access;
+use gather::{BLOCK_ROWS_MAX, Gather, Raw, SUM_SENDERS};
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::membership::ledger::PowBlockRef;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::pow::{DATA_MAX, PowBlock};
 
+mod access;
 mod cell;
+mod colors;
 mod dummy;
 mod gather;
 mod plain;
 mod watch;
 
+pub(crate) use colors::Colors;
 pub use dummy::{DummyError, DummyLedger, Sent};
 pub use watch::Watch;
 
@@ -37,8 +38,6 @@ const STRAY_ROWS_MAX: usize = 10_000;
 /// Bytes of an operation or of its data that are still read. Whoever sends a transaction chooses these texts, so a longer one is
 /// no damage. It is too long for any order, and to read many such would hold up the node for seconds.
 const FREE_TEXT_BYTES: usize = 2 * DATA_MAX;
-/// Bytes that SQLite reads of a row: its two free texts, and the other cells, which have some hundred.
-const ROW_BYTES: i32 = 96 * 1024;
 /// What a first read of a million rows may take, with the summary at its end (`docs/performance.md`).
 pub const MEMORY_BYTES: u64 = 32 * 1024 * 1024;
 /// Heights looked at together when they are out of order, at first and at most; and how long one look should take.
@@ -52,10 +51,7 @@ const COLUMNS: &str =
 
 /// The file of a ledger.
 pub struct LedgerFile {
-    path: PathBuf,
-    connection: Option<Connection>,
-    /// Which file that is: another one may be put in its place.
-    inode: (u64, u64),
+    access: Access,
     order: Order,
 }
 
@@ -71,60 +67,38 @@ enum Order {
 impl LedgerFile {
     /// The ledger at a path. Whether there is one, reading tells.
     pub fn new(path: &Path) -> LedgerFile {
-        LedgerFile { path: path.to_owned(), connection: None, inode: (0, 0), order: Order::File }
+        LedgerFile { access: Access::new(path), order: Order::File }
     }
 
     /// Where it is.
     pub fn path(&self) -> &Path {
-        &self.path
+        self.access.path()
     }
 
     /// Reads on behind a block, for about so long.
     pub fn read(&mut self, tip: Option<PowBlockRef>, budget: Duration) -> LedgerNews {
         let until = now() + budget;
-        match self.look(tip, until) {
-            Ok(news) => news,
-            Err(fault) => {
-                // Whatever was wrong, the file may be another one next time.
-                self.connection = None;
-                LedgerNews::Fault(fault)
+        let order = &mut self.order;
+        let found = self.access.read(|connection, is_another| {
+            if is_another {
+                // Another file may be in order.
+                *order = Order::File;
             }
+            if is_another || tip.is_none() {
+                refuse_compressed(connection)?;
+            }
+            match *order {
+                Order::File => in_file_order(connection, tip, until),
+                Order::Height { width } => by_height(connection, tip, width, until),
+            }
+        });
+        match found {
+            Ok(found) => {
+                self.order = found.order.unwrap_or(self.order);
+                found.news
+            }
+            Err(fault) => LedgerNews::Fault(fault),
         }
-    }
-
-    fn look(
-        &mut self,
-        tip: Option<PowBlockRef>,
-        until: Instant,
-    ) -> Result<LedgerNews, LedgerFault> {
-        plain::check_journal(&self.path)?;
-        let (connection, order) = self.connect()?;
-        // One state of the file for all that is read: nobody changes the table after it was checked.
-        let connection = connection.unchecked_transaction().map_err(|error| fault(&error))?;
-        plain::check_table(&connection)?;
-        let found = match order {
-            Order::File => in_file_order(&connection, tip, until)?,
-            Order::Height { width } => by_height(&connection, tip, width, until)?,
-        };
-        drop(connection);
-        if let Some(order) = found.order {
-            self.order = order;
-        }
-        Ok(found.news)
-    }
-
-    fn connect(&mut self) -> Result<(&Connection, Order), LedgerFault> {
-        let missing = |error: io::Error| LedgerFault::Missing(error.to_string());
-        let file = fs::metadata(&self.path).map_err(missing)?;
-        let inode = (file.dev(), file.ino());
-        if self.connection.is_none() || inode != self.inode {
-            self.connection = Some(open(&self.path, &file)?);
-        }
-        if inode != self.inode {
-            // Another file may be in order.
-            (self.inode, self.order) = (inode, Order::File);
-        }
-        Ok((self.connection.as_ref().expect("it was just made"), self.order))
     }
 }
 
@@ -145,17 +119,18 @@ fn now() -> Instant {
     Instant::now()
 }
 
-fn open(path: &Path, file: &Metadata) -> Result<Connection, LedgerFault> {
-    let missing = |error: &dyn std::fmt::Display| LedgerFault::Missing(error.to_string());
-    if !file.is_file() {
-        return Err(missing(&"it is no file"));
+/// Looks for the sums of a compressed ledger, which have the lowest height and stand at the end of the file. In a large file
+/// without an index they are found when they are read.
+fn refuse_compressed(connection: &Connection) -> Result<(), LedgerFault> {
+    if !can_read_by_height(connection)? {
+        return Ok(());
     }
-    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY | OpenFlags::SQLITE_OPEN_NO_MUTEX;
-    let connection = Connection::open_with_flags(path, flags).map_err(|error| missing(&error))?;
-    connection.busy_timeout(Duration::ZERO).map_err(|error| fault(&error))?;
-    connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, ROW_BYTES).map_err(|error| fault(&error))?;
-    plain::refuse_views(&connection)?;
-    Ok(connection)
+    let [first, second] = SUM_SENDERS;
+    let sql = format!(
+        "SELECT 1 FROM (SELECT address FROM transactions WHERE block_height > 0 \
+         ORDER BY block_height LIMIT {SLICE_ROWS}) WHERE address IN ('{first}', '{second}')"
+    );
+    number(connection, &sql, [])?.map_or(Ok(()), |_| Err(LedgerFault::compressed()))
 }
 
 /// What an error of SQLite says of the file. Its text may name what stands there: nothing of that may control a terminal.
@@ -195,6 +170,10 @@ fn in_file_order(
     let anew = || Found { news: LedgerNews::Anew, order: Some(Order::Height { width: WIDTH }) };
     if let Some(tip) = tip {
         if last_block(connection, tip.last_row)?.is_none_or(|found| found.id != tip.id) {
+            // The block of a summary shows by its id that it was read by height. So we go on in that way.
+            if can_read_by_height(connection)? && is_there_by_height(connection, tip)? {
+                return by_height(connection, Some(tip), WIDTH, until);
+            }
             return Ok(LedgerNews::Gone { id: tip.id }.into());
         }
     }
@@ -285,13 +264,12 @@ fn by_height(
     width: u64,
     until: Instant,
 ) -> Result<Found, LedgerFault> {
-    let last_row = number(connection, "SELECT max(rowid) FROM transactions", [])?.unwrap_or(0);
-    if last_row > UNINDEXED_ROWS && !has_index(connection)? {
+    if !can_read_by_height(connection)? {
         return Err(LedgerFault::Disordered);
     }
+    let last_row = last_row(connection)?;
     if let Some(tip) = tip {
-        let here = of_heights(connection, tip.height, tip.height, tip.last_row)?;
-        if here.first().is_none_or(|found| found.id != tip.id) {
+        if !is_there_by_height(connection, tip)? {
             return Ok(LedgerNews::Gone { id: tip.id }.into());
         }
         // Without the plus it would look at all rows of these heights, not at the new rows.
@@ -321,6 +299,21 @@ fn by_height(
     };
     let order = Some(Order::Height { width });
     Ok(Found { order, ..news(tip, blocks, end) })
+}
+
+fn last_row(connection: &Connection) -> Result<i64, LedgerFault> {
+    Ok(number(connection, "SELECT max(rowid) FROM transactions", [])?.unwrap_or(0))
+}
+
+/// Whether a question for some heights is answered quickly.
+fn can_read_by_height(connection: &Connection) -> Result<bool, LedgerFault> {
+    Ok(last_row(connection)? <= UNINDEXED_ROWS || has_index(connection)?)
+}
+
+/// Whether a block that was read by height is still the same.
+fn is_there_by_height(connection: &Connection, block: PowBlockRef) -> Result<bool, LedgerFault> {
+    let here = of_heights(connection, block.height, block.height, block.last_row)?;
+    Ok(here.first().is_some_and(|found| found.id == block.id))
 }
 
 /// The lowest height from this one on that has rows, whatever their sign.
@@ -382,7 +375,7 @@ fn of_heights(
     blocks.extend(gather.finish());
     for block in &mut blocks {
         block.last_row = last_row;
-        // Rows before that one may be of later blocks: a start, which tries the order of the file, must not go on from it.
+        // Rows before that one may be of later blocks: a start must not go on from it in the order of the file.
         block.id = hash("ledger-block-by-height", &[&block.id.0]);
     }
     Ok(blocks)

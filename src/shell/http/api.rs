@@ -16,7 +16,7 @@ use std::time::Duration;
 use async_net::unix::UnixListener;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::{Body, Bytes};
-use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue};
+use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
@@ -341,7 +341,8 @@ where
             let bytes = body(request.into_body()).await?;
             route::post(context, &path, key.as_ref().map(HeaderValue::as_bytes), &bytes).await
         }
-        (&Method::GET, path) if route::method(path) != Some("POST") => {
+        // hyper leaves the body out of the answer to a HEAD.
+        (&Method::GET | &Method::HEAD, path) if route::method(path) != Some("POST") => {
             route::read(context, path, request.uri().query().unwrap_or(""))
         }
         (_, path) => Err(match route::method(path) {
@@ -361,11 +362,15 @@ fn busy() -> ApiError {
 
 fn response(result: Answered) -> Response<Full<Bytes>> {
     let allowed = result.as_ref().err().and_then(|error| error.allowed);
+    let retry_after = result.as_ref().err().and_then(|error| error.retry_after);
     let (status, json) = result.unwrap_or_else(|error| (error.status, error.to_json()));
     let mut response = Response::new(Full::new(Bytes::from(json)));
     *response.status_mut() = status;
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+    if let Some(seconds) = retry_after {
+        headers.insert(RETRY_AFTER, seconds.into());
+    }
     if let Some(method) = allowed {
         headers.insert(ALLOW, HeaderValue::from_static(method));
     }

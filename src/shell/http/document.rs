@@ -34,6 +34,7 @@ mod seal;
 mod search;
 mod watch;
 
+pub(crate) use figures::PeriodDocument;
 pub use figures::{FigureDocument, FiguresDocument};
 pub use halt::{Evidence, HaltDocument};
 pub use invitation::InvitationDocument;

@@ -1,6 +1,7 @@
 //! A devnet whose HNs are registered on a PoW ledger: people join and leave while it runs, the ledger rolls back, stands
 //! still, lags, is missing, differs. Blocks and seals go on throughout, and all nodes agree.
 
+use std::collections::BTreeSet;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
@@ -11,6 +12,9 @@ use super::*;
 
 /// Blocks of the ledger come this fast; four of them in the shortest slot would do as well.
 const BLOCK: Duration = Duration::from_millis(500);
+
+/// The owner of a newcomer: an Ed25519 address, which is too long for a registry's entry.
+const OWNER: &str = "Bis11ts5cGHRMjfxG9eshT2sSaFBTofqkFbRCYSB6KtyQ3gfFiGaVW";
 
 /// Mines on ledgers, until it is dropped.
 struct Miner {
@@ -150,7 +154,7 @@ impl Newcomer {
             .stderr(fs::File::create(dir.join("node.log")).expect("a log"))
             .spawn()
             .expect("the binary starts");
-        let owner = format!("{number:056x}");
+        let owner = OWNER.to_owned();
         Newcomer { process, number, owner, address, endpoint }
     }
 
@@ -239,6 +243,51 @@ fn end_in_agreement(mut net: Devnet, nodes: &[usize]) {
     assert!(net.finish().status.success(), "the nodes agree");
 }
 
+/// The second and the third founder have left. They get their part, whatever the periods are, at nodes with and without a ledger.
+fn leavers_are_paid(net: &mut Devnet, second_owner: &str) {
+    let last = net.wait_for_seals(2)["seal"]["round"].as_u64().expect("a number");
+    net.wait("that seal everywhere", |net| {
+        net.ask(5).filter(|it| it["seal"]["round"].as_u64() >= Some(last))
+    });
+    let second = net.ask(2).expect("it answers")["address"].clone();
+    let rewards = |node: usize, from: &str, to: u64, form: &str| {
+        let config = net.config(node);
+        hypernode(&["rewards", "--config", &config, "--from", from, "--to", &to.to_string(), form])
+    };
+    let csv = |node: usize, from: &str| {
+        let output = rewards(node, from, last, "--csv");
+        assert!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+        String::from_utf8(output.stdout).expect("text")
+    };
+    let all = csv(1, "0");
+    assert!(all.contains(second_owner) && all.contains(OWNER), "{all}");
+    assert_eq!(csv(1, "2020-01-01"), all);
+    assert_eq!(csv(5, "0"), all.replace(OWNER, ""), "only a ledger has this text");
+
+    // The last rounds of a leaver are in no reading, but in the blocks.
+    let config = net.config(1);
+    let headers = json(&hypernode(&[
+        "headers", "--config", &config, "--start", "1", "--count", "200", "--json",
+    ]));
+    let headers = headers["headers"].as_array().expect("a list");
+    let forged = headers
+        .iter()
+        .filter(|it| it["forger_address"] == second && it["round"].as_u64() <= Some(last));
+    let forged: BTreeSet<u64> = forged.map(|it| it["round"].as_u64().expect("a number")).collect();
+    let rounds_of = |from: u64, to: u64| -> u64 {
+        let answer = json(&rewards(1, &from.to_string(), to, "--json"));
+        let list = answer["rewards"].as_array().into_iter().flatten();
+        list.filter(|it| it["address"] == second)
+            .map(|it| it["rounds"].as_u64().expect("a number"))
+            .sum()
+    };
+    let first = headers[0]["round"].as_u64().expect("a number");
+    let each: Vec<u64> = (first..=last).map(|round| rounds_of(round, round)).collect();
+    assert_eq!(each.iter().sum::<u64>(), rounds_of(0, last), "{each:?}");
+    assert!(rounds_of(0, last) >= forged.len() as u64 && !forged.is_empty(), "{each:?} {forged:?}");
+    assert_eq!(each.last(), Some(&0), "it has left");
+}
+
 #[test]
 fn registrations_follow_a_ledger_that_two_of_five_lack() {
     let (mut net, ledger, miner) = devnet_with_late_ledger();
@@ -266,6 +315,7 @@ fn registrations_follow_a_ledger_that_two_of_five_lack() {
     let reasoned = format!("{data},reason=test");
     pow(&ledger, "unregister", &["--sender", &controller(&net), "--data", &reasoned]);
     net.wait_for_masternode(3, false);
+    leavers_are_paid(&mut net, &owner);
     drop(miner);
     end_in_agreement(net, &[1, 2, 3, 4, 5, 6]);
 }

@@ -18,7 +18,10 @@ use crate::types::hash::hash;
 use crate::types::host_port::{HostPort, PEERS_MAX};
 use crate::types::key::PublicKey;
 use crate::types::name::Name;
+use crate::types::pow::AddressForms;
+use ledger_table::{DefinedSource, LedgerTable, implies_all_addresses};
 
+mod ledger_table;
 mod typed;
 
 /// The longest definition of a network, in bytes: 4,096 founders of 55 bytes, and 1 KiB for the rest.
@@ -51,7 +54,7 @@ struct NetworkFile {
     parameters: Parameters,
     /// Only where a PoW ledger says who is registered.
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    ledger: Option<LedgerRules>,
+    ledger: Option<LedgerTable>,
     #[serde(default)]
     founders: Vec<Founder>,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
@@ -67,7 +70,7 @@ struct Definition {
     slots: u32,
     seal_slots: u32,
     first_round: Round,
-    source: Source,
+    source: DefinedSource,
     constants: Constants,
     /// Those that the network begins with. The first block follows them, so nodes that differ in one of them would never agree.
     parameters: Parameters,
@@ -115,6 +118,7 @@ pub(super) fn from_definition(bytes: &[u8]) -> Result<Network, NetworkError> {
     let definition: Definition = codec::decode(bytes, DEFINITION_BYTES_MAX)
         .map_err(|error| NetworkError::Syntax { line: None, why: error.to_string() })?;
     let founder = |(public_key, name, weight)| Founder { public_key, name, weight, endpoint: None };
+    let (source, addresses) = definition.source.parts();
     checked(NetworkFile {
         name: definition.name,
         origin: definition.origin,
@@ -122,10 +126,10 @@ pub(super) fn from_definition(bytes: &[u8]) -> Result<Network, NetworkError> {
         slots: definition.slots,
         seal_slots: definition.seal_slots,
         first_round: definition.first_round,
-        source: definition.source,
+        source,
         constants: definition.constants,
         parameters: definition.parameters,
-        ledger: definition.ledger,
+        ledger: definition.ledger.map(|rules| LedgerTable::new(rules, addresses)),
         founders: definition.founders.into_iter().map(founder).collect(),
         peers: Vec::new(),
         checkpoint: Vec::new(),
@@ -134,6 +138,23 @@ pub(super) fn from_definition(bytes: &[u8]) -> Result<Network, NetworkError> {
 
 /// The canonical bytes of a network's definition.
 pub(super) fn definition(network: &Network) -> Vec<u8> {
+    let says_all = network.address_forms == AddressForms::All && !is_implied(network);
+    let source = match (network.source, says_all) {
+        (Source::Members, _) => DefinedSource::Members,
+        (Source::Ledger, false) => DefinedSource::Ledger,
+        (Source::Ledger, true) => DefinedSource::LedgerWithAllAddresses,
+    };
+    encode(network, source)
+}
+
+/// Whether a network takes all addresses without a word of that in its definition.
+fn is_implied(network: &Network) -> bool {
+    network.source == Source::Ledger
+        && network.founders.is_empty()
+        && implies_all_addresses(hash("network", &[&encode(network, DefinedSource::Ledger)]))
+}
+
+fn encode(network: &Network, source: DefinedSource) -> Vec<u8> {
     let file = file_of(network);
     let founder = |it: &Founder| (it.public_key, it.name, it.weight);
     codec::encode(&Definition {
@@ -143,10 +164,10 @@ pub(super) fn definition(network: &Network) -> Vec<u8> {
         slots: file.slots,
         seal_slots: file.seal_slots,
         first_round: file.first_round,
-        source: file.source,
+        source,
         constants: file.constants,
         parameters: file.parameters,
-        ledger: file.ledger,
+        ledger: file.ledger.map(LedgerTable::rules),
         founders: file.founders.iter().map(founder).collect(),
     })
 }
@@ -162,7 +183,8 @@ fn file_of(network: &Network) -> NetworkFile {
         source: network.source,
         constants: network.constants.clone(),
         parameters: network.parameters,
-        ledger: (network.source == Source::Ledger).then(|| network.ledger.clone()),
+        ledger: (network.source == Source::Ledger)
+            .then(|| LedgerTable::new(network.ledger.clone(), network.address_forms)),
         peers: network.peers.clone(),
         founders: network.founders.clone(),
         checkpoint: network.checkpoints.iter().map(listed::Entry::from).collect(),
@@ -195,12 +217,16 @@ fn checked(file: NetworkFile) -> Result<Network, NetworkError> {
         source: file.source,
         constants: file.constants,
         parameters: file.parameters,
-        ledger: file.ledger.unwrap_or_default(),
+        address_forms: file.ledger.as_ref().map(|table| table.addresses).unwrap_or_default(),
+        ledger: file.ledger.map(LedgerTable::rules).unwrap_or_default(),
         founders: file.founders,
         peers: file.peers,
         checkpoints: file.checkpoint.into_iter().map(Listed::from).collect(),
         parameters_known: u16::try_from(Parameter::ALL.len()).expect("they are few"),
     };
+    if is_implied(&network) {
+        network.address_forms = AddressForms::All;
+    }
     network.id = hash("network", &[&definition(&network)]);
     Ok(network)
 }

@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::rules::registration::Verdict;
 use hypernode_core::types::checkpoint::Registered;
-use hypernode_core::types::pow::{Order, PowAddress};
+use hypernode_core::types::pow::Order;
 use serde::Serialize;
 
 use super::replay::{Extent, Replay, replay};
@@ -71,7 +71,7 @@ struct Row {
 #[derive(Serialize)]
 struct Dropped {
     height: u64,
-    sender: PowAddress,
+    sender: String,
     code: &'static str,
 }
 
@@ -122,11 +122,15 @@ fn report(replay: Replay, ip: Option<&str>) -> Report {
         dropped: dropped
             .map(|(height, hn)| Dropped {
                 height: *height,
-                sender: hn.owner,
+                sender: replay.registry.text_of(&hn.owner),
                 code: "collateral_dropped",
             })
             .collect(),
-        registry: registry.into_iter().filter(|hn| is_wanted(hn)).map(Into::into).collect(),
+        registry: registry
+            .into_iter()
+            .filter(|hn| is_wanted(hn))
+            .map(|hn| RegisteredRow::new(hn, &replay.registry))
+            .collect(),
     }
 }
 

@@ -157,7 +157,7 @@ impl Watch {
         let is_wanted = |ip: &str| self.ip.as_ref().is_none_or(|wanted| wanted == ip);
         let height = block.height;
         for hn in applied.dropped.iter().filter(|hn| is_wanted(&hn.ip.to_string())) {
-            let (sender, code) = (hn.owner.to_string(), "collateral_dropped");
+            let (sender, code) = (follower.registry().text_of(&hn.owner), "collateral_dropped");
             let data = Some(format!("{}:{}", hn.endpoint(), hn.address));
             let entry = Entry { height, sender, operation: None, data, accepted: false, code };
             self.print(&entry, "its owner holds less than its weight needs", out)?;

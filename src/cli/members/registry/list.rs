@@ -76,7 +76,7 @@ impl List {
         let mut registry: Vec<RegisteredRow> = registered
             .iter()
             .filter(|hn| is_wanted(hn.ip.to_string()))
-            .map(RegisteredRow::from)
+            .map(|hn| RegisteredRow::new(hn, &replay.registry))
             .collect();
         registry.sort_by_key(|hn| hn.address.to_string());
         let (height, settled) = (replay.height, !replay.is_open);
@@ -104,13 +104,13 @@ pub fn table(registry: &[RegisteredRow]) -> Table {
     for hn in registry {
         let reward = match hn.reward == hn.owner {
             true => "to its owner".to_owned(),
-            false => hn.reward.to_string(),
+            false => hn.reward.clone(),
         };
         table.row(vec![
             hn.address.to_string(),
             format!("{}:{}", hn.ip, hn.port),
             hn.weight.to_string(),
-            hn.owner.to_string(),
+            hn.owner.clone(),
             reward,
         ]);
     }

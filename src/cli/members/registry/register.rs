@@ -6,8 +6,9 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::rules::registration::{Registration, Verdict};
 use hypernode_core::rules::registry::{COLLATERAL, Scope, WEIGHT_MAX};
 use hypernode_core::types::network::Network;
-use hypernode_core::types::pow::{Order, OrderKind, coins};
+use hypernode_core::types::pow::{COIN, Order, OrderKind, coins};
 use serde::Serialize;
+use sha2::{Digest, Sha256};
 
 use super::replay::{Extent, replay};
 use crate::cli::exit::Exit;
@@ -20,7 +21,7 @@ use crate::cli::text::output::Output;
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "register")]
 pub struct Register {
-    /// owner of the masternode: the PoW address that holds the collateral and sends the registration: 56 hex digits
+    /// owner of the masternode: the PoW address that holds the collateral and sends the registration
     #[argh(option)]
     pub owner: String,
 
@@ -70,12 +71,17 @@ struct Report {
     data: String,
     /// Coins to hold for weight 1, 2 and 3 after the fee of the transaction that registers.
     collateral: Vec<String>,
+    /// What Bismuth takes for this transaction, in coins.
+    fee: String,
     /// `ok`, or the code that the row would get.
     code: &'static str,
     message: String,
     /// Null without a ledger.
     balance: Option<String>,
+    /// After the fee.
     weight: Option<u8>,
+    /// Set if the fee costs the owner a weight: the coins that would make up for it.
+    short_by: Option<String>,
 }
 
 impl Register {
@@ -86,17 +92,28 @@ impl Register {
         let reward = self.reward.as_ref().map(|reward| format!(",reward={reward}"));
         let reward = reward.unwrap_or_default();
         let data = format!("{}:{}:{}{reward}", self.ip, self.port, self.address);
-        let (mut balance, mut weight) = (None, None);
+        let (mut balance, mut weight, fee) = (None, None, fee(&data));
         let mut verdict = self.check(&data, &network).err();
         if let (Some(path), Ok(registration)) = (&self.ledger, self.check(&data, &network)) {
             let registry = replay(path, &network, extent)?.registry;
             balance = Some(registry.balance(&registration.owner));
-            match registry.judge(&registration) {
+            match registry.judge_after_fee(&registration, fee) {
                 Ok(weighs) => weight = Some(weighs),
                 Err(why) => verdict = Some(why),
             }
         }
         let verdict = verdict.unwrap_or(Verdict::Ok);
+        let has_typo = [Some(&self.owner), self.reward.as_ref()]
+            .into_iter()
+            .flatten()
+            .any(|it| is_mistyped(it));
+        let message = match verdict {
+            Verdict::BadSender | Verdict::BadReward if has_typo => {
+                "a Bis1 address is mistyped: its checksum is wrong. Copy it from the wallet"
+                    .to_owned()
+            }
+            _ => message(verdict, self.ledger.is_some()),
+        };
         let report = Report {
             network: network.name,
             sender: self.owner,
@@ -106,7 +123,9 @@ impl Register {
                 .map(|it| (it * COLLATERAL).to_string())
                 .collect(),
             code: verdict.code(),
-            message: message(verdict, self.ledger.is_some()),
+            fee: coins(fee),
+            message,
+            short_by: balance.and_then(|balance| short_by(balance, fee)).map(coins),
             balance: balance.map(coins),
             weight,
         };
@@ -122,8 +141,40 @@ impl Register {
     fn check(&self, data: &str, network: &Network) -> Result<Registration, Verdict> {
         let kind = OrderKind::Register;
         let (sender, data) = (self.owner.clone(), data.to_owned());
-        Registration::read(&Order { height: 0, sender, kind, data }, &Scope::new(network).terms)
+        let order = Order { height: 0, sender, kind, data };
+        let read =
+            Registration::read_with(&order, &Scope::new(network).terms, network.address_forms())?;
+        // The ledger would take such a reward address, and the rewards would be lost.
+        if is_mistyped(&self.owner) {
+            return Err(Verdict::BadSender);
+        }
+        if self.reward.as_deref().is_some_and(is_mistyped) {
+            return Err(Verdict::BadReward);
+        }
+        Ok(read)
     }
+}
+
+/// Bismuth's fee for a transaction with this data, in units (`fee_calculate` in its `essentials.py`).
+fn fee(data: &str) -> i128 {
+    COIN / 100 + data.chars().count() as i128 * COIN / 100_000
+}
+
+/// How many units are missing for the weight that a balance would have without the fee.
+fn short_by(balance: i128, fee: i128) -> Option<i128> {
+    let step = COLLATERAL * COIN;
+    let needed = (balance / step).min(i128::from(WEIGHT_MAX)) * step;
+    Some(needed + fee - balance).filter(|missing| needed > 0 && *missing > 0)
+}
+
+/// Whether it is a `Bis1` address with a wrong checksum. That is SHA-256 for Ed25519 keys, and twice that for ECDSA keys.
+fn is_mistyped(address: &str) -> bool {
+    let bytes = bs58::decode(address).into_vec().unwrap_or_default();
+    let is_right = bytes.split_last_chunk::<4>().is_some_and(|(content, checksum)| {
+        let once = Sha256::digest(content);
+        once.starts_with(checksum) || Sha256::digest(once).starts_with(checksum)
+    });
+    address.starts_with("Bis1") && !is_right
 }
 
 fn message(verdict: Verdict, with_ledger: bool) -> String {
@@ -147,11 +198,16 @@ fn print(report: &Report, out: &mut Output) -> Result<(), Failure> {
     out.line(format_args!(
         "collateral   hold {collateral} coins for weight 1, 2, 3, after the fee of this transaction"
     ))?;
+    out.line(format_args!("fee          {}", report.fee))?;
     if let Some(balance) = &report.balance {
         out.line(format_args!("balance      {balance}"))?;
     }
     if let Some(weight) = report.weight {
         out.line(format_args!("weight       {weight}"))?;
+    }
+    if let Some(short) = &report.short_by {
+        let advice = format!("the fee costs you one weight: add {short} coins first");
+        out.line(format_args!("note         {}", style.bad(advice)))?;
     }
     let message = match report.code {
         "ok" => style.good(&report.message),

@@ -6,7 +6,7 @@ use std::time::Duration;
 use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
 use hypernode_core::membership::ledger::PowBlockRef;
 use hypernode_core::rules::registration::Verdict;
-use hypernode_core::rules::registry::{Registry, Scope};
+use hypernode_core::rules::registry::Registry;
 use hypernode_core::rules::registry_cutoff::RegistryCutoff;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Round;
@@ -105,7 +105,7 @@ fn attempt(
             (height, is_open) = (cutoff.height(&network.ledger), !cutoff.is_settled());
         }
     }
-    let registry = Registry::new(Scope::new(network));
+    let registry = Registry::of(network);
     let (rows, dropped) = (Vec::new(), Vec::new());
     let mut replay = Replay { registry, rows, dropped, height, is_open };
     let (mut last, mut damage) = (0, None);
@@ -135,14 +135,30 @@ fn attempt(
     Ok(is_read.then_some(replay))
 }
 
-/// Hands over block after block until the end, or until one is not wanted. False when they have to come again.
+/// Asks a ledger something, and waits while the companion writes.
 #[allow(clippy::disallowed_methods, reason = "the command does nothing else")]
+pub fn patiently<T>(mut ask: impl FnMut() -> Result<T, LedgerFault>) -> Result<T, LedgerFault> {
+    for _ in 0..LOCK_TRIES {
+        match ask() {
+            Err(LedgerFault::Locked) => std::thread::sleep(LOCK_PAUSE),
+            other => return other,
+        }
+    }
+    ask()
+}
+
+/// Hands over block after block until the end, or until one is not wanted. False when they have to come again.
 fn read(file: &mut LedgerFile, mut wants: impl FnMut(&PowBlock) -> bool) -> Result<bool, Failure> {
     let mut tip: Option<PowBlockRef> = None;
-    let mut lock_tries = 0;
     let mut progress = Progress::new();
     loop {
-        match file.read(tip, SLICE) {
+        let news = patiently(|| match file.read(tip, SLICE) {
+            LedgerNews::Fault(fault) => Err(fault),
+            news @ (LedgerNews::Blocks { .. } | LedgerNews::Anew | LedgerNews::Gone { .. }) => {
+                Ok(news)
+            }
+        });
+        match news.unwrap_or_else(LedgerNews::Fault) {
             LedgerNews::Blocks { blocks, end, .. } => {
                 if !blocks.iter().all(&mut wants) || end {
                     return Ok(true);
@@ -153,10 +169,6 @@ fn read(file: &mut LedgerFile, mut wants: impl FnMut(&PowBlock) -> bool) -> Resu
                 }
             }
             LedgerNews::Anew | LedgerNews::Gone { .. } => return Ok(false),
-            LedgerNews::Fault(LedgerFault::Locked) if lock_tries < LOCK_TRIES => {
-                lock_tries += 1;
-                std::thread::sleep(LOCK_PAUSE);
-            }
             LedgerNews::Fault(fault) => return Err(failure(file.path(), &fault)),
         }
     }

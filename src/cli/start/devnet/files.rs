@@ -206,7 +206,8 @@ forge_peers_min = 0
         let controller = hex::encode(&secret::random::<28>()?);
         write!(
             text,
-            "\n[ledger]\ndepth = 2\nstep = 1\nfirst_height = 1\ncontroller = \"{controller}\"\n"
+            "\n[ledger]\ndepth = 2\nstep = 1\nfirst_height = 1\ncontroller = \"{controller}\"\n\
+             addresses = \"all\"\n"
         )
         .expect("a string takes all text");
     }

@@ -24,7 +24,8 @@ const TABLES: &str = "
     CREATE TABLE transactions (block_height INTEGER, timestamp NUMERIC, address TEXT, recipient TEXT,
         amount NUMERIC, signature TEXT, public_key TEXT, block_hash TEXT, fee NUMERIC, reward NUMERIC,
         operation TEXT, openfield TEXT);
-    CREATE INDEX heights ON transactions (block_height);
+    CREATE INDEX `Block Height Index` ON transactions (block_height);
+    CREATE INDEX `Address Index` ON transactions (address);
     CREATE TABLE waiting (address TEXT, recipient TEXT, amount NUMERIC, fee NUMERIC, operation TEXT,
         openfield TEXT);";
 
@@ -125,16 +126,17 @@ impl DummyLedger {
             reason = "a time in milliseconds has less than 53 bits"
         )]
         let time = (at.0 / 10) as f64 / 100.0;
+        let row = "INSERT INTO transactions VALUES (?1, ?2, ?3, ?4, ?5, '', '', ?6, 0, ?7, '', '')";
+        // Bismuth writes in the order of the signed heights, so a mirror row comes first.
+        if height % MIRROR_EVERY == 0 {
+            let whom = "Hypernode Payouts";
+            write.execute(row, params![-height, time, whom, whom, MIRROR_COINS, block, 0])?;
+        }
         let sql = "INSERT INTO transactions SELECT ?1, ?2, address, recipient, amount, '', '', ?3, fee, 0, \
                    operation, openfield FROM waiting ORDER BY rowid";
         write.execute(sql, params![height, time, block])?;
         write.execute("DELETE FROM waiting", [])?;
-        let sql = "INSERT INTO transactions VALUES (?1, ?2, ?3, ?4, ?5, '', '', ?6, 0, ?7, '', '')";
-        write.execute(sql, params![height, time, miner, miner, 0, block, REWARD])?;
-        if height % MIRROR_EVERY == 0 {
-            let whom = "Hypernode Payouts";
-            write.execute(sql, params![-height, time, whom, whom, MIRROR_COINS, block, 0])?;
-        }
+        write.execute(row, params![height, time, miner, miner, 0, block, REWARD])?;
         write.commit()?;
         Ok(height)
     }

@@ -3,7 +3,9 @@
 use hypernode_core::contract::ledger_news::LedgerFault;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::hash::hash;
-use hypernode_core::types::pow::{DATA_MAX, Order, OrderKind, PowAddress, PowBlock, PowRow};
+use hypernode_core::types::pow::{
+    AddressForms, DATA_MAX, Order, OrderKind, PowAddress, PowBlock, PowRow,
+};
 use rusqlite::Row;
 use rusqlite::types::ValueRef;
 
@@ -11,6 +13,8 @@ use super::cell;
 
 /// Rows of one block. The companion's blocks have a few hundred.
 pub const BLOCK_ROWS_MAX: usize = 100_000;
+/// When Bismuth compresses a ledger, it replaces the old rows with sums from these senders.
+pub const SUM_SENDERS: [&str; 2] = ["Hyperblock", "Hypoblock"];
 /// Bytes that most rows add to what a block's id is made of.
 const ROW_ID_BYTES: usize = 128;
 /// Bytes of a text that are kept: of one that is too long one more than it may have.
@@ -25,6 +29,8 @@ pub struct Raw {
     content: PowRow,
     damage: Option<String>,
     mined: Option<Mined>,
+    /// Whether it stands for old rows that were deleted.
+    is_sum: bool,
 }
 
 /// What a row with a reward says of its block.
@@ -72,7 +78,7 @@ impl Raw {
             false => None,
         };
         let address = |column| -> rusqlite::Result<Option<PowAddress>> {
-            Ok(text(row.get_ref(column)?).and_then(PowAddress::parse))
+            Ok(text(row.get_ref(column)?).and_then(|text| AddressForms::All.read(text)))
         };
         let content = PowRow {
             sender: address(3)?,
@@ -81,7 +87,8 @@ impl Raw {
             received: amount + reward,
             order,
         };
-        Ok(Some(Raw { row: number, height, content, damage, mined }))
+        let is_sum = text(row.get_ref(3)?).is_some_and(|sender| SUM_SENDERS.contains(&sender));
+        Ok(Some(Raw { row: number, height, content, damage, mined, is_sum }))
     }
 }
 
@@ -111,6 +118,9 @@ impl Gather {
 
     /// Adds the next row of the block, or the first one of another after `finish`.
     pub fn push(&mut self, raw: Raw) -> Result<(), LedgerFault> {
+        if raw.is_sum {
+            return Err(LedgerFault::compressed());
+        }
         if self.rows.len() == BLOCK_ROWS_MAX {
             let height = raw.height.unsigned_abs();
             let what = format!("block {height} has more than {BLOCK_ROWS_MAX} rows");
@@ -142,7 +152,8 @@ impl Gather {
 /// Everything of a row that matters here, and what the ledger itself calls its block.
 fn identify(raw: &Raw, bytes: &mut Vec<u8>) {
     let PowRow { sender, recipient, sent, received, order } = &raw.content;
-    for address in [sender, recipient] {
+    // Nodes compare ids, also with those that do not know `Bis1` addresses. The ledger's own hash covers these.
+    for address in [sender, recipient].map(|address| address.filter(|it| !it.is_digest())) {
         bytes.push(u8::from(address.is_some()));
         bytes.extend(address.iter().flat_map(|address| address.0));
     }

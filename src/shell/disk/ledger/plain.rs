@@ -41,10 +41,8 @@ pub fn check_table(connection: &Connection) -> Result<(), LedgerFault> {
 
 /// SQLite opens the journal beside the ledger whenever there is one. Opening a pipe would wait for a writer. (In the place of the
 /// files `-wal` and `-shm` a pipe is an error at once.)
-pub fn check_journal(ledger: &Path) -> Result<(), LedgerFault> {
-    let mut journal = ledger.as_os_str().to_owned();
-    journal.push("-journal");
-    match fs::metadata(Path::new(&journal)) {
+pub fn check_journal(journal: &Path) -> Result<(), LedgerFault> {
+    match fs::metadata(journal) {
         Ok(found) if !found.is_file() => {
             Err(LedgerFault::Damaged("the journal beside it is not a regular file".to_owned()))
         }

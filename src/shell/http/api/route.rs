@@ -242,7 +242,11 @@ fn account(context: &ApiContext, address: &str, query: &str) -> Answered {
     let round = network.clock.at(context.clock.now().wall).map_or(Round(0), |(round, _)| round);
     let state = (node.sealed_state(), round);
     let found = engine.read(|db| AccountDocument::search(db, network, state, &address, from));
-    ok("hypernode.account/1", found.map_err(unreadable)?)
+    let mut account = found.map_err(unreadable)?;
+    for shown in account.registered.iter_mut().flat_map(|it| [&mut it.owner, &mut it.reward]) {
+        figures::spell(node.ledger().registry(), shown);
+    }
+    ok("hypernode.account/1", account)
 }
 
 fn message(context: &ApiContext, id: &str, query: &str) -> Answered {

@@ -297,6 +297,29 @@ fn undecodable_message_is_refused_before_the_core() {
 }
 
 #[test]
+fn head_is_answered_like_get_without_the_body() {
+    let [get, head] = ["GET", "HEAD"].map(|method| {
+        serve(Vec::new(), move |socket| {
+            let mut stream = std::os::unix::net::UnixStream::connect(socket).expect("it listens");
+            write!(stream, "{method} /v1/seals/0 HTTP/1.0\r\n\r\n").expect("it reads");
+            std::io::read_to_string(stream).expect("text")
+        })
+    });
+    let length =
+        format!("content-length: {}\r\n", get.split_once("\r\n\r\n").expect("a head").1.len());
+    assert!(
+        head.contains(" 200 ") && head.contains(&length) && head.ends_with("\r\n\r\n"),
+        "{head}"
+    );
+}
+
+#[test]
+fn time_to_wait_is_in_a_header_too() {
+    let error = ApiError { retry_after: Some(7), ..ApiError::not_found("nothing") };
+    assert_eq!(response(Err(error)).headers()[RETRY_AFTER], "7");
+}
+
+#[test]
 fn endless_request_head_is_refused() {
     let answer = serve(Vec::new(), |socket| {
         let mut stream = std::os::unix::net::UnixStream::connect(socket).expect("it listens");

@@ -3,11 +3,16 @@
 use std::collections::BTreeSet;
 
 use hypernode_core::contract::tables::{self, Reader};
-use hypernode_core::rules::figures::Figures;
+use hypernode_core::membership::leavers::{self, Leaver};
+use hypernode_core::rules::figures::{Figures, MemberFigures};
+use hypernode_core::rules::registry::Registry;
 use hypernode_core::rules::sealed::SealedState;
+use hypernode_core::types::address::Address;
+use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::{Network, Source};
+use hypernode_core::types::pow::PowAddress;
 use serde::{Deserialize, Serialize};
 
 /// `hypernode.figures/1`.
@@ -23,12 +28,21 @@ pub struct FiguresDocument {
     pub members: Vec<FigureDocument>,
 }
 
+/// `hypernode.figures/1` with those who have left, so that they can be paid.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct PeriodDocument {
+    #[serde(flatten)]
+    pub figures: FiguresDocument,
+    /// Who left in these rounds, with what it did in them until then.
+    pub left: Vec<FigureDocument>,
+}
+
 /// What a member has done.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FigureDocument {
     pub name: Option<Name>,
     pub address: String,
-    /// Where its owner wants rewards, on the PoW ledger; null without one, and if it has left the registry.
+    /// Where its owner wants rewards, on the PoW ledger; null without one, and for founders.
     pub reward: Option<String>,
     /// In how many rounds it was heard, and of how many. Rounds before it became a member do not count.
     pub rounds: u64,
@@ -55,39 +69,104 @@ impl FiguresDocument {
         (network, state): (&Network, &SealedState),
         (from, to): (Round, Round),
     ) -> Option<FiguresDocument> {
-        if to < network.first_round {
-            return None;
-        }
-        let (last, after) = tables::figures_from(db, to)?;
-        let (from, before) = match from <= network.first_round {
-            true => (network.first_round, Figures::default()),
-            false => tables::figures_from(db, Round(from.0 - 1))
-                .map(|(sealed, it)| (sealed.next(), it))?,
-        };
-        let founders: BTreeSet<_> =
-            network.founders.iter().map(|it| network.address_of(&it.public_key)).collect();
+        let (from, last, before, after) = readings(db, network, (from, to))?;
         let Figures { rounds, members } = after.since(&before);
-        let members = members.into_iter().map(|member| {
+        let founders = founders(network);
+        let members = members.iter().map(|member| {
             let entry = state.registered(&member.address);
-            let entry = entry.filter(|_| network.source == Source::Ledger);
-            // The round in which a member is admitted is over when that counts.
-            let first = member.since.0 + u64::from(!founders.contains(&member.address));
+            let reward = entry.and_then(|entry| reward(network, entry)).map(|it| it.to_string());
             FigureDocument {
                 name: state.name_of(&member.address),
-                address: member.address.to_string(),
-                reward: entry.map(|entry| entry.reward.to_string()),
-                rounds: member.rounds,
-                of_rounds: rounds.min(last.next().0.saturating_sub(first)).max(member.rounds),
-                slots: member.slots,
-                blocks: member.blocks,
-                shares: member.shares,
-                tests_passed: member.tests.passed,
-                tests_failed: member.tests.failed,
-                tests_disputed: member.tests.disputed,
-                tests_disputed_as_tester: member.tests.disputed_as_tester,
-                median_latency_ms: member.tests.median_latency_ms(),
+                reward,
+                ..FigureDocument::new(&founders, member, rounds, last)
             }
         });
         Some(FiguresDocument { from, to: last, rounds, members: members.collect() })
     }
+}
+
+impl PeriodDocument {
+    /// The figures of these rounds, with the names and the reward addresses of that time: whoever registers a member's address
+    /// later gets nothing of its rewards. `ledger` knows the texts of addresses.
+    pub fn read(
+        db: &dyn Reader,
+        (network, ledger): (&Network, &Registry),
+        (from, to): (Round, Round),
+    ) -> Option<PeriodDocument> {
+        let (from, last, before, after) = readings(db, network, (from, to))?;
+        let Figures { rounds, members } = after.since(&before);
+        let founders = founders(network);
+        let period = leavers::of_period(db, network, (from, last), &before)?;
+        let document = |figures: &MemberFigures, entry: Option<&Registered>, until: Round| {
+            let reward = entry.and_then(|entry| reward(network, entry));
+            let rounds = rounds.min(until.next().0.saturating_sub(from.0));
+            FigureDocument {
+                name: entry.and_then(|entry| entry.name),
+                reward: reward.map(|reward| ledger.text_of(&reward)),
+                ..FigureDocument::new(&founders, figures, rounds, until)
+            }
+        };
+        let members = members.iter().map(|it| document(it, period.entries.get(&it.address), last));
+        let left = period.leavers.iter();
+        let left =
+            left.map(|Leaver { entry, figures, until }| document(figures, Some(entry), *until));
+        let figures = FiguresDocument { from, to: last, rounds, members: members.collect() };
+        Some(PeriodDocument { figures, left: left.collect() })
+    }
+}
+
+impl FigureDocument {
+    /// Without name and reward address, for a period with so many rounds up to the last.
+    fn new(
+        founders: &BTreeSet<Address>,
+        member: &MemberFigures,
+        rounds: u64,
+        last: Round,
+    ) -> FigureDocument {
+        // The round in which a member is admitted is over when that counts, and the next one is planned without it.
+        let first = member.since.0 + 2 * u64::from(!founders.contains(&member.address));
+        FigureDocument {
+            name: None,
+            address: member.address.to_string(),
+            reward: None,
+            rounds: member.rounds,
+            of_rounds: rounds.min(last.next().0.saturating_sub(first)).max(member.rounds),
+            slots: member.slots,
+            blocks: member.blocks,
+            shares: member.shares,
+            tests_passed: member.tests.passed,
+            tests_failed: member.tests.failed,
+            tests_disputed: member.tests.disputed,
+            tests_disputed_as_tester: member.tests.disputed_as_tester,
+            median_latency_ms: member.tests.median_latency_ms(),
+        }
+    }
+}
+
+/// The first and the last round that are counted, and the readings before and after them.
+fn readings(
+    db: &dyn Reader,
+    network: &Network,
+    (from, to): (Round, Round),
+) -> Option<(Round, Round, Figures, Figures)> {
+    if to < network.first_round {
+        return None;
+    }
+    let (last, after) = tables::figures_from(db, to)?;
+    let (from, before) = match from <= network.first_round {
+        true => (network.first_round, Figures::default()),
+        false => {
+            tables::figures_from(db, Round(from.0 - 1)).map(|(sealed, it)| (sealed.next(), it))?
+        }
+    };
+    Some((from, last, before, after))
+}
+
+fn founders(network: &Network) -> BTreeSet<Address> {
+    network.founders.iter().map(|it| network.address_of(&it.public_key)).collect()
+}
+
+/// Where a member's rewards go. A founder's address is all zeros, and coins sent there would be lost.
+fn reward(network: &Network, entry: &Registered) -> Option<PowAddress> {
+    Some(entry.reward).filter(|it| network.source == Source::Ledger && *it != PowAddress([0; 28]))
 }

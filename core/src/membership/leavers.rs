@@ -1,0 +1,160 @@
+//! What members did in a period before they left (`docs/protocol/16-figures.md`).
+//!
+//! The seal at which a member leaves has no figures of it. The reading before that seal has all but its last rounds, and those
+//! are counted from the blocks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::contract::tables::{self, Reader};
+use crate::rules::figures::{Figures, MemberFigures};
+use crate::rules::sealed::genesis_state;
+use crate::types::address::Address;
+use crate::types::checkpoint::{Checkpoint, Registered};
+use crate::types::clock::{Height, Round};
+use crate::types::network::Network;
+use crate::types::point::Point;
+use crate::types::tx::Tx;
+
+/// The members of a period.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Period {
+    /// The last entry in the registry of each that is a member at its end. A voter stays one for a while after it has left the registry.
+    pub entries: BTreeMap<Address, Registered>,
+    /// Who left in it. One that came back and left again is there twice.
+    pub leavers: Vec<Leaver>,
+}
+
+/// A member that has left.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Leaver {
+    /// Its last entry in the registry.
+    pub entry: Registered,
+    /// What it did in the period. Missed slots and tests in the rounds of its last seal are not counted.
+    pub figures: MemberFigures,
+    /// The last round in which it was a member.
+    pub until: Round,
+}
+
+/// The members of the rounds from `from` to the seal of `to`, given the reading before them. Nothing if a seal or a block is missing.
+pub fn of_period(
+    db: &dyn Reader,
+    network: &Network,
+    (from, to): (Round, Round),
+    before: &Figures,
+) -> Option<Period> {
+    let seals = Seals { db, network };
+    let start = if from <= network.first_round { 0 } else { index_of(db, from.previous())? };
+    let mut end = index_of(db, to)?;
+    let mut after = seals.reading(end)?;
+    let members = after.members.iter().map(|member| member.address).collect();
+    let mut period = Period { entries: seals.entries(end, members)?, leavers: Vec::new() };
+    // Members come only with a new registry. So each is in the reading of such a seal, or in the first one.
+    while end > start {
+        let begin = seals.registry_index(end - 1)?.max(start);
+        let earlier = seals.reading(begin)?;
+        for member in earlier.members.iter().filter(|member| !has(&after, member, begin)) {
+            let gone = first_index(begin + 1, end, |index| {
+                Some(!has(&seals.reading(index)?, member, begin))
+            })?;
+            period.leavers.push(seals.leaver(member.address, gone, before)?);
+        }
+        (end, after) = (begin, earlier);
+    }
+    Some(period)
+}
+
+/// Whether a reading goes on with the figures that a member had at an earlier seal. Who has left and come back has new ones.
+fn has(reading: &Figures, member: &MemberFigures, earlier: u64) -> bool {
+    reading.of(&member.address).is_some_and(|it| earlier == 0 || it.since == member.since)
+}
+
+/// The stored seals, with genesis as number 0.
+struct Seals<'a> {
+    db: &'a dyn Reader,
+    network: &'a Network,
+}
+
+impl Seals<'_> {
+    /// The member of which the seal `gone` is the first to have no figures.
+    fn leaver(&self, address: Address, gone: u64, before: &Figures) -> Option<Leaver> {
+        let entry = self.entries(gone - 1, BTreeSet::from([address]))?.remove(&address)?;
+        let mut figures = *self.reading(gone - 1)?.since(before).of(&address)?;
+        let above = if gone == 1 { Height(0) } else { checkpoint(self.db, gone - 1)?.height };
+        let seal = checkpoint(self.db, gone)?;
+        let mut rounds = BTreeSet::new();
+        for height in (above.0 + 1..=seal.height.0).map(Height) {
+            let point = Point { height, hash: tables::main_hash(self.db, height)? };
+            let header = tables::header(self.db, &point)?.header.header;
+            let has_forged = self.network.address_of(&header.forger) == address;
+            let is_own = |message: &Tx| message.sender_address(self.network) == address;
+            let is_new = !rounds.contains(&header.round);
+            if has_forged || is_new && tables::body(self.db, &point)?.iter().any(is_own) {
+                rounds.insert(header.round);
+            }
+            figures.blocks += u64::from(has_forged);
+            figures.slots += u64::from(has_forged);
+        }
+        figures.rounds += rounds.len() as u64;
+        figures.shares += rounds.len() as u64 * u64::from(entry.weight);
+        Some(Leaver { entry, figures, until: seal.round })
+    }
+
+    fn reading(&self, index: u64) -> Option<Figures> {
+        if index > 0 {
+            return Some(tables::figures_from(self.db, checkpoint(self.db, index)?.round)?.1);
+        }
+        let founders = genesis_state(self.network).registry.into_iter();
+        let zero = |hn: Registered| MemberFigures::new(hn.address, self.network.first_round);
+        Some(Figures { rounds: 0, members: founders.map(zero).collect() })
+    }
+
+    /// The index of the seal that brought the registry which is in force at a seal.
+    fn registry_index(&self, index: u64) -> Option<u64> {
+        if index == 0 { Some(0) } else { Some(tables::seal(self.db, index)?.registry_at) }
+    }
+
+    /// The newest entries of these members, up to a seal.
+    fn entries(
+        &self,
+        mut index: u64,
+        mut wanted: BTreeSet<Address>,
+    ) -> Option<BTreeMap<Address, Registered>> {
+        let mut found = BTreeMap::new();
+        loop {
+            let at = self.registry_index(index)?;
+            let registry = match at {
+                0 => genesis_state(self.network).registry,
+                _ => tables::registry_at(self.db, at)?.1,
+            };
+            let fitting = registry.into_iter().filter(|hn| wanted.remove(&hn.address));
+            found.extend(fitting.map(|hn| (hn.address, hn)));
+            if wanted.is_empty() || at == 0 {
+                return Some(found);
+            }
+            index = at - 1;
+        }
+    }
+}
+
+/// The index of the first seal of this round or a later one.
+fn index_of(db: &dyn Reader, round: Round) -> Option<u64> {
+    let last = tables::last_seal(db).ok()??.checkpoint().index;
+    first_index(1, last, |index| Some(checkpoint(db, index)?.round >= round))
+}
+
+/// The first index from which on something holds that holds at `high`.
+fn first_index(mut low: u64, mut high: u64, holds: impl Fn(u64) -> Option<bool>) -> Option<u64> {
+    while low < high {
+        let middle = low.midpoint(high);
+        if holds(middle)? {
+            high = middle;
+        } else {
+            low = middle + 1;
+        }
+    }
+    Some(low)
+}
+
+fn checkpoint(db: &dyn Reader, index: u64) -> Option<Checkpoint> {
+    tables::seal(db, index).map(|stored| *stored.checkpoint())
+}

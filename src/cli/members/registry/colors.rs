@@ -1,0 +1,153 @@
+//! `registry colors`: the file `colored.json`, which plugins of a Bismuth node read.
+
+use std::fs::{self, File, Permissions};
+use std::io::{self, BufReader, ErrorKind, Write};
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use argh::{ArgsInfo, FromArgs};
+use hypernode_core::contract::ledger_news::LedgerFault;
+use serde::Serialize;
+
+use super::replay::patiently;
+use super::{failure, ledger_of};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::choice;
+use crate::cli::text::output::{Output, note};
+use crate::shell::disk::draft::Draft;
+use crate::shell::disk::ledger::{Colors as Lists, LedgerFile};
+
+/// Between two looks at the ledger.
+const PAUSE: Duration = Duration::from_secs(1);
+
+/// Print the coloured lists that the controller has published on a PoW ledger, as Bismuth's colored.json.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "colors")]
+pub struct Colors {
+    /// the PoW ledger; without it that of the node's configuration
+    #[argh(option)]
+    pub ledger: Option<PathBuf>,
+
+    /// main, test, or the path of a network file; main otherwise
+    #[argh(option, default = "\"main\".to_owned()")]
+    pub network: String,
+
+    /// write them to this file instead
+    #[argh(option)]
+    pub out: Option<PathBuf>,
+
+    /// do it again whenever they change, until Ctrl-C
+    #[argh(switch)]
+    pub follow: bool,
+
+    /// print them under the key `colors` of a JSON object with a schema
+    #[argh(switch)]
+    pub json: bool,
+}
+
+#[derive(Serialize)]
+struct Report<'a> {
+    colors: &'a Lists,
+}
+
+impl Colors {
+    /// Gives the lists once, or until it is stopped.
+    #[allow(clippy::disallowed_methods, reason = "the command does nothing else")]
+    pub fn run(self, out: &mut Output) -> Outcome {
+        let controller = choice::load(&self.network)?.ledger.controller;
+        let mut file = LedgerFile::new(&ledger_of(self.ledger.clone())?);
+        let mut stamp = file.stamp();
+        let mut lists =
+            patiently(|| file.colors(&controller)).map_err(|fault| failure(file.path(), &fault))?;
+        self.give(&lists, out)?;
+        if !self.follow {
+            return Ok(Exit::Done);
+        }
+        let mut last_fault = None;
+        loop {
+            std::thread::sleep(PAUSE);
+            let now = file.stamp();
+            if now == stamp && last_fault.is_none() {
+                continue;
+            }
+            // All lists are read again, so a rollback needs no care.
+            match file.colors(&controller) {
+                Ok(found) => {
+                    (stamp, last_fault) = (now, None);
+                    if found != lists {
+                        lists = found;
+                        self.give(&lists, out)?;
+                    }
+                }
+                Err(LedgerFault::Locked) => {}
+                // The PoW node may be fetching its ledger anew. The last lists stay until then.
+                Err(fault) => {
+                    if last_fault.as_ref() != Some(&fault) {
+                        note(format_args!("{}: {fault}; trying again", file.path().display()));
+                    }
+                    last_fault = Some(fault);
+                }
+            }
+        }
+    }
+
+    fn give(&self, colors: &Lists, out: &mut Output) -> Result<(), Failure> {
+        let text = ascii(&serde_json::to_string(colors).expect("they are plain data"));
+        if let Some(path) = &self.out {
+            write(path, &text)?;
+        }
+        match (&self.out, self.json) {
+            (_, true) => out.json("registry.colors", &Report { colors })?,
+            (None, false) => out.line(text)?,
+            (Some(path), false) => out.line(format_args!("wrote {}", path.display()))?,
+        }
+        out.flush()
+    }
+}
+
+/// JSON as Python writes it, so that a plugin reads it in any locale.
+fn ascii(json: &str) -> String {
+    let unit = |unit: u16| match u8::try_from(unit) {
+        Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),
+        Ok(_) | Err(_) => format!("\\u{unit:04x}"),
+    };
+    json.encode_utf16().map(unit).collect()
+}
+
+/// Replaces the file in one step, since the PoW node may read it at any time. It must hold such lists, or nothing.
+fn write(path: &Path, text: &str) -> Result<(), Failure> {
+    let failed = |error: io::Error| {
+        Failure::new(Exit::Failed, "cannot_write", format!("{}: {error}", path.display()))
+            .action("name a file in a directory that this user may write")
+    };
+    let is_lists = |path: &Path| -> io::Result<bool> {
+        let found = fs::metadata(path)?;
+        let read =
+            || Ok(serde_json::from_reader::<_, Lists>(BufReader::new(File::open(path)?)).is_ok());
+        if found.is_file() && found.len() > 0 { read() } else { Ok(found.is_file()) }
+    };
+    let (target, draft) = match is_lists(path) {
+        Ok(true) => {
+            let target = fs::canonicalize(path).map_err(failed)?;
+            let draft = Draft::like(&target, &target);
+            (target, draft)
+        }
+        Ok(false) => {
+            let message =
+                format!("{} is there already, and holds no coloured lists", path.display());
+            return Err(Failure::new(Exit::Failed, "exists", message).action("name another file"));
+        }
+        Err(error) if error.kind() == ErrorKind::NotFound => {
+            // The lists are public, and the PoW node is another user.
+            let draft = Draft::beside(path).and_then(|mut draft| {
+                draft.file().set_permissions(Permissions::from_mode(0o644)).map(|()| draft)
+            });
+            (path.to_owned(), draft)
+        }
+        Err(error) => return Err(failed(error)),
+    };
+    let mut draft = draft.map_err(failed)?;
+    writeln!(draft.file(), "{text}").and_then(|()| draft.replace(&target)).map_err(failed)
+}

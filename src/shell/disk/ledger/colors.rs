@@ -1,0 +1,63 @@
+//! The coloured lists of a ledger: lists of hosts that the controller publishes for the PoW node's plugins.
+
+use std::collections::BTreeMap;
+
+use hypernode_core::contract::ledger_news::LedgerFault;
+use rusqlite::Connection;
+use rusqlite::limits::Limit;
+
+use super::access::Stamp;
+use super::{LedgerFile, fault, refuse_compressed};
+
+/// For each colour its items.
+pub(crate) type Colors = BTreeMap<String, Vec<String>>;
+
+/// The longest list that is read. Bismuth takes 100,000 characters.
+const LIST_BYTES: i32 = 512 * 1024;
+/// Plugins expect these, also when they are empty.
+const KNOWN: [&str; 11] = [
+    "white",
+    "cloud",
+    "brown",
+    "bismuth",
+    "gray",
+    "blue",
+    "red",
+    "orange",
+    "black",
+    "rainbow",
+    "bootstrap",
+];
+
+impl LedgerFile {
+    /// For each colour the newest row `color:NAME` that the controller has sent. Anybody can send one *to* it.
+    pub(crate) fn colors(&mut self, controller: &str) -> Result<Colors, LedgerFault> {
+        self.access.read(|connection, _| {
+            refuse_compressed(connection)?;
+            newest(connection, controller).map_err(|error| fault(&error))
+        })
+    }
+
+    /// A value that stays the same while nobody writes the ledger.
+    pub(crate) fn stamp(&self) -> Stamp {
+        self.access.stamp()
+    }
+}
+
+fn newest(connection: &Connection, controller: &str) -> rusqlite::Result<Colors> {
+    let mut colors: Colors = KNOWN.iter().map(|name| ((*name).to_owned(), Vec::new())).collect();
+    connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, LIST_BYTES)?;
+    // The plus keeps SQLite on Bismuth's index of senders.
+    let sql = "SELECT substr(operation, 7), CAST(coalesce(openfield, '') AS TEXT) FROM transactions \
+               WHERE address = ?1 AND +operation GLOB 'color:?*' AND +block_height > 0 \
+               ORDER BY +block_height, rowid";
+    let mut statement = connection.prepare(sql)?;
+    let mut rows = statement.query([controller])?;
+    while let Some(row) = rows.next()? {
+        let text = |at: usize| -> rusqlite::Result<String> {
+            Ok(String::from_utf8_lossy(row.get_ref(at)?.as_bytes()?).into_owned())
+        };
+        colors.insert(text(0)?, text(1)?.trim().split(',').map(str::to_owned).collect());
+    }
+    Ok(colors)
+}
