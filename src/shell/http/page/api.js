@@ -1,0 +1,93 @@
+// Requests to the node, and the token that they carry.
+
+const STORED = "hypernode.token";
+const READ_TIMEOUT_MS = 5000;
+const WRITE_TIMEOUT_MS = 15000;
+
+/** A request that has failed. `status` is 0 if the node did not answer. */
+export class Failure extends Error {
+  /** @param {number} status @param {string} message @param {string} action */
+  constructor(status, message, action) {
+    super(message);
+    this.status = status;
+    this.action = action;
+  }
+}
+
+/** `onChange` is called whenever the token changes. `isRevoked` says that the node has refused the last one. */
+export const session = { token: stored(), isRevoked: false, onChange() {} };
+
+function stored() {
+  try {
+    return localStorage.getItem(STORED);
+  } catch {
+    return null;
+  }
+}
+
+/** @param {string | null} token */
+function setToken(token, isRevoked = false) {
+  Object.assign(session, { token, isRevoked });
+  try {
+    if (token) localStorage.setItem(STORED, token);
+    else localStorage.removeItem(STORED);
+  } catch {
+    // The browser forbids storage, so the token lasts until the tab is closed.
+  }
+  session.onChange();
+}
+
+/** Logs in if the address is a link of `hypernode page`, and removes the token from the address bar. */
+export function takeTokenFromAddress() {
+  if (!location.hash.startsWith("#token=")) return;
+  const token = location.hash.slice("#token=".length);
+  history.replaceState(null, "", location.pathname + location.search);
+  // A damaged link can hold characters that no header may have.
+  if (/^[!-~]+$/.test(token)) setToken(token);
+}
+
+export function logOut() {
+  setToken(null);
+}
+
+// Another tab has logged in or out.
+addEventListener("storage", () => {
+  session.token = stored();
+  session.onChange();
+});
+
+/**
+ * Sends a GET, or a POST if there is a body. Throws only `Failure`.
+ * @param {string} path relative to the page
+ * @param {object} [body]
+ * @param {Record<string, string>} [headers]
+ * @returns {Promise<any>}
+ */
+export async function ask(path, body, headers = {}) {
+  const { token } = session;
+  const timeout = new AbortController();
+  const timer = setTimeout(() => timeout.abort(), body ? WRITE_TIMEOUT_MS : READ_TIMEOUT_MS);
+  let response, answer;
+  try {
+    response = await fetch(path, {
+      method: body ? "POST" : "GET",
+      body: body && JSON.stringify(body),
+      headers: {
+        ...headers,
+        ...(body && { "Content-Type": "application/json" }),
+        ...(token && { Authorization: `Bearer ${token}` }),
+      },
+      cache: "no-store",
+      signal: timeout.signal,
+    });
+    answer = await response.json();
+  } catch {
+    throw new Failure(0, "the node does not answer", "try again later");
+  } finally {
+    clearTimeout(timer);
+  }
+  if (response.ok) return answer;
+  if (response.status === 401 && token && token === session.token) setToken(null, true);
+  const { message = `the node answers with status ${response.status}`, action = "" } = answer?.error ?? {};
+  throw new Failure(response.status, message, action);
+}

@@ -1,0 +1,158 @@
+// Blocks, seals and messages to click through. Their addresses, after `#/chain`:
+// `/blocks/HEIGHT` (a list, from that height down), `/block/HEIGHT`, `/seal/INDEX` and `/message/HEIGHT/ID`.
+
+import { count, number, shorten, when } from "./format.js";
+import { useAnswer, withChain } from "./live.js";
+import { Card, Problem, html } from "./ui.js";
+
+/** @import { Header, Message, Overview, Seal } from "./types.js" */
+
+const LISTED = 15;
+
+/** @param {number} height */
+function blockLink(height) {
+  return height > 0 ? html`<a href="#/chain/block/${height}">Block ${number(height)}</a>` : "Genesis";
+}
+
+/** @param {number} index */
+function sealLink(index) {
+  return html`<a href="#/chain/seal/${index}">Seal ${number(index)}</a>`;
+}
+
+/** @param {number} height @param {Overview} overview */
+function finality(height, overview) {
+  return height <= (overview.seal?.height ?? 0) ? html`<span class="final">sealed</span>` : html`<span class="soft">not sealed</span>`;
+}
+
+/**
+ * Links to the neighbours of a view; `false` where there is none.
+ * @param {string | false} older @param {string | false} newer
+ */
+function steps(older, newer) {
+  /** @param {string | false} route @param {string} text */
+  const step = (route, text) => (route === false ? html`<span>${text}</span>` : html`<a href="#/chain${route}">${text}</a>`);
+  return html`<span class="steps">${step(older, "← Older")}${step(newer, "Newer →")}</span>`;
+}
+
+/** @param {Record<string, unknown>} entries */
+function facts(entries) {
+  return html`<dl class="facts">${Object.entries(entries).map(([name, value]) => html`<dt>${name}</dt><dd>${value}</dd>`)}</dl>`;
+}
+
+/** @param {string[]} titles @param {unknown[][]} rows */
+function table(titles, rows) {
+  return html`<table>
+    <thead><tr>${titles.map((title) => html`<th scope="col">${title}</th>`)}</tr></thead>
+    <tbody>${rows.map((row) => html`<tr>${row.map((cell) => html`<td>${cell}</td>`)}</tr>`)}</tbody>
+  </table>`;
+}
+
+/** @param {{overview: Overview, top: number | null}} props */
+function Blocks({ overview, top }) {
+  const range = top === null ? `count=${LISTED}` : `start=${Math.max(1, top - LISTED + 1)}&count=${Math.min(top, LISTED)}`;
+  const { answer, error } = useAnswer(`v1/headers?${range}`, withChain(overview));
+  /** @type {Header[]} */
+  const headers = [...(answer?.headers ?? [])].sort((a, b) => b.height - a.height);
+  const oldest = headers.at(-1)?.height ?? 0;
+  const newer = top !== null && (top + LISTED < overview.height ? `/blocks/${top + LISTED}` : "");
+  const { seal } = overview;
+  return html`<${Card} id="blocks" title="Blocks" aside=${steps(oldest > 1 && `/blocks/${oldest - 1}`, newer)}>
+    ${seal && seal.index > 0 && html`<p class="soft">${sealLink(seal.index)} is the newest, and covers all blocks up to ${number(seal.height)}.</p>`}
+    <${Problem} error=${error} />
+    ${answer && headers.length === 0 && html`<p class="soft">There are no blocks here yet.</p>`}
+    ${headers.length > 0 &&
+    table(
+      ["Block", "Forged by", "Time", "State"],
+      headers.map((it) => [blockLink(it.height), it.forger_name ?? shorten(it.forger_address, 12), when(it.timestamp), finality(it.height, overview)]),
+    )}
+  <//>`;
+}
+
+/** @param {{overview: Overview, height: number}} props */
+function Block({ overview, height }) {
+  const { answer, error } = useAnswer(`v1/blocks/${height}`, withChain(overview));
+  /** @type {(Header & {messages: Message[]}) | null} */
+  const block = answer;
+  const aside = steps(height > 1 && `/block/${height - 1}`, height < overview.height && `/block/${height + 1}`);
+  return html`<${Card} id="block" title="Block ${number(height)}" aside=${aside}>
+    <${Problem} error=${error} />
+    ${block && [
+      facts({
+        State: finality(height, overview),
+        "Forged by": block.forger_name ?? block.forger_address,
+        Time: `${when(block.timestamp)}, in slot ${block.slot} of round ${number(block.round)}`,
+        "Builds on": [blockLink(height - 1), " and ", sealLink(block.seal.index)],
+        Hash: html`<code>${block.hash}</code>`,
+      }),
+      html`<h3>${count(block.messages.length, "message")}</h3>`,
+      block.messages.length > 0 &&
+        table(
+          ["Message", "Kind", "From"],
+          block.messages.map((it) => [
+            html`<a href="#/chain/message/${height}/${it.id}"><code>${it.id.slice(0, 8)}</code></a>`,
+            it.kind,
+            it.sender_name ?? shorten(it.sender_address, 12),
+          ]),
+        ),
+    ]}
+  <//>`;
+}
+
+/** @param {{overview: Overview, index: number}} props */
+function OneSeal({ overview, index }) {
+  const { answer, error } = useAnswer(`v1/seals/${index}`, withChain(overview));
+  /** @type {Seal | null} */
+  const seal = answer;
+  const aside = steps(index > 0 && `/seal/${index - 1}`, index < (overview.seal?.index ?? 0) && `/seal/${index + 1}`);
+  return html`<${Card} id="seal" title="Seal ${number(index)}" aside=${aside}>
+    <${Problem} error=${error} />
+    ${seal && [
+      facts({
+        Round: number(seal.round),
+        "Seals up to": blockLink(seal.height),
+        "Signed by": seal.certificate ? `${seal.certificate.percent} % of the voters, by weight` : "nobody: it comes from the network file",
+        Id: html`<code>${seal.id}</code>`,
+      }),
+      seal.voters.length > 0 &&
+        table(
+          ["Voter", "Weight", "Signature"],
+          seal.voters.map((it) => [it.name ?? shorten(it.address, 12), it.weight, it.signed ? "in the seal" : html`<span class="soft">not in the seal</span>`]),
+        ),
+    ]}
+  <//>`;
+}
+
+/** @param {{overview: Overview, height: number, id: string}} props */
+function OneMessage({ overview, height, id }) {
+  const { answer, error } = useAnswer(`v1/txs/${id}?from=${height}`, withChain(overview));
+  /** @type {(Message & {height: number}) | null} */
+  const message = answer?.found ?? null;
+  const record = message?.body.record;
+  return html`<${Card} id="message" title="Message">
+    <${Problem} error=${error} />
+    ${answer && !message && html`<p class="soft">No block has this message. Its block may have been replaced before it was sealed.</p>`}
+    ${message &&
+    facts({
+      Kind: message.kind,
+      From: message.sender_name ?? message.sender_address,
+      In: [blockLink(message.height), ", ", finality(message.height, overview)],
+      ...(record
+        ? { Number: record.number, Topic: record.topic || "none", Text: html`<p class="content" dir="auto">${record.content}</p>` }
+        : { Body: html`<pre>${JSON.stringify(message.body[message.kind] ?? message.body, null, 2)}</pre>` }),
+      Id: html`<code>${message.id}</code>`,
+      Signature: html`<code>${message.signature}</code>`,
+    })}
+  <//>`;
+}
+
+/** @param {{overview: Overview, route: string[]}} props */
+export function Chain({ overview, route: [kind, digits = "", id = ""] }) {
+  // Anybody can send a link, so only numbers and hashes get from the address into a request.
+  const at = /^\d{1,15}$/.test(digits) ? Number(digits) : null;
+  if (at !== null && kind === "block") return html`<${Block} overview=${overview} height=${at} />`;
+  if (at !== null && kind === "seal") return html`<${OneSeal} overview=${overview} index=${at} />`;
+  if (at !== null && kind === "message" && /^[0-9a-f]{64}$/.test(id)) {
+    return html`<${OneMessage} overview=${overview} height=${at} id=${id} />`;
+  }
+  return html`<${Blocks} overview=${overview} top=${(kind === "blocks" && at) || null} />`;
+}

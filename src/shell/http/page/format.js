@@ -1,0 +1,87 @@
+// Numbers, times and lists as people read them.
+
+const LOCALE = "en-GB";
+
+/** @param {number} value */
+export function number(value) {
+  return value.toLocaleString(LOCALE);
+}
+
+/** @param {number} amount @param {string} noun in the singular */
+export function count(amount, noun) {
+  return `${number(amount)} ${noun}${amount === 1 ? "" : "s"}`;
+}
+
+/** @param {number} value */
+function rounded(value) {
+  return number(Number(value.toFixed(value < 10 ? 1 : 0)));
+}
+
+/** @param {number} value */
+export function bytes(value) {
+  const units = ["B", "KiB", "MiB", "GiB", "TiB"];
+  const power = Math.min(Math.floor(Math.log2(Math.max(value, 1)) / 10), units.length - 1);
+  return `${rounded(value / 1024 ** power)} ${units[power]}`;
+}
+
+/**
+ * Rounds down, so that 100 % means all.
+ * @param {number} part from 0 to 1
+ */
+export function percent(part) {
+  return `${Math.floor(part * 1000 + 1e-6) / 10} %`;
+}
+
+/** @param {number} ms */
+export function duration(ms) {
+  const seconds = Math.max(0, Math.round(ms / 1000));
+  if (seconds < 90) return `${seconds} s`;
+  if (seconds < 90 * 60) return `${Math.round(seconds / 60)} min`;
+  if (seconds < 48 * 3600) return `${Math.round(seconds / 3600)} h`;
+  return `${Math.round(seconds / 86400)} days`;
+}
+
+/** @param {number} ms */
+export function delay(ms) {
+  if (ms < 1000) return `${Math.round(ms)} ms`;
+  return ms < 10000 ? `${rounded(ms / 1000)} s` : duration(ms);
+}
+
+/** @param {number} time */
+export function clock(time) {
+  return new Date(time).toLocaleTimeString(LOCALE);
+}
+
+/** @param {number} time @param {string} [timeZone] */
+export function day(time, timeZone) {
+  return new Date(time).toLocaleDateString(LOCALE, { day: "numeric", month: "short", timeZone });
+}
+
+/** @param {number} time */
+export function moment(time) {
+  return `${day(time)}, ${clock(time).slice(0, 5)}`;
+}
+
+/**
+ * The time of day if it is today, and with the date otherwise.
+ * @param {number} time
+ */
+export function when(time) {
+  return new Date(time).toDateString() === new Date().toDateString() ? clock(time) : moment(time);
+}
+
+/** @param {string[]} names */
+export function list(names) {
+  const shown = names.length > 5 ? [...names.slice(0, 4), `${names.length - 4} others`] : names;
+  return new Intl.ListFormat(LOCALE).format(shown);
+}
+
+/** @param {string} text @param {number} length */
+export function shorten(text, length) {
+  return text.length > length ? `${text.slice(0, length - 1)}…` : text;
+}
+
+/** @param {{name: string}} a @param {{name: string}} b */
+export function byName(a, b) {
+  return a.name.localeCompare(b.name, LOCALE, { numeric: true });
+}

@@ -1,0 +1,54 @@
+// The line that says whether all is well, and what to do if not.
+
+import { list, when } from "./format.js";
+import { html, sentence } from "./ui.js";
+
+/** @typedef {{tone: "good" | "warn" | "bad" | "idle", title: string, lines: string[]}} Summary */
+
+/** @type {Record<string, [Summary["tone"], string]>} */
+const UNWELL = {
+  starting: ["idle", "This node is starting"],
+  syncing: ["idle", "This node is catching up"],
+  degraded: ["warn", "This node needs attention"],
+  halted: ["bad", "This node has halted"],
+  storage_failed: ["bad", "The disk of this node has failed"],
+};
+const SIGNS = { good: "M7 12.5l3.5 3.5L17 9", warn: "M12 7v6M12 17v.01", bad: "M8 8l8 8M16 8l-8 8", idle: "M7 12h.01M12 12h.01M17 12h.01" };
+
+/** @param {import("./live.js").Live} live @returns {Summary} */
+function summary({ overview, receivedAt, isFresh, error }) {
+  if (error) {
+    const old = overview ? [`What you see below is from ${when(receivedAt)}. The page keeps trying.`] : [];
+    if (error.status !== 0) {
+      return { tone: "bad", title: "The node refuses to answer", lines: [error.message, error.action, ...old] };
+    }
+    const advice = "Check your connection and the power of its machine, then run “hypernode status” there.";
+    return { tone: "bad", title: "The node does not answer", lines: [advice, ...old] };
+  }
+  if (!overview || !isFresh) return { tone: "idle", title: "Asking the node…", lines: ["Waiting for its answer."] };
+
+  const lines = overview.reasons.map((reason) => reason.text);
+  if (overview.health !== "healthy") {
+    const [tone, title] = UNWELL[overview.health] ?? UNWELL.degraded;
+    return { tone, title, lines };
+  }
+  const away = overview.members.filter((member) => member.state === "away").map((member) => member.name);
+  if (away.length > 0) {
+    const title = `This node is well, but ${list(away)} ${away.length === 1 ? "is" : "are"} away`;
+    return { tone: "warn", title, lines: [...lines, "Ask whoever runs a missing node to check its power and connection."] };
+  }
+  return { tone: "good", title: "All is well", lines: [...lines, "This node does its work, and rounds are being sealed."] };
+}
+
+/** @param {{live: import("./live.js").Live}} props */
+export function Health({ live }) {
+  const { tone, title, lines } = summary(live);
+  // Only the title is announced: the reasons count seconds, and a screen reader would never stop reading them.
+  return html`<section id="health" class=${tone} aria-label="Health">
+    <svg viewBox="0 0 24 24" aria-hidden="true"><path d=${SIGNS[tone]} /></svg>
+    <div>
+      <p class="title" role="status">${title}</p>
+      ${lines.map((line) => html`<p class="soft">${sentence(line)}</p>`)}
+    </div>
+  </section>`;
+}

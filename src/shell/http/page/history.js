@@ -1,0 +1,109 @@
+// The plots of this node: what each one shows, and for which time.
+
+import { bytes, count, delay, duration, number, percent } from "./format.js";
+import { every, useAnswer } from "./live.js";
+import { Plot } from "./plot.js";
+import { Problem, html, useState } from "./ui.js";
+
+/** @import { Overview, Row } from "./types.js" */
+/** @typedef {(rows: Row[]) => number | null} Measure one value for the rows of one step */
+
+const HOUR_MS = 3600_000;
+/** `step` is the time that one point of a plot stands for. */
+const RANGES = [
+  { name: "Hour", hours: 1, step: 10_000 },
+  { name: "Day", hours: 24, step: HOUR_MS },
+  { name: "Week", hours: 7 * 24, step: HOUR_MS },
+  { name: "Month", hours: 30 * 24, step: 4 * HOUR_MS },
+  { name: "Year", hours: 366 * 24, step: 24 * HOUR_MS },
+];
+
+/** @param {Row[]} rows @param {keyof Row} key */
+function sum(rows, key) {
+  return rows.reduce((total, row) => total + (row[key] ?? 0), 0);
+}
+
+/** @param {keyof Row} key @returns {Measure} */
+function perSecond(key) {
+  return (rows) => (sum(rows, "seconds") > 0 ? sum(rows, key) / sum(rows, "seconds") : null);
+}
+
+/** @param {keyof Row} key @returns {Measure} */
+function newest(key) {
+  return (rows) => rows[rows.length - 1][key];
+}
+
+/** @type {Measure} */
+function sealDelay(rows) {
+  const timed = rows.filter((row) => row.seal_delay_ms !== null && row.seals > 0);
+  const total = timed.reduce((ms, row) => ms + (row.seal_delay_ms ?? 0) * row.seals, 0);
+  return timed.length > 0 ? total / sum(timed, "seals") : null;
+}
+
+const rate = (/** @type {number} */ value) => `${bytes(value)}/s`;
+const load = (/** @type {number} */ msPerSecond) => `${Number((msPerSecond / 10).toFixed(2))} %`;
+
+/** @type {{id: string, title: string, format: (value: number) => string, base: number, lines: Record<string, Measure>}[]} */
+const PLOTS = [
+  { id: "cpu", title: "CPU", format: load, base: 1000, lines: { "of one core": perSecond("cpu_ms") } },
+  { id: "memory", title: "Memory", format: bytes, base: 1024, lines: { "in use": newest("memory_bytes") } },
+  { id: "delay", title: "Seal delay", format: delay, base: 1000, lines: { "after the last slot": sealDelay } },
+  { id: "traffic", title: "Traffic", format: rate, base: 1024, lines: { in: perSecond("received_bytes"), out: perSecond("sent_bytes") } },
+  { id: "written", title: "Bytes written", format: rate, base: 1024, lines: { "to the disk": perSecond("written_bytes") } },
+  { id: "database", title: "Database", format: bytes, base: 1024, lines: { "on the disk": newest("database_bytes") } },
+  { id: "disk", title: "Disk", format: bytes, base: 1024, lines: { free: newest("disk_free_bytes") } },
+];
+
+/**
+ * The rows of each step.
+ * @param {Row[]} rows @param {number} step
+ */
+function grouped(rows, step) {
+  /** @type {Row[][]} */
+  const groups = [];
+  for (const row of rows) {
+    const group = groups.at(-1);
+    if (group && row.at - group[0].at < 0.9 * step) group.push(row);
+    else groups.push([row]);
+  }
+  return groups;
+}
+
+/** @param {{rows: Row[]}} props */
+function Totals({ rows }) {
+  const seconds = sum(rows, "seconds");
+  const totals = [
+    ["Ran for", duration(seconds * 1000)],
+    ["Healthy", percent(sum(rows, "healthy_seconds") / Math.max(seconds, 1))],
+    ["Forged", count(sum(rows, "forged"), "block")],
+    ["Missed", count(sum(rows, "missed"), "slot")],
+    ["Seals", number(sum(rows, "seals"))],
+    ["Wrote", bytes(sum(rows, "written_bytes"))],
+  ];
+  return html`<dl class="card totals">${totals.map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
+}
+
+/** @param {{overview: Overview}} props */
+export function History({ overview }) {
+  const [range, setRange] = useState(RANGES[0]);
+  const isRecent = range === RANGES[0];
+  const { answer, error } = useAnswer(`v1/history?hours=${range.hours}`, every(overview, isRecent ? 10 : 300));
+  /** @type {Row[]} */
+  const rows = (isRecent ? answer?.recent : answer?.hours) ?? [];
+  const groups = grouped(rows, range.step);
+  return html`
+    <div class="switch ranges" role="group" aria-label="Time that the plots show">
+      ${RANGES.map((it) => html`<button aria-pressed=${it === range} onClick=${() => setRange(it)}>${it.name}</button>`)}
+    </div>
+    <${Problem} error=${error} />
+    ${answer && rows.length === 0 && html`<p class="card soft">The node has no figures for this time yet.</p>`}
+    ${rows.length > 0 &&
+    html`<div class="plots">
+      ${PLOTS.map(({ lines, ...plot }) => {
+        const samples = groups.map((group) => ({ at: group[0].at, values: Object.values(lines).map((measure) => measure(group)) }));
+        return html`<${Plot} ...${plot} lines=${Object.keys(lines)} samples=${samples} step=${range.step} />`;
+      })}
+      <${Totals} rows=${rows} />
+    </div>`}
+  `;
+}

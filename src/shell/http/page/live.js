@@ -1,0 +1,124 @@
+// Hooks that keep the page up to date.
+//
+// Only the overview is polled. Every other request is repeated when something in the overview changes, such as the
+// height or the minute. So a hidden tab, or a node that is down, gets no other requests.
+
+import { ask, session } from "./api.js";
+import { useEffect, useRef, useState } from "./ui.js";
+
+/** @import { Failure } from "./api.js" */
+/** @import { Overview } from "./types.js" */
+
+export const POLL_MS = 1000;
+/** An overview of this age says nothing about the present, for example after the computer has slept. */
+const OLD_MS = 4000;
+
+/**
+ * @typedef {object} Live
+ * @property {Overview | null} overview the last one that the node has sent
+ * @property {number} receivedAt by the browser's clock
+ * @property {boolean} isFresh whether the overview describes the present
+ * @property {Failure | null} error of the last request
+ */
+
+/** @param {string | null} token @returns {Live} */
+export function useOverview(token) {
+  const [live, setLive] = useState(/** @type {Live} */ ({ overview: null, receivedAt: 0, isFresh: false, error: null }));
+  useEffect(() => {
+    /** @type {number | null} */
+    let after = null;
+    let [isAsking, hasEnded] = [false, false];
+    async function poll() {
+      setLive((old) => {
+        const isOld = document.hidden || Date.now() - old.receivedAt > OLD_MS;
+        return old.isFresh && isOld ? { ...old, isFresh: false } : old;
+      });
+      // Traffic that nobody has watched is not shown later.
+      if (document.hidden) after = null;
+      if (document.hidden || isAsking) return;
+      isAsking = true;
+      try {
+        /** @type {Overview} */
+        const overview = await ask(after === null ? "overview" : `overview?after=${after}`);
+        after = overview.last_id;
+        if (!hasEnded) setLive({ overview, receivedAt: Date.now(), isFresh: true, error: null });
+      } catch (error) {
+        after = null;
+        if (!hasEnded && token === session.token) {
+          setLive((old) => ({ ...old, isFresh: false, error: /** @type {Failure} */ (error) }));
+        }
+      }
+      isAsking = false;
+    }
+    poll();
+    const timer = setInterval(poll, POLL_MS);
+    document.addEventListener("visibilitychange", poll);
+    return () => {
+      hasEnded = true;
+      clearInterval(timer);
+      document.removeEventListener("visibilitychange", poll);
+    };
+  }, [token]);
+  return live;
+}
+
+/**
+ * The answer to a GET, which is repeated whenever `version` changes. The old answer stays until a new one comes.
+ * @param {string | null} path null asks nothing
+ * @param {unknown} version
+ * @returns {{answer: any, error: Failure | null}}
+ */
+export function useAnswer(path, version) {
+  const nothing = { path, answer: null, error: /** @type {Failure | null} */ (null) };
+  const [state, setState] = useState(nothing);
+  // Answers can overtake each other, so requests are numbered.
+  const count = useRef({ sent: 0, shown: 0 }).current;
+  useEffect(() => {
+    if (path === null) return;
+    const number = ++count.sent;
+    /** @param {(old: typeof state) => typeof state} change */
+    function show(change) {
+      if (number < count.shown) return;
+      count.shown = number;
+      setState(change);
+    }
+    ask(path).then(
+      (answer) => show(() => ({ path, answer, error: null })),
+      (error) => show((old) => ({ path, answer: old.path === path ? old.answer : null, error })),
+    );
+  }, [path, version]);
+  return state.path === path ? state : nothing;
+}
+
+/**
+ * A `version` for `useAnswer` that changes every so many seconds while the node answers.
+ * @param {Overview} overview @param {number} seconds
+ */
+export function every(overview, seconds) {
+  return Math.floor(overview.time / 1000 / seconds);
+}
+
+/**
+ * A `version` for `useAnswer` that changes with each block and each seal.
+ * @param {Overview} overview
+ */
+export function withChain(overview) {
+  return `${overview.height} ${overview.seal?.index} ${every(overview, 30)}`;
+}
+
+/** What a button does. `run` ignores a second press while the first is under way, and keeps the failure. */
+export function useAction() {
+  const [state, setState] = useState({ isBusy: false, error: /** @type {Failure | null} */ (null) });
+  /** @param {() => Promise<void>} action */
+  async function run(action) {
+    if (state.isBusy) return;
+    setState({ isBusy: true, error: null });
+    try {
+      await action();
+      setState({ isBusy: false, error: null });
+    } catch (error) {
+      setState({ isBusy: false, error: /** @type {Failure} */ (error) });
+    }
+  }
+  return { ...state, run };
+}

@@ -1,0 +1,82 @@
+// The members, each with its state, its ping, and its last 30 days.
+
+import { byName, count, day, delay, duration, moment, percent } from "./format.js";
+import { every, useAnswer } from "./live.js";
+import { Card, html } from "./ui.js";
+
+/** @import { Days, Member, Overview, Past } from "./types.js" */
+
+/** The median latency that stands for more than 500 ms. */
+const SLOW = 65535;
+
+/** @param {Member} member @param {number} now */
+function state(member, now) {
+  if (member.state === "away") return member.since === null ? "away" : `away for ${duration(now - member.since * 1000)}`;
+  if (member.state !== "up") return member.state === "new" ? "not heard yet" : member.state;
+  if (member.own) return "up";
+  if (!member.connected) return "up, not connected";
+  return member.round_trip_ms === null ? "up" : `up · ${delay(member.round_trip_ms)}`;
+}
+
+/** @param {number | null} present */
+function tone(present) {
+  if (present === null) return "idle";
+  return present >= 0.99 ? "good" : present >= 0.8 ? "warn" : "bad";
+}
+
+/** @param {{past: Past, days: number[]}} props */
+function Month({ past, days }) {
+  const known = past.present.filter((part) => part !== null);
+  const mean = known.reduce((sum, part) => sum + part, 0) / known.length;
+  const present = known.length > 0 ? `${percent(mean)} present` : "no figures yet";
+  const median = past.median_latency_ms;
+  const ping = median === null ? "" : ` · usual ping ${median === SLOW ? "> 500" : `≤ ${median}`} ms`;
+  const outages = past.outages.length;
+  return html`
+    <div class="days" role="img" aria-label="Last ${days.length} days: ${present}">
+      ${past.present.map(
+        (part, index) => html`<span class=${tone(part)} title="${day(days[index], "UTC")}: ${part === null ? "no figures" : percent(part)}" />`,
+      )}
+    </div>
+    ${outages === 0
+      ? html`<p class="spread soft small"><span>${present}${ping}</span><span>no outages</span></p>`
+      : html`<details class="soft small">
+          <summary class="spread"><span>${present}${ping}</span><span class="opens">${outages < 10 ? count(outages, "outage") : "last 10 outages"}</span></summary>
+          <ul>
+            ${past.outages.map(
+              ({ from, to }) => html`<li class="spread"><span>${moment(from)}</span><span>${to === null ? "until now" : duration(to - from)}</span></li>`,
+            )}
+          </ul>
+        </details>`}
+  `;
+}
+
+/** @param {{overview: Overview}} props */
+export function Members({ overview }) {
+  const { members, member_count: total } = overview;
+  /** @type {Days | null} */
+  const month = useAnswer("overview/days", `${every(overview, 60)} ${total} ${overview.seal?.index ? 1 : 0}`).answer;
+  const up = members.filter((member) => member.state === "up").length;
+  const aside = members.length > 0 && html`<span class="soft small">${up} of ${members.length} up · last 30 days</span>`;
+  return html`<${Card} id="members" title="Members" aside=${aside}>
+    <ul class="rows">
+      ${[...members].sort(byName).map((member) => {
+        const past = month?.members.find(({ name }) => name === member.name);
+        return html`<li key=${member.name} data-name=${member.name}>
+          <p class="spread">
+            <span>
+              <b>${member.name}</b>
+              ${member.own && html` <span class="tag">this node</span>`}
+              ${!member.votes && html` <span class="tag">no vote</span>`}
+            </span>
+            <span class="state ${member.state}">${state(member, overview.time)}</span>
+          </p>
+          ${month && past && html`<${Month} past=${past} days=${month.days} />`}
+        </li>`;
+      })}
+    </ul>
+    ${members.length === 0 && html`<p class="soft">The node cannot list any members at present.</p>`}
+    ${members.length > 0 && total > members.length &&
+    html`<p class="soft small">These are ${members.length} of ${total}. <code>hypernode members</code> lists all.</p>`}
+  <//>`;
+}

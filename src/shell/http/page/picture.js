@@ -1,0 +1,99 @@
+// The moving picture. This node is in the middle, because it sees only what it sends and receives itself.
+
+import { byName, shorten } from "./format.js";
+import { POLL_MS } from "./live.js";
+import { html, useEffect, useRef, useState } from "./ui.js";
+
+/** @import { Overview, Traffic } from "./types.js" */
+/** @typedef {{x: number, y: number}} Point */
+
+const MIDDLE = { x: 0, y: 0 };
+const FLIGHT_MS = 900;
+/** Votes follow each other within milliseconds. On one line they start this far apart, so that each can be seen. */
+const GAP_MS = 130;
+const FLYING_MAX = 150;
+/** With more members around the middle, their names would overlap. */
+const NAMED_MAX = 14;
+const SHAPES = {
+  block: "M-5-5h10v10h-10z",
+  vote: "M-3 0a3 3 0 1 0 6 0a3 3 0 1 0-6 0",
+  seal: "M0-6.5 6.5 0 0 6.5-6.5 0z",
+};
+
+/** @param {number} index @param {number} total @returns {Point} */
+function place(index, total) {
+  const angle = (2 * Math.PI * (index + (total % 2 ? 0 : 0.5))) / total;
+  return { x: 150 * Math.sin(angle), y: -88 * Math.cos(angle) };
+}
+
+/**
+ * Plays the traffic since the last poll, in its order, and so about one poll late.
+ * @param {SVGElement} layer @param {Traffic[]} traffic @param {Map<string, Point>} places @param {number} now
+ */
+function play(layer, traffic, places, now) {
+  /** @type {Map<string, number>} */
+  const nextStart = new Map();
+  for (const { at, kind, from, to } of traffic) {
+    const [start, end] = [places.get(from), places.get(to)];
+    const line = `${from} ${to}`;
+    const delay = Math.max(at - now + POLL_MS, nextStart.get(line) ?? 0);
+    if (!start || !end || delay > 2 * POLL_MS || layer.childElementCount >= FLYING_MAX) continue;
+    nextStart.set(line, delay + GAP_MS);
+    const shape = layer.appendChild(document.createElementNS("http://www.w3.org/2000/svg", "path"));
+    shape.setAttribute("d", SHAPES[kind]);
+    shape.setAttribute("class", kind);
+    const frames = [start, end].map(({ x, y }) => ({ transform: `translate(${x}px, ${y}px)`, opacity: 1 }));
+    shape.animate(frames, { delay, duration: FLIGHT_MS, easing: "ease-in-out" }).onfinish = () => shape.remove();
+  }
+}
+
+/** @param {{name: string, at: Point, radius: number, marks: string, isNamed: boolean, hasSigned: boolean}} props */
+function Disc({ name, at, radius, marks, isNamed, hasSigned }) {
+  const initials = name.match(/\d{1,2}$/)?.[0] ?? name[0].toUpperCase();
+  return html`<g class="disc ${marks}" transform="translate(${at.x} ${at.y})">
+    <title>${name}</title>
+    <circle class="halo" r=${radius * 1.4} />
+    <circle class="body" r=${radius} />
+    ${isNamed &&
+    html`<text class="initials" dy="0.35em">${initials}</text>
+      <text class="name" y=${at.y < -1 ? -radius - 10 : radius + 19}>${shorten(name, 14)}</text>
+      ${hasSigned && html`<path class="seal" d=${SHAPES.seal} transform="translate(${radius * 0.75} ${radius * -0.75}) scale(0.85)" />`}`}
+  </g>`;
+}
+
+/** @param {{overview: Overview}} props */
+export function Picture({ overview }) {
+  const [isStill, setStill] = useState(() => matchMedia("(prefers-reduced-motion: reduce)").matches);
+  const layer = useRef(/** @type {SVGElement | null} */ (null));
+  const ownName = overview.members.find((member) => member.own)?.name ?? overview.name;
+  const others = overview.members.filter((member) => !member.own).sort(byName);
+  const around = others.map((member, index) => ({ member, at: place(index, others.length) }));
+  useEffect(() => {
+    const places = new Map(around.map(({ member, at }) => [member.name, at])).set(ownName, MIDDLE);
+    if (layer.current && !isStill) play(layer.current, overview.traffic, places, overview.time);
+  }, [overview.time]);
+
+  const { round, time } = overview;
+  const juror = round?.slots.find((slot) => slot.starts_at <= time && time < slot.starts_at + overview.slot_ms)?.juror;
+  const isNamed = others.length <= NAMED_MAX;
+  /** @param {string} name @param {Point} at @param {string} marks @param {number} radius */
+  const disc = (name, at, marks, radius) =>
+    html`<${Disc} key=${name} name=${name} at=${at} radius=${radius} marks="${marks} ${name === juror ? "juror" : ""}"
+      isNamed=${isNamed || at === MIDDLE} hasSigned=${round?.sealed && overview.signers.includes(name)} />`;
+  const connected = others.filter((member) => member.connected).length;
+  return html`<figure id="picture">
+    <svg viewBox="-200 -132 400 264" role="img" aria-label="This node is connected to ${connected} of ${others.length} other members">
+      <ellipse class="orbit" rx="150" ry="88" />
+      <g>${around.map(({ member, at }) => member.connected && html`<line x2=${at.x} y2=${at.y} />`)}</g>
+      <g class="traffic" ref=${layer} />
+      <g>${around.map(({ member, at }) => disc(member.name, at, member.state, isNamed ? 16 : 4.5))}</g>
+      ${disc(ownName, MIDDLE, "own", 20)}
+    </svg>
+    <figcaption>
+      ${Object.entries(SHAPES).map(
+        ([kind, shape]) => html`<span><svg viewBox="-7 -7 14 14" aria-hidden="true"><path class=${kind} d=${shape} /></svg>${kind}</span>`,
+      )}
+      <button class="quiet" onClick=${() => setStill(!isStill)}>${isStill ? "Show traffic" : "Pause traffic"}</button>
+    </figcaption>
+  </figure>`;
+}

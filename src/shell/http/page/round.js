@@ -1,0 +1,63 @@
+// The slots of the present round, and the newest seal.
+
+import { count, delay, duration, number } from "./format.js";
+import { html, useEffect, useRef } from "./ui.js";
+
+/** @import { Overview, Round as RoundAnswer, Slot } from "./types.js" */
+
+/**
+ * A bar that fills from `from` to `to`. The browser moves it between polls.
+ * @param {{from: number, to: number, now: number, isMoving: boolean}} props
+ */
+function Progress({ from, to, now, isMoving }) {
+  const bar = useRef(/** @type {HTMLElement | null} */ (null));
+  useEffect(() => {
+    const motion = bar.current?.animate({ transform: ["scaleX(0)", "scaleX(1)"] }, { duration: to - from, delay: from - now, fill: "both" });
+    if (!isMoving || matchMedia("(prefers-reduced-motion: reduce)").matches) motion?.pause();
+    return () => motion?.cancel();
+  }, [from, to, now, isMoving]);
+  return html`<span class="track"><span ref=${bar} /></span>`;
+}
+
+/** @param {Slot} slot @param {Overview} overview */
+function outcome(slot, overview) {
+  if (slot.state === "to_come") return `in ${duration(Math.max(slot.starts_at - overview.time, 1000))}`;
+  if (slot.height === null) return slot.state;
+  const text = `block ${slot.height}`;
+  return overview.access === "none" ? text : html`<a href="#/chain/block/${slot.height}">${text}</a>`;
+}
+
+/** @param {{overview: Overview, round: RoundAnswer, isFresh: boolean}} props */
+export function Round({ overview, round, isFresh }) {
+  const { seal, time } = overview;
+  const isVoting = time >= round.forged_until;
+  const sealState = round.sealed ? "sealed" : isVoting ? "voting" : `in ${duration(Math.max(round.forged_until - time, 1000))}`;
+  /** @param {number} from @param {number} to */
+  const progress = (from, to) => html`<${Progress} from=${from} to=${to} now=${time} isMoving=${isFresh} />`;
+  return html`
+    <ol class="slots" aria-label="Slots and their jurors">
+      ${round.slots.map(
+        (slot) => html`<li class=${slot.state}>
+          ${progress(slot.starts_at, slot.starts_at + overview.slot_ms)}
+          <b title=${slot.juror}>${slot.juror ?? "nobody"}</b>
+          <span>${outcome(slot, overview)}</span>
+        </li>`,
+      )}
+      <li class="sealing ${round.sealed ? "sealed" : isVoting ? "now" : "to_come"}">
+        ${progress(round.forged_until, round.ends_at)}<b>Seal</b><span>${sealState}</span>
+      </li>
+    </ol>
+    <p class="soft small">${seal && seal.index > 0 ? html`<${LastSeal} overview=${overview} seal=${seal} />` : "No round is sealed yet."}</p>
+  `;
+}
+
+/** @param {{overview: Overview, seal: NonNullable<Overview["seal"]>}} props */
+function LastSeal({ overview, seal }) {
+  const name = `Seal ${number(seal.index)}`;
+  const signed = overview.signers.length > 0 ? ` ${count(overview.signers.length, "member")} signed it` : "";
+  const took = seal.delay_ms === null ? "" : ` in ${delay(seal.delay_ms)}`;
+  return [
+    overview.access === "none" ? name : html`<a href="#/chain/seal/${seal.index}">${name}</a>`,
+    ` made everything up to block ${number(seal.height)} final.${signed && `${signed}${took}.`}`,
+  ];
+}

@@ -1,0 +1,55 @@
+// The node's answers, as far as the page reads them. This file has only types, and is not served.
+// Times are in Unix milliseconds, except `since` and `until`, which are in seconds.
+
+/**
+ * @typedef {object} Overview
+ * @property {string} network
+ * @property {string} name
+ * @property {string} version
+ * @property {number} time
+ * @property {"none" | "read" | "write"} access
+ * @property {string} health
+ * @property {{health: string, code: string, text: string}[]} reasons
+ * @property {number} slot_ms
+ * @property {number} height
+ * @property {{index: number, round: number, height: number, delay_ms: number | null} | null} seal
+ * @property {number} member_count
+ * @property {Member[]} members
+ * @property {Round | null} round
+ * @property {string[]} signers
+ * @property {Traffic[]} traffic
+ * @property {number} last_id
+ */
+
+/**
+ * @typedef {{name: string, state: "new" | "up" | "away" | "void", since: number | null, votes: boolean, own: boolean,
+ *   connected: boolean, round_trip_ms: number | null}} Member
+ * @typedef {{round: number, starts_at: number, forged_until: number, ends_at: number, sealed: boolean,
+ *   slots: Slot[]}} Round
+ * @typedef {{slot: number, starts_at: number, state: "forged" | "missed" | "now" | "to_come", juror: string | null,
+ *   own: boolean, height: number | null, messages: number | null}} Slot
+ * @typedef {{id: number, at: number, kind: "block" | "vote" | "seal", from: string, to: string}} Traffic
+ * @typedef {{name: string, present: (number | null)[], outages: {from: number, to: number | null}[],
+ *   median_latency_ms: number | null}} Past
+ * @typedef {{days: number[], members: Past[]}} Days
+ * @typedef {{at: number, seconds: number, cpu_ms: number, memory_bytes: number | null, database_bytes: number | null,
+ *   disk_free_bytes: number | null, written_bytes: number, received_bytes: number, sent_bytes: number, seals: number,
+ *   seal_delay_ms: number | null, healthy_seconds: number, forged: number, missed: number}} Row
+ * @typedef {{sender: string, sender_address: string, sender_name: string | null, number: number, topic: string,
+ *   content: string, id: string | null, height: number | null, timestamp: number | null, sealed: boolean}} Written
+ * @typedef {{name: string, public_key: string, invited_by: string, until: number, voted: boolean}} JoinRequest
+ * @typedef {{kind: string, subject: string, name: string | null, weight: number | null, value: number | null,
+ *   replaces: string | null, yes: string[], percent: number, needed: number, warning: string | null, voted: boolean,
+ *   decision: {admit?: {public_key: string}} | null}} Decision
+ * @typedef {{members: {name: string | null}[], requests: JoinRequest[], decisions: Decision[]}} Membership
+ * @typedef {{invitation: string, until: number, endpoints: string[], is_private: boolean}} Invitation
+ * @typedef {{height: number, hash: string, round: number, slot: number, timestamp: number, previous: string,
+ *   seal: {index: number}, forger_address: string, forger_name: string | null}} Header
+ * @typedef {{id: string, kind: string, round: number, sender_address: string, sender_name: string | null,
+ *   body: Record<string, any>, signature: string}} Message
+ * @typedef {{index: number, id: string, round: number, height: number, block: string, listed: boolean,
+ *   certificate: {signed_weight: number, total_weight: number, percent: number} | null,
+ *   voters: {address: string, name: string | null, weight: number, signed: boolean | null}[]}} Seal
+ */
+
+export {};
