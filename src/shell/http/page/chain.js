@@ -52,12 +52,14 @@ function Blocks({ overview, top }) {
   const range = top === null ? `count=${LISTED}` : `start=${Math.max(1, top - LISTED + 1)}&count=${Math.min(top, LISTED)}`;
   const { answer, error } = useAnswer(`v1/headers?${range}`, withChain(overview));
   /** @type {Header[]} */
-  const headers = [...(answer?.headers ?? [])].sort((a, b) => b.height - a.height);
+  const all = answer?.headers ?? [];
+  // Genesis has no forger.
+  const headers = all.filter((header) => header.height > 0).sort((a, b) => b.height - a.height);
   const oldest = headers.at(-1)?.height ?? 0;
   const newer = top !== null && (top + LISTED < overview.height ? `/blocks/${top + LISTED}` : "");
   const { seal } = overview;
   return html`<${Card} id="blocks" title="Blocks" aside=${steps(oldest > 1 && `/blocks/${oldest - 1}`, newer)}>
-    ${seal && seal.index > 0 && html`<p class="soft">${sealLink(seal.index)} is the newest, and covers all blocks up to ${number(seal.height)}.</p>`}
+    ${seal && html`<p class="soft">${sealLink(seal.index)} is the newest, and covers all blocks up to ${number(seal.height)}.</p>`}
     <${Problem} error=${error} />
     ${answer && headers.length === 0 && html`<p class="soft">There are no blocks here yet.</p>`}
     ${headers.length > 0 &&
@@ -149,7 +151,7 @@ function OneMessage({ overview, height, id }) {
 export function Chain({ overview, route: [kind, digits = "", id = ""] }) {
   // Anybody can send a link, so only numbers and hashes get from the address into a request.
   const at = /^\d{1,15}$/.test(digits) ? Number(digits) : null;
-  if (at !== null && kind === "block") return html`<${Block} overview=${overview} height=${at} />`;
+  if (at && kind === "block") return html`<${Block} overview=${overview} height=${at} />`;
   if (at !== null && kind === "seal") return html`<${OneSeal} overview=${overview} index=${at} />`;
   if (at !== null && kind === "message" && /^[0-9a-f]{64}$/.test(id)) {
     return html`<${OneMessage} overview=${overview} height=${at} id=${id} />`;

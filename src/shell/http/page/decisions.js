@@ -23,6 +23,11 @@ function replacing(name) {
   return `A member is called ${name} already, and would be replaced. Ask ${name} whether this is their new key.`;
 }
 
+/** @param {string | false | null | undefined} warning */
+function note(warning) {
+  return warning ? [html`<p class="note warn">${sentence(warning)}</p>`] : [];
+}
+
 /**
  * The button that casts or takes back a vote. If there is a warning, casting it takes a second press.
  * @param {{text: string, decision: object, voted: boolean, hasWarning: boolean, send: NonNullable<Send>}} props
@@ -49,15 +54,15 @@ function Tally({ decision: { percent, needed, yes } }) {
 
 /** @param {{request: JoinRequest, decision?: Decision, isTaken: boolean, send: Send}} props */
 function Request({ request: { name, public_key, invited_by, voted }, decision, isTaken, send }) {
-  const warning = [isTaken && replacing(name), decision?.warning && sentence(decision.warning)].filter(Boolean).join(" ");
+  const warnings = [isTaken && replacing(name), decision?.warning].flatMap(note);
   return html`<li data-name=${name}>
     <p><b>${name}</b> asks to join</p>
     <p class="soft small">Invited by ${invited_by}, with the key <code>${public_key}</code></p>
     ${decision && html`<${Tally} decision=${decision} />`}
-    ${warning && html`<p class="note warn">${warning}</p>`}
+    ${warnings}
     ${send &&
     html`<div class="fields">
-      <${Vote} text="Admit" decision=${{ admit: { name, public_key, weight: 1 } }} voted=${voted} hasWarning=${warning !== ""} send=${send} />
+      <${Vote} text="Admit" decision=${{ admit: { name, public_key, weight: 1 } }} voted=${voted} hasWarning=${warnings.length > 0} send=${send} />
       ${!voted && html`<button onClick=${() => send("v1/invitations", { action: "decline", public_key })}>Decline</button>`}
     </div>`}
   </li>`;
@@ -65,15 +70,15 @@ function Request({ request: { name, public_key, invited_by, voted }, decision, i
 
 /** @param {{decision: Decision, send: Send}} props */
 function Open({ decision, send }) {
-  const warning = [decision.replaces && replacing(decision.name), decision.warning && sentence(decision.warning)].filter(Boolean).join(" ");
+  const warnings = [decision.replaces && replacing(decision.name), decision.warning].flatMap(note);
   return html`<li>
     <p><b>${title(decision)}</b></p>
     ${decision.kind === "admit" && html`<p class="soft small">Address <code>${decision.subject}</code></p>`}
     <${Tally} decision=${decision} />
-    ${warning && html`<p class="note warn">${warning}</p>`}
+    ${warnings}
     ${send && decision.decision &&
     html`<div class="fields">
-      <${Vote} text="Vote for it" decision=${decision.decision} voted=${decision.voted} hasWarning=${warning !== ""} send=${send} />
+      <${Vote} text="Vote for it" decision=${decision.decision} voted=${decision.voted} hasWarning=${warnings.length > 0} send=${send} />
     </div>`}
   </li>`;
 }

@@ -59,7 +59,8 @@ export function day(time, timeZone) {
 
 /** @param {number} time */
 export function moment(time) {
-  return `${day(time)}, ${clock(time).slice(0, 5)}`;
+  const year = new Date(time).getFullYear();
+  return `${day(time)}${year === new Date().getFullYear() ? "" : ` ${year}`}, ${clock(time).slice(0, 5)}`;
 }
 
 /**

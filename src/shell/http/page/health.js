@@ -22,7 +22,7 @@ function summary({ overview, receivedAt, isFresh, error }) {
     if (error.status !== 0) {
       return { tone: "bad", title: "The node refuses to answer", lines: [error.message, error.action, ...old] };
     }
-    const advice = "Check your connection and the power of its machine, then run “hypernode status” there.";
+    const advice = "Check your connection and the power of its machine, then run `hypernode status` there.";
     return { tone: "bad", title: "The node does not answer", lines: [advice, ...old] };
   }
   if (!overview || !isFresh) return { tone: "idle", title: "Asking the node…", lines: ["Waiting for its answer."] };

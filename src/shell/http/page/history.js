@@ -90,7 +90,9 @@ export function History({ overview }) {
   const { answer, error } = useAnswer(`v1/history?hours=${range.hours}`, every(overview, isRecent ? 10 : 300));
   /** @type {Row[]} */
   const rows = (isRecent ? answer?.recent : answer?.hours) ?? [];
-  const groups = grouped(rows, range.step);
+  // Many points of ten seconds make a restless line.
+  const step = isRecent && rows.length > 90 ? 60_000 : range.step;
+  const groups = grouped(rows, step);
   return html`
     <div class="switch ranges" role="group" aria-label="Time that the plots show">
       ${RANGES.map((it) => html`<button aria-pressed=${it === range} onClick=${() => setRange(it)}>${it.name}</button>`)}
@@ -101,7 +103,7 @@ export function History({ overview }) {
     html`<div class="plots">
       ${PLOTS.map(({ lines, ...plot }) => {
         const samples = groups.map((group) => ({ at: group[0].at, values: Object.values(lines).map((measure) => measure(group)) }));
-        return html`<${Plot} ...${plot} lines=${Object.keys(lines)} samples=${samples} step=${range.step} />`;
+        return html`<${Plot} ...${plot} lines=${Object.keys(lines)} samples=${samples} step=${step} />`;
       })}
       <${Totals} rows=${rows} />
     </div>`}

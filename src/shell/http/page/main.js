@@ -3,6 +3,7 @@
 import { logOut, session, takeTokenFromAddress } from "./api.js";
 import { Chain } from "./chain.js";
 import { Decisions } from "./decisions.js";
+import { number } from "./format.js";
 import { Health } from "./health.js";
 import { History } from "./history.js";
 import { Invite } from "./invite.js";
@@ -25,10 +26,12 @@ const TABS = [
 function Page({ route, token }) {
   const live = useOverview(token);
   const [first, ...rest] = route.split("/");
-  const tab = TABS.some(([name]) => name === first) ? first : "";
+  const tab = TABS.some(([id]) => id === first) ? first : "";
   // After logging out, the last overview still names the access of the old token.
   const overview = live.overview && { ...live.overview, access: token ? live.overview.access : "none" };
-  const title = overview ? `${overview.name} on ${overview.network}` : "hypernode";
+  // A node whose disk has failed cannot look up its name.
+  const name = overview?.name || "hypernode";
+  const title = overview ? `${name} on ${overview.network}` : name;
   useEffect(() => {
     document.title = title;
   }, [title]);
@@ -47,10 +50,10 @@ function Page({ route, token }) {
     <header class="top">
       <h1>
         <img src="page/icon.svg" alt="" width="28" height="28" />
-        <span>${overview?.name ?? "hypernode"} ${overview && html`<span class="soft">on ${overview.network}</span>`}</span>
+        <span>${name} ${overview && html`<span class="soft">on ${overview.network}</span>`}</span>
       </h1>
       <nav class="switch" aria-label="Views">
-        ${TABS.map(([name, text]) => html`<a href="#/${name}" aria-current=${name === tab ? "page" : null}>${text}</a>`)}
+        ${TABS.map(([id, text]) => html`<a href="#/${id}" aria-current=${id === tab ? "page" : null}>${text}</a>`)}
       </nav>
       ${token && html`<button id="logout" class="quiet" onClick=${logOut}>Log out</button>`}
     </header>
@@ -75,12 +78,13 @@ function View({ tab, route, overview, isFresh }) {
   if (tab === "chain") {
     return canRead ? html`<${Chain} overview=${overview} route=${route} />` : html`<${LogIn} what="blocks and seals" />`;
   }
+  const { members, round } = overview;
   return html`<div class="columns">
     <div>
-      ${overview.round &&
-      html`<${Card} id="now" title="Round ${overview.round.round}">
+      ${members.length > 0 &&
+      html`<${Card} id="now" title=${round ? `Round ${number(round.round)}` : "Before the first round"}>
         <${Picture} overview=${overview} />
-        <${Round} overview=${overview} round=${overview.round} isFresh=${isFresh} />
+        ${round && html`<${Round} overview=${overview} round=${round} isFresh=${isFresh} />`}
       <//>`}
       ${canRead && html`<${Records} overview=${overview} />`}
     </div>

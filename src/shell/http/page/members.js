@@ -24,13 +24,13 @@ function tone(present) {
   return present >= 0.99 ? "good" : present >= 0.8 ? "warn" : "bad";
 }
 
-/** @param {{past: Past, days: number[]}} props */
-function Month({ past, days }) {
+/** @param {{past: Past, days: number[], isAway: boolean}} props */
+function Month({ past, days, isAway }) {
   const known = past.present.filter((part) => part !== null);
   const mean = known.reduce((sum, part) => sum + part, 0) / known.length;
   const present = known.length > 0 ? `${percent(mean)} present` : "no figures yet";
   const median = past.median_latency_ms;
-  const ping = median === null ? "" : ` · usual ping ${median === SLOW ? "> 500" : `≤ ${median}`} ms`;
+  const ping = median === null ? "" : ` · ping ${median === SLOW ? "> 500" : `≤ ${median}`} ms`;
   const outages = past.outages.length;
   return html`
     <div class="days" role="img" aria-label="Last ${days.length} days: ${present}">
@@ -39,12 +39,12 @@ function Month({ past, days }) {
       )}
     </div>
     ${outages === 0
-      ? html`<p class="spread soft small"><span>${present}${ping}</span><span>no outages</span></p>`
+      ? html`<p class="spread soft small"><span>${present}${ping}</span><span>${!isAway && "no outages"}</span></p>`
       : html`<details class="soft small">
           <summary class="spread"><span>${present}${ping}</span><span class="opens">${outages < 10 ? count(outages, "outage") : "last 10 outages"}</span></summary>
           <ul>
             ${past.outages.map(
-              ({ from, to }) => html`<li class="spread"><span>${moment(from)}</span><span>${to === null ? "until now" : duration(to - from)}</span></li>`,
+              ({ from, to }) => html`<li class="spread"><span>${moment(from)}</span><span>${duration(to - from)}</span></li>`,
             )}
           </ul>
         </details>`}
@@ -71,7 +71,7 @@ export function Members({ overview }) {
             </span>
             <span class="state ${member.state}">${state(member, overview.time)}</span>
           </p>
-          ${month && past && html`<${Month} past=${past} days=${month.days} />`}
+          ${month && past && html`<${Month} past=${past} days=${month.days} isAway=${member.state === "away"} />`}
         </li>`;
       })}
     </ul>

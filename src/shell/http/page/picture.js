@@ -13,7 +13,7 @@ const FLIGHT_MS = 900;
 const GAP_MS = 130;
 const FLYING_MAX = 150;
 /** With more members around the middle, their names would overlap. */
-const NAMED_MAX = 14;
+const NAMED_MAX = 10;
 const SHAPES = {
   block: "M-5-5h10v10h-10z",
   vote: "M-3 0a3 3 0 1 0 6 0a3 3 0 1 0-6 0",
@@ -86,7 +86,7 @@ export function Picture({ overview }) {
       <ellipse class="orbit" rx="150" ry="88" />
       <g>${around.map(({ member, at }) => member.connected && html`<line x2=${at.x} y2=${at.y} />`)}</g>
       <g class="traffic" ref=${layer} />
-      <g>${around.map(({ member, at }) => disc(member.name, at, member.state, isNamed ? 16 : 4.5))}</g>
+      <g>${around.map(({ member, at }) => disc(member.name, at, member.state, isNamed ? 16 : Math.min(12, 250 / others.length)))}</g>
       ${disc(ownName, MIDDLE, "own", 20)}
     </svg>
     <figcaption>

@@ -1,7 +1,7 @@
 // The slots of the present round, and the newest seal.
 
 import { count, delay, duration, number } from "./format.js";
-import { html, useEffect, useRef } from "./ui.js";
+import { html, useLayoutEffect, useRef } from "./ui.js";
 
 /** @import { Overview, Round as RoundAnswer, Slot } from "./types.js" */
 
@@ -11,7 +11,7 @@ import { html, useEffect, useRef } from "./ui.js";
  */
 function Progress({ from, to, now, isMoving }) {
   const bar = useRef(/** @type {HTMLElement | null} */ (null));
-  useEffect(() => {
+  useLayoutEffect(() => {
     const motion = bar.current?.animate({ transform: ["scaleX(0)", "scaleX(1)"] }, { duration: to - from, delay: from - now, fill: "both" });
     if (!isMoving || matchMedia("(prefers-reduced-motion: reduce)").matches) motion?.pause();
     return () => motion?.cancel();
@@ -47,7 +47,7 @@ export function Round({ overview, round, isFresh }) {
         ${progress(round.forged_until, round.ends_at)}<b>Seal</b><span>${sealState}</span>
       </li>
     </ol>
-    <p class="soft small">${seal && seal.index > 0 ? html`<${LastSeal} overview=${overview} seal=${seal} />` : "No round is sealed yet."}</p>
+    <p class="soft small">${seal ? html`<${LastSeal} overview=${overview} seal=${seal} />` : "No round is sealed yet."}</p>
   `;
 }
 

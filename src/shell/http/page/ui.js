@@ -2,7 +2,7 @@
 
 import { html } from "./vendor/standalone.module.js";
 
-export { html, render, useEffect, useRef, useState } from "./vendor/standalone.module.js";
+export { html, render, useEffect, useLayoutEffect, useRef, useState } from "./vendor/standalone.module.js";
 
 /**
  * A section of the page. `aside` stands to the right of its title.
@@ -25,12 +25,14 @@ export function Problem({ error }) {
 }
 
 /**
- * The node's messages begin in lower case and have no full stop. Names such as `node-1` keep their case.
+ * The node's messages begin in lower case and have no full stop. Names such as node-1 keep their case, and what
+ * stands in backticks is code.
  * @param {string} text
  */
 export function sentence(text) {
   const capital = text.replace(/^[a-z](?=[a-z]*[ ,:])/, (letter) => letter.toUpperCase());
-  return capital.replace(/[^.!?]$/, "$&.");
+  const parts = capital.replace(/[^.!?]$/, "$&.").split("`");
+  return parts.map((part, index) => (index % 2 ? html`<code>${part}</code>` : part));
 }
 
 /**
