@@ -41,6 +41,9 @@ const FILE: &str = "/boot/firmware/rpi-preseed.toml";
 const FILE_MAX: u64 = 64 * 1024;
 /// Beside it, for the owner.
 const REPORT: &str = "hypernode-board.txt";
+/// Where an Imager before 2.0.11 puts the owner's answers, for cloud-init or Raspberry Pi OS. Nothing on our card reads them. The script
+/// `light` has this list too.
+const OLD_FILES: [&str; 3] = ["user-data", "network-config", "firstrun.sh"];
 
 /// Set a board up from the file that Raspberry Pi Imager writes on a card: name, user, SSH key, wifi, and the network to join.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -80,11 +83,14 @@ impl FirstBoot {
         let report = self.file.with_file_name(REPORT);
         // A card without a report is new, and its owner has to be told that the file is missing.
         let is_set_up = !self.check && file::is_there(&report)?;
-        if is_set_up && !file::is_there(&self.file)? && !self.misnamed().exists() {
+        let is_done = is_set_up && !file::is_there(&self.file)?;
+        let unread = self.unread_files();
+        if is_done && unread.is_empty() {
             note(format_args!("there is no {}, so there is nothing to do", self.file.display()));
             return Ok(Exit::Done);
         }
-        let taken = self.take_file();
+        let mut taken = if is_done { Taken::default() } else { self.take_file() };
+        taken.mistakes.extend(unread);
         if !self.check {
             let reported = file::replace(&report, self.report(&taken).as_bytes(), 0o644);
             if taken.mistakes.is_empty() || !taken.done.is_empty() || !taken.ignored.is_empty() {
@@ -108,16 +114,30 @@ impl FirstBoot {
 
     /// Takes in what can be taken in, or only looks for mistakes.
     fn take_file(&self) -> Taken {
-        let mut taken = match self.sections() {
+        match self.sections() {
             Ok(sections) => take_in(sections, !self.check),
             // Nobody can say how far the mistake reaches, so nothing is taken in.
             Err(mistake) => Taken { mistakes: vec![mistake], ..Taken::default() },
-        };
-        if self.misnamed().exists() {
-            let name = self.file.file_name().unwrap_or_default().to_string_lossy();
-            taken.mistakes.push(format!("{name}.txt was not read: rename it to {name}"));
         }
-        taken
+    }
+
+    /// The mistakes of having put settings into other files, where the owner would wait for their effect in vain.
+    fn unread_files(&self) -> Vec<String> {
+        let name = self.file.file_name().unwrap_or_default().to_string_lossy();
+        let mut mistakes = Vec::new();
+        // The name that Notepad gives the file, and that Windows shows without its ending.
+        if self.file.with_extension("toml.txt").exists() {
+            mistakes.push(format!("{name}.txt was not read: rename it to {name}"));
+        }
+        let is_there = |old: &&str| self.file.with_file_name(old).exists();
+        let old = OLD_FILES.into_iter().filter(is_there).collect::<Vec<_>>().join(" and ");
+        if !old.is_empty() {
+            mistakes.push(format!(
+                "An older Raspberry Pi Imager has put your answers into {old}, which this board does not read. Write the card \
+                 again with Imager 2.0.11 or later. Or put the answers into {name}, and delete {old}: your passwords may be in there."
+            ));
+        }
+        mistakes
     }
 
     /// Reads the file, or says in one line why it cannot be read.
@@ -134,11 +154,6 @@ impl FirstBoot {
             })?;
         let text = toml_text::repaired(&text);
         text.parse().map_err(|error| toml_text::describe(&text, &error))
-    }
-
-    /// The name that Notepad gives the file, and that Windows shows without its ending.
-    fn misnamed(&self) -> PathBuf {
-        self.file.with_extension("toml.txt")
     }
 
     /// The text of the report, which the owner reads when he puts the card into his computer.

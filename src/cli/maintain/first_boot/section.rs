@@ -35,10 +35,13 @@ const FOREIGN: [&str; 9] = [
 /// Says whether a password is enough to log in. Of two files that disagree sshd takes the first. While it is missing nobody can log in.
 pub const SSH_FILE: &str = "/etc/ssh/sshd_config.d/10-first-boot.conf";
 const ZONES: &str = "/usr/share/zoneinfo";
-/// The accounts and groups that a card has. They are listed, since a file may be checked on another machine.
+/// Time zones that Imager offers and a card has, but the machine that checks a file may lack: old names, which newer systems put into
+/// a package of their own, and the youngest zones.
+const RARE_ZONES: &str = "America/Godthab America/Virgin Europe/Kiev Etc/GMT+0 Etc/GMT-0 Etc/Universal Etc/Zulu GMT+0 GMT-0 GMT0 \
+    Greenwich Universal Zulu America/Ciudad_Juarez America/Coyhaique America/Nuuk Europe/Kyiv Pacific/Kanton";
+/// The accounts of programs on a card, besides those of systemd. They are listed, since a file may be checked on another machine.
 const SYSTEM_ACCOUNTS: &str = "root daemon bin sys sync games man lp mail news uucp proxy www-data backup list irc _apt nobody \
-    messagebus sshd hypernode hypernode-update hypernode-watch adm tty disk kmem dialout fax voice cdrom floppy tape sudo audio dip \
-    operator src shadow utmp video sasl plugdev staff users nogroup input kvm render netdev _ssh";
+    messagebus sshd hypernode hypernode-update hypernode-watch";
 /// The numbers of people's accounts. All others belong to programs.
 const PERSONS: Range<u32> = 1_000..60_000;
 
@@ -194,9 +197,12 @@ impl Accounts {
     fn check(&self, name: &str) -> Result<(), String> {
         let is_plain =
             |letter: char| letter.is_ascii_lowercase() || "0123456789_-".contains(letter);
-        let begins = name.starts_with(|letter: char| letter.is_ascii_lowercase());
-        if !begins || !name.chars().all(is_plain) || name.len() > 32 {
+        let begins = name.starts_with(|letter: char| letter.is_ascii_lowercase() || letter == '_');
+        if !begins || !name.chars().all(is_plain) {
             return Err(format!("name: {name:?} has to be of small letters and digits"));
+        }
+        if name.len() > 32 {
+            return Err(format!("name: {name:?} is too long; Linux allows 32 characters"));
         }
         let is_system =
             SYSTEM_ACCOUNTS.split(' ').any(|it| it == name) || name.starts_with("systemd-");
@@ -241,7 +247,8 @@ impl Locale {
         let Some(zone) = self.timezone else { return Ok(Vec::new()) };
         let path = Path::new(ZONES).join(&zone);
         let is_plain = zone.split('/').all(|part| !part.is_empty() && !part.starts_with('.'));
-        if !is_plain || Path::new(ZONES).is_dir() && !path.is_file() {
+        let is_rare = RARE_ZONES.split(' ').any(|it| it == zone);
+        if !is_plain || Path::new(ZONES).is_dir() && !path.is_file() && !is_rare {
             return Err(format!("timezone: there is no {zone:?}; one is Europe/Berlin"));
         }
         let path = path.display().to_string();
@@ -255,7 +262,9 @@ impl User {
         accounts.check(&name)?;
         let mut changes = Vec::new();
         if accounts.number_of(&name).is_none() {
-            let words = ["useradd", "--create-home", "--shell", "/bin/bash", &name];
+            // useradd fails if a group has the name already, such as `operator`. That person gets the group `users`.
+            let group = if accounts.has_group(&name) { "--no-user-group" } else { "--user-group" };
+            let words = ["useradd", "--create-home", group, "--shell", "/bin/bash", &name];
             changes.push(Change::command(&words));
         }
         // The power may have gone before useradd had made the home directory, or before it had given it to the user.
@@ -321,5 +330,21 @@ impl Ssh {
         let choice = if self.password_authentication { "yes" } else { "no" };
         changes.push(Change::file(SSH_FILE, format!("PasswordAuthentication {choice}\n")));
         Ok(changes)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn person_with_the_name_of_a_group_gets_no_group_of_that_name() {
+        let accounts = Accounts { groups: "operator:x:37:\n".to_owned(), ..Accounts::default() };
+        for (name, group) in [("operator", "--no-user-group"), ("anna", "--user-group")] {
+            let section = Table::from_iter([("name".to_owned(), name.into())]);
+            let user = read::<User>(section.into()).expect("it is right");
+            let words = ["useradd", "--create-home", group, "--shell", "/bin/bash", name];
+            assert_eq!(user.changes(&accounts).expect("it is right")[0], Change::command(&words));
+        }
     }
 }

@@ -88,6 +88,7 @@ fn mistake_is_named_with_its_section_and_what_is_due() {
         ("[system]\nhostname = \"a b\"", "[system] hostname: \"a b\" has to be of letters"),
         ("[locale]\ntimezone = \"../../../etc/passwd\"", "[locale] timezone: there is no"),
         ("[user]\nname = \"Anna\"", "[user] name: \"Anna\" has to be of small letters"),
+        ("[user]\nname = \"_apt\"", "[user] name: \"_apt\" is no account for a person"),
         ("[user]\nname = \"root\"", "[user] name: \"root\" is no account for a person"),
         ("[ssh]\nauthorized_keys = [\"-----BEGIN OPENSSH\"]", "[ssh] authorized_keys: "),
         ("[ssh]\nauthorized_keys = [\"PRIVATE KEY\"]", "[ssh] authorized_keys: this is a private"),
@@ -158,7 +159,7 @@ fn file_that_is_missing_misnamed_or_no_text_is_a_mistake_with_advice() {
     let folder = tempfile::tempdir().expect("a folder");
     let file = folder.path().join("rpi-preseed.toml");
     let command = FirstBoot { file: file.clone(), check: true, join: false };
-    let mistakes = || command.take_file().mistakes.concat();
+    let mistakes = || command.take_file().mistakes.concat() + &command.unread_files().concat();
     assert!(mistakes().contains("rpi-preseed.example.toml"), "{}", mistakes());
     std::fs::write(&file, b"[wlan]\nssid = \"M\xfcller\"").expect("it is written");
     assert!(mistakes().contains("line 2 that is not saved in UTF-8"), "{}", mistakes());
@@ -166,6 +167,32 @@ fn file_that_is_missing_misnamed_or_no_text_is_a_mistake_with_advice() {
     std::fs::write(&file, IMAGER).expect("it is written");
     std::fs::write(folder.path().join("rpi-preseed.toml.txt"), "").expect("it is written");
     assert_eq!(mistakes(), "rpi-preseed.toml.txt was not read: rename it to rpi-preseed.toml");
+}
+
+#[test]
+fn files_of_an_older_imager_are_a_mistake_until_they_are_deleted() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("rpi-preseed.toml");
+    let command = FirstBoot { file, check: true, join: false };
+    assert_eq!(command.unread_files(), [""; 0]);
+    for name in ["user-data", "network-config"] {
+        std::fs::write(folder.path().join(name), "").expect("it is written");
+    }
+    let said = command.unread_files().concat();
+    assert!(said.contains("Imager 2.0.11 or later"), "{said}");
+    assert!(said.contains("delete user-data and network-config:"), "{said}");
+}
+
+#[test]
+fn unusual_names_and_time_zones_of_imager_are_right_on_any_machine() {
+    for name in ["_anna", "_", "operator", "a-1_b", &"a".repeat(32)] {
+        assert_eq!(mistakes(&format!("[user]\nname = {name:?}")), [""; 0]);
+    }
+    for zone in ["Europe/Kiev", "America/Godthab", "America/Coyhaique", "GMT+0", "Zulu"] {
+        assert_eq!(mistakes(&format!("[locale]\ntimezone = {zone:?}")), [""; 0]);
+    }
+    let long = mistakes(&format!("[user]\nname = {:?}", "a".repeat(33))).concat();
+    assert!(long.contains("32 characters"), "{long}");
 }
 
 #[test]
