@@ -28,6 +28,8 @@ use crate::shell::host::process;
 use crate::shell::http::document::StatusDocument;
 use crate::shell::net::tcp;
 
+mod sensors;
+
 const MIB: u64 = 1 << 20;
 /// Below this a database cannot grow for a day; below that not at all.
 const DISK_LOW: u64 = 1024 * MIB;
@@ -36,8 +38,8 @@ const DISK_OUT: u64 = 128 * MIB;
 const MEMORY_LOW: u64 = 64 * MIB;
 /// Connections, database, sockets, and as much again.
 const FILES_LOW: u64 = 1024;
-/// Boards slow down from here on, in thousandths of a degree.
-const HOT: i64 = 80_000;
+/// Where sysfs is mounted.
+const SYS: &str = "/sys";
 /// One look at a ledger.
 const LOOK: Duration = Duration::from_millis(50);
 
@@ -63,8 +65,7 @@ pub fn look(config: &Config, status: &Result<StatusDocument, Failure>) -> Vec<Fi
     if config.network.source == Source::Ledger {
         findings.push(ledger(config.ledger.as_deref()));
     }
-    findings.extend(heat());
-    findings.extend(power());
+    findings.extend(sensors::look(Path::new(SYS)));
     findings.extend(system());
     findings
 }
@@ -72,7 +73,7 @@ pub fn look(config: &Config, status: &Result<StatusDocument, Failure>) -> Vec<Fi
 /// Disk, temperature and power supply: what gets worse by itself while a node runs.
 pub fn wear(data_dir: Option<PathBuf>) -> Vec<Finding> {
     let disk = data_dir.map(|path| disk(&path));
-    disk.into_iter().chain(heat()).chain(power()).collect()
+    disk.into_iter().chain(sensors::look(Path::new(SYS))).collect()
 }
 
 /// The relation of the user who runs `check` to the node: it decides what a file means that this user may not read.
@@ -293,41 +294,12 @@ fn ledger(path: Option<&Path>) -> Finding {
     }
 }
 
-/// The hottest part of the board, where the kernel tells.
-fn heat() -> Option<Finding> {
-    let zones = fs::read_dir("/sys/class/thermal").ok()?.flatten();
-    let read = |zone: PathBuf| fs::read_to_string(zone.join("temp")).ok()?.trim().parse().ok();
-    let hottest: i64 = zones.filter_map(|zone| read(zone.path())).max()?;
-    let message = format!("{} °C", hottest / 1000);
-    Some(match hottest {
-        HOT.. => Finding::warning("temperature", message, "cool the board: it is slowed down"),
-        _ => Finding::good("temperature", message),
-    })
-}
-
 /// How long the system gets security updates.
 fn system() -> Option<Finding> {
     let support = Support::of_machine()?;
     Some(match support.ends_soon(SystemClock::start().now().wall) {
         true => Finding::warning("system", support.sentence(), system_support::ACTION),
         false => Finding::good("system", support.sentence()),
-    })
-}
-
-/// What a Raspberry Pi says of its power supply.
-fn power() -> Option<Finding> {
-    let path = "/sys/devices/platform/soc/soc:firmware/get_throttled";
-    throttled(fs::read_to_string(path).ok()?.trim())
-}
-
-/// The bits of its firmware: 0 the voltage is too low now, 16 it was since the start.
-fn throttled(text: &str) -> Option<Finding> {
-    let bits = u32::from_str_radix(text.trim_start_matches("0x"), 16).ok()?;
-    let action = "use the power supply made for the board: databases break when power is short";
-    Some(match (bits & 1, bits >> 16 & 1) {
-        (1, _) => Finding::critical("power", "the voltage is too low now", action),
-        (_, 1) => Finding::warning("power", "the voltage was too low since the start", action),
-        _ => Finding::good("power", "no low voltage since the start"),
     })
 }
 
@@ -339,15 +311,10 @@ mod tests {
     use super::*;
 
     #[test]
-    fn memory_and_throttling_are_read_from_kernel_texts() {
+    fn available_memory_is_read_from_the_kernel_text() {
         let text = "MemTotal:  1000 kB\nMemAvailable:     70000 kB\n";
         assert_eq!(available(text), Some(70_000 * 1024));
         assert_eq!((available(""), available("MemAvailable: x kB")), (None, None));
-        let level = |text| throttled(text).map(|finding| finding.level);
-        assert_eq!(level("0"), Some(Level::Good));
-        assert_eq!(level("50000"), Some(Level::Warning));
-        assert_eq!(level("0x50005"), Some(Level::Critical));
-        assert_eq!(level("?"), None);
     }
 
     #[test]
