@@ -48,7 +48,7 @@ function Vote({ text, decision, voted, hasWarning, send }) {
 function Tally({ decision: { percent, needed, yes } }) {
   return html`
     <div class="tally" aria-hidden="true"><span style=${{ width: `${percent}%` }} /><i style=${{ left: `${needed}%` }} /></div>
-    <p class="soft small">${list(yes)} ${yes.length === 1 ? "is" : "are"} for it: ${percent} % of the votes, and it needs ${needed} %.</p>
+    <p class="soft small">${list(yes)} ${yes.length === 1 ? "is" : "are"} for it: ${percent}\u00a0% of the votes, and it needs ${needed}\u00a0%.</p>
   `;
 }
 

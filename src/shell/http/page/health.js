@@ -13,6 +13,7 @@ const UNWELL = {
   halted: ["bad", "This node has halted"],
   storage_failed: ["bad", "The disk of this node has failed"],
 };
+const WELL = "This node does its work, and rounds are being sealed.";
 const SIGNS = { good: "M7 12.5l3.5 3.5L17 9", warn: "M12 7v6M12 17v.01", bad: "M8 8l8 8M16 8l-8 8", idle: "M7 12h.01M12 12h.01M17 12h.01" };
 
 /** @param {import("./live.js").Live} live @returns {Summary} */
@@ -37,7 +38,7 @@ function summary({ overview, receivedAt, isFresh, error }) {
     const title = `This node is well, but ${list(away)} ${away.length === 1 ? "is" : "are"} away`;
     return { tone: "warn", title, lines: [...lines, "Ask whoever runs a missing node to check its power and connection."] };
   }
-  return { tone: "good", title: "All is well", lines: [...lines, "This node does its work, and rounds are being sealed."] };
+  return { tone: "good", title: "All is well", lines: lines.length > 0 ? lines : [WELL] };
 }
 
 /** @param {{live: import("./live.js").Live}} props */

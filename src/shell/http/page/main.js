@@ -12,7 +12,7 @@ import { Members } from "./members.js";
 import { Picture } from "./picture.js";
 import { Records } from "./records.js";
 import { Round } from "./round.js";
-import { Card, LogIn, html, render, useEffect, useRef } from "./ui.js";
+import { Card, LogIn, html, render, useEffect, useLayoutEffect, useRef } from "./ui.js";
 
 /** @import { Overview } from "./types.js" */
 
@@ -39,7 +39,7 @@ function Page({ route, token }) {
   // A link that was followed is gone with its view, so the keyboard goes on from the new view.
   const view = useRef(/** @type {HTMLElement | null} */ (null));
   const shown = useRef(route);
-  useEffect(() => {
+  useLayoutEffect(() => {
     if (shown.current === route) return;
     shown.current = route;
     view.current?.focus({ preventScroll: true });

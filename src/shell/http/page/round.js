@@ -54,8 +54,8 @@ export function Round({ overview, round, isFresh }) {
 /** @param {{overview: Overview, seal: NonNullable<Overview["seal"]>}} props */
 function LastSeal({ overview, seal }) {
   const name = `Seal ${number(seal.index)}`;
-  const signed = overview.signers.length > 0 ? ` ${count(overview.signers.length, "member")} signed it` : "";
-  const took = seal.delay_ms === null ? "" : ` in ${delay(seal.delay_ms)}`;
+  const signed = overview.signers.length > 0 ? ` It has ${count(overview.signers.length, "signature")}` : "";
+  const took = seal.delay_ms === null ? "" : `, and took ${delay(seal.delay_ms)}`;
   return [
     overview.access === "none" ? name : html`<a href="#/chain/seal/${seal.index}">${name}</a>`,
     ` made everything up to block ${number(seal.height)} final.${signed && `${signed}${took}.`}`,
