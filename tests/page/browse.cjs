@@ -1,0 +1,204 @@
+// What a member does with the web page, step by step. `tests/system/page` runs this in namespaces of its own.
+
+const assert = require("node:assert/strict");
+const fs = require("node:fs");
+const os = require("node:os");
+const { parseArgs } = require("node:util");
+const puppeteer = require("puppeteer-core");
+const { Devnet, until } = require("./devnet.cjs");
+const { Tab } = require("./tab.cjs");
+
+const HOSTILE = `<img src=x onerror="alert(1)"><script>alert(2)</script><b id="injected">&amp;</b>${"w".repeat(80)}`;
+
+/** @typedef {(tab: Tab, net: Devnet) => Promise<void>} Step */
+
+/** @param {Tab} tab @param {Devnet} net @param {string[]} options of `hypernode page` */
+async function logIn(tab, net, ...options) {
+  const { link } = await until("a link", () => net.ask(1, "page", ...options));
+  await tab.page.goto(link);
+  await tab.sees("#records");
+  assert.doesNotMatch(tab.page.url(), /token/);
+}
+
+/**
+ * Makes an invitation by the button, and starts a node that asks to join with it.
+ * @param {Tab} tab @param {Devnet} net @param {string} name @param {number} port
+ */
+async function invite(tab, net, name, port) {
+  const shown = () => tab.page.$$eval("textarea.line", (fields) => fields[0]?.value);
+  const before = await shown();
+  await tab.press("#invite form button");
+  const line = await until("an invitation", () => shown().then((now) => (now === before ? null : now)));
+  net.start(name, "join", line, "--name", name, "--dir", `${net.directory}/${name}`, "--listen", `127.0.0.1:${port}`);
+}
+
+/** @param {Tab} tab */
+async function checkNoMarkup(tab) {
+  assert.deepEqual(await tab.texts("main img, main script, #injected"), []);
+}
+
+/** @type {Record<string, Step>} */
+const STEPS = {
+  async "without a token the page shows health, members, the round and traffic"(tab, net) {
+    const address = await until("the address of the page", () => net.log("devnet").match(/the page: (\S+)/)?.[1]);
+    await until("a healthy node", () => net.ask(1, "status"));
+    await tab.page.goto(address);
+    await tab.sees("#health", "All is well");
+    await tab.sees("#members", "5 of 5 up");
+    await tab.sees("#members .days");
+    await tab.sees(".slots .forged", "node-", "block");
+    await tab.sees("#picture .traffic .block");
+    await tab.sees("#picture .traffic .vote");
+    await tab.sees("#login", "hypernode page");
+    await tab.look("public");
+    assert.deepEqual(tab.requests.filter((url) => url.includes("/v1/") || !url.startsWith(address)), []);
+  },
+
+  async "a link logs in, and the login survives a reload"(tab, net) {
+    await logIn(tab, net);
+    await tab.page.reload();
+    await tab.sees("#records form");
+  },
+
+  async "a topic full of HTML is refused in plain text"(tab) {
+    await tab.fill("[name=content]", HOSTILE);
+    await tab.fill("[name=topic]", '<b id="injected">x</b>');
+    await tab.press("#records form button");
+    await tab.sees("#records form [role=alert]", "topic");
+    await checkNoMarkup(tab);
+    tab.checkConsole(/status of 4\d\d .*v1\/records$/);
+  },
+
+  async "a record full of HTML is sealed, and stays text"(tab) {
+    await tab.fill("[name=topic]", "test/html");
+    await tab.press("#records form button");
+    await tab.press("#records header button");
+    await tab.sees("#records form", "Your record is sealed");
+    await tab.sees("#records li:has(.final)", HOSTILE, "test/html", "node-1");
+    await checkNoMarkup(tab);
+    await tab.look("record");
+  },
+
+  async "links lead from the record to its message, its block and a seal"(tab) {
+    await tab.page.$$eval("#records li", (all) => all.find((it) => it.textContent?.includes("test/html"))?.querySelector("a")?.click());
+    await tab.sees("#message", HOSTILE);
+    await checkNoMarkup(tab);
+    await tab.look("message");
+    await tab.press("#message a");
+    await tab.sees("#block tr", "record", "node-1");
+    await tab.look("block");
+    await tab.press("nav a[href='#/chain']");
+    await tab.sees("#blocks tr:has(.final)");
+    await tab.look("blocks");
+    await tab.press("#blocks a[href*=seal]");
+    await tab.sees("#seal tr", "node-", "in the seal");
+    await tab.look("seal");
+    await tab.press("nav a[href='#/']");
+  },
+
+  async "a newcomer is invited and admitted by the buttons"(tab, net) {
+    await invite(tab, net, "ben", 7000);
+    await tab.press("#decisions [data-name=ben] .vote");
+    await tab.sees("#decisions [data-name=ben]", "Take my vote back");
+    await tab.look("request");
+    // Four of five must agree, so these three do not suffice without the button.
+    for (const node of [2, 3, 4]) await until(`the vote of node ${node}`, () => net.ask(node, "members", "admit", "ben"));
+    await tab.sees("#members [data-name=ben]");
+  },
+
+  async "a request for the name of a member gets a warning, and is declined"(tab, net) {
+    await invite(tab, net, "node-2", 7001);
+    await tab.sees("#decisions [data-name=node-2]", "would be replaced");
+    const first = tab.requests.length;
+    await tab.press("#decisions [data-name=node-2] .vote");
+    await tab.sees("#decisions .vote", "despite the warning");
+    await tab.press("#decisions [data-name=node-2] button:not(.vote)");
+    await tab.sees("#decisions", "Nobody asks to join");
+    assert.deepEqual(tab.requests.slice(first).filter((url) => url.endsWith("/votes")), []);
+  },
+
+  async "a vote for an open decision is cast and taken back"(tab, net) {
+    await until("the vote of node 2", () => net.ask(2, "members", "parameter", "dial_count=5"));
+    await tab.sees("#decisions li", "Set dial_count to 5", "node-2");
+    await tab.press("#decisions li:not([data-name]) .vote");
+    await tab.sees("#decisions li", "dial_count", "node-1", "Take my vote back");
+    await tab.press("#decisions li:not([data-name]) .vote");
+    await tab.sees("#decisions li", "dial_count", "Vote for it");
+  },
+
+  async "a node that is stopped goes away"(tab, net) {
+    net.signal(5, "SIGTERM");
+    await tab.sees("#members [data-name=node-5] .state", "away");
+    await tab.sees("#health", "node-5 is away");
+    await tab.sees("#picture .away", "node-5");
+    await tab.look("away");
+  },
+
+  async "the plots have figures"(tab) {
+    await tab.press("nav a[href='#/node']");
+    for (const plot of ["cpu", "memory", "delay", "traffic", "written", "database", "disk"]) await tab.sees(`#${plot} .curve`);
+    await tab.look("plots");
+    await tab.press(".ranges button:last-child");
+    await tab.sees(".ranges [aria-pressed=true]", "Year");
+    await tab.sees("#memory .values", "MiB");
+    await tab.press("nav a[href='#/']");
+  },
+
+  async "logging out forgets the token, and a reading token gets no buttons"(tab, net) {
+    await tab.press("#logout");
+    await tab.sees("#login");
+    assert.equal(await tab.page.evaluate(() => localStorage.length), 0);
+    await logIn(tab, net, "--read-only");
+    await tab.sees("#decisions li", "dial_count");
+    assert.deepEqual(await tab.texts("form, #decisions button"), []);
+  },
+
+  async "a revoked token is forgotten"(tab, net) {
+    const { tokens } = await net.ask(1, "token", "list");
+    for (const { name } of tokens) assert.ok(await net.ask(1, "token", "revoke", name));
+    await tab.sees("#revoked", "hypernode page");
+    await tab.sees("#login");
+    assert.equal(await tab.page.evaluate(() => localStorage.length), 0);
+    tab.checkConsole(/status of 401/);
+  },
+
+  async "the page says when its node hangs, and recovers with it"(tab, net) {
+    net.signal(1, "SIGSTOP");
+    await tab.sees("#health", "The node does not answer");
+    await tab.look("silent");
+    net.signal(1, "SIGCONT");
+    await tab.sees(".view:not(.old)");
+  },
+};
+
+async function main() {
+  const { values } = parseArgs({ options: { "from-disk": { type: "boolean" }, pictures: { type: "string" } } });
+  if (values.pictures) fs.mkdirSync(values.pictures, { recursive: true });
+  const directory = fs.mkdtempSync(`${os.tmpdir()}/page-`);
+  const net = new Devnet(directory);
+  const browser = await puppeteer.launch({
+    executablePath: process.env.CHROMIUM ?? "/usr/bin/chromium",
+    // Chromium has no sandbox for root.
+    args: ["--no-sandbox", "--disable-gpu"],
+    userDataDir: `${directory}/chromium`,
+  });
+  const tab = new Tab(await browser.newPage(), values.pictures);
+  try {
+    if (values["from-disk"]) await tab.serveFromDisk();
+    for (const [name, step] of Object.entries(STEPS)) {
+      await step(tab, net);
+      tab.checkConsole();
+      console.log(`${process.uptime().toFixed(0).padStart(3)} s  ${name}`);
+    }
+  } catch (error) {
+    console.error("--- the page", await tab.page.evaluate(() => document.body.innerText), "--- its console", tab.errors);
+    console.error(`--- the logs are in ${directory}`);
+    throw error;
+  } finally {
+    await browser.close();
+  }
+  await net.stop();
+  fs.rmSync(directory, { recursive: true });
+}
+
+main();
