@@ -20,7 +20,9 @@ use crate::types::tx::Tx;
 pub struct Period {
     /// The last entry in the registry of each that is a member at its end. A voter stays one for a while after it has left the registry.
     pub entries: BTreeMap<Address, Registered>,
-    /// Who left in it. One that came back and left again is there twice.
+    /// What these have done in it, under their last reward address.
+    pub figures: Figures,
+    /// Who left in it, or was registered anew with another reward address. One that did so twice is there twice.
     pub leavers: Vec<Leaver>,
 }
 
@@ -47,7 +49,8 @@ pub fn of_period(
     let mut end = index_of(db, to)?;
     let mut after = seals.reading(end)?;
     let members = after.members.iter().map(|member| member.address).collect();
-    let mut period = Period { entries: seals.entries(end, members)?, leavers: Vec::new() };
+    let (entries, figures) = (seals.entries(end, members)?, after.since(before));
+    let mut period = Period { entries, figures, leavers: Vec::new() };
     // Members come only with a new registry. So each is in the reading of such a seal, or in the first one.
     while end > start {
         let begin = seals.registry_index(end - 1)?.max(start);
@@ -58,7 +61,19 @@ pub fn of_period(
             })?;
             period.leavers.push(seals.leaver(member.address, gone, before)?);
         }
+        period.leavers.extend(seals.handovers(end, (&after, before))?);
         (end, after) = (begin, earlier);
+    }
+    period.leavers.sort_by_key(|leaver| leaver.until);
+    // Counters go on when the reward address changes. So each part is what was added since the part before.
+    let mut paid: BTreeMap<(Address, Round), MemberFigures> = BTreeMap::new();
+    let parts = period.leavers.iter_mut().map(|leaver| &mut leaver.figures);
+    for part in parts.chain(&mut period.figures.members) {
+        if let Some(earlier) = paid.insert((part.address, part.since), *part) {
+            let [now, earlier] =
+                [*part, earlier].map(|it| Figures { rounds: 0, members: vec![it] });
+            *part = now.since(&earlier).members[0];
+        }
     }
     Some(period)
 }
@@ -97,6 +112,29 @@ impl Seals<'_> {
         figures.rounds += rounds.len() as u64;
         figures.shares += rounds.len() as u64 * u64::from(entry.weight);
         Some(Leaver { entry, figures, until: seal.round })
+    }
+
+    /// The members to whom a seal has given another reward address, with their old entries. Anybody can register a node that was
+    /// unregistered, and must not get what it has earned before.
+    fn handovers(
+        &self,
+        index: u64,
+        (reading, before): (&Figures, &Figures),
+    ) -> Option<Vec<Leaver>> {
+        if self.registry_index(index)? != index {
+            return Some(Vec::new());
+        }
+        let earlier = self.reading(index - 1)?;
+        let staying = earlier.members.iter().filter(|it| has(reading, it, index - 1));
+        let staying: BTreeSet<Address> = staying.map(|it| it.address).collect();
+        let (old, new) = (self.entries(index - 1, staying.clone())?, self.entries(index, staying)?);
+        let changed = old
+            .into_values()
+            .filter(|it| new.get(&it.address).is_some_and(|new| new.reward != it.reward));
+        let (done, until) = (reading.since(before), checkpoint(self.db, index)?.round);
+        changed
+            .map(|entry| Some(Leaver { entry, figures: *done.of(&entry.address)?, until }))
+            .collect()
     }
 
     fn reading(&self, index: u64) -> Option<Figures> {

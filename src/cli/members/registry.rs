@@ -1,16 +1,19 @@
 //! `registry explain|list|feed|register|colors`: what a PoW ledger says of masternodes (`docs/protocol.md` §5).
 
-use std::path::PathBuf;
+use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::ledger_news::LedgerFault;
 use hypernode_core::rules::registry::Registry as Read;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
+use hypernode_core::types::network::Network;
 use serde::Serialize;
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::choice;
+use crate::cli::input::config::Layers;
 use crate::cli::text::output::Output;
 use colors::Colors;
 use explain::Explain;
@@ -92,18 +95,21 @@ impl RegisteredRow {
     }
 }
 
-/// The ledger to read: the flag, or what the configuration of the node says.
-fn ledger_of(flag: Option<PathBuf>) -> Result<PathBuf, Failure> {
-    if let Some(path) = flag {
-        return Ok(path);
+/// The ledger to read, and the network whose rules count. A ledger from the node's configuration comes with that node's network.
+fn source_of(ledger: Option<&Path>, network: Option<&str>) -> Result<(PathBuf, Network), Failure> {
+    let named = network.map(choice::load).transpose()?;
+    if let Some(path) = ledger {
+        return Ok((path.to_owned(), named.unwrap_or_else(Network::main)));
     }
-    crate::cli::input::config::Layers::read(None)?.ledger().ok_or_else(|| {
+    let layers = Layers::read(None)?;
+    let path = layers.ledger().ok_or_else(|| {
         Failure::usage("no ledger is given").action("name its file with --ledger FILE")
-    })
+    })?;
+    Ok((path, named.map_or_else(|| layers.network(), Ok)?))
 }
 
 /// The failure of a command that needs a ledger it cannot read.
-fn failure(path: &std::path::Path, fault: &LedgerFault) -> Failure {
+fn failure(path: &Path, fault: &LedgerFault) -> Failure {
     let exit = match fault {
         LedgerFault::Missing(_) => Exit::Missing,
         LedgerFault::Locked => Exit::Later,

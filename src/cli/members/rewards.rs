@@ -32,7 +32,7 @@ pub struct Rewards {
     #[argh(option)]
     pub config: Option<PathBuf>,
 
-    /// unix socket of the node, instead
+    /// socket of the node or http://HOST:PORT, instead
     #[argh(option)]
     pub api: Option<PathBuf>,
 
@@ -226,8 +226,9 @@ fn split(total: u64, shares: &[u64]) -> Vec<u64> {
 /// An amount from its text, in its smallest units.
 fn amount(text: &str) -> Result<u64, String> {
     let (coins, decimals) = text.split_once('.').unwrap_or((text, "0"));
-    let error =
-        || format!("{text:?} is no amount with at most {DECIMALS} decimals, such as 1250.5");
+    let error = || {
+        format!("{text:?} is no amount above 0 with at most {DECIMALS} decimals, such as 1250.5")
+    };
     if decimals.is_empty() || decimals.len() > DECIMALS {
         return Err(error());
     }

@@ -244,7 +244,7 @@ fn end_in_agreement(mut net: Devnet, nodes: &[usize]) {
 }
 
 /// The second and the third founder have left. They get their part, whatever the periods are, at nodes with and without a ledger.
-fn leavers_are_paid(net: &mut Devnet, second_owner: &str) {
+fn leavers_are_paid(net: &mut Devnet, owners: [&str; 3]) {
     let last = net.wait_for_seals(2)["seal"]["round"].as_u64().expect("a number");
     net.wait("that seal everywhere", |net| {
         net.ask(5).filter(|it| it["seal"]["round"].as_u64() >= Some(last))
@@ -260,8 +260,13 @@ fn leavers_are_paid(net: &mut Devnet, second_owner: &str) {
         String::from_utf8(output.stdout).expect("text")
     };
     let all = csv(1, "0");
-    assert!(all.contains(second_owner) && all.contains(OWNER), "{all}");
+    assert!(owners.iter().all(|it| all.contains(it)) && all.contains(OWNER), "{all}");
     assert_eq!(csv(1, "2020-01-01"), all);
+    let rounds_at = |owner: &str| -> u64 {
+        let line = all.lines().find(|line| line.contains(owner)).expect("its line");
+        line.split(',').nth(3).expect("a column").parse().expect("a number")
+    };
+    assert!(rounds_at(owners[2]) < rounds_at(owners[1]), "the new owner gets no old round: {all}");
     assert_eq!(csv(5, "0"), all.replace(OWNER, ""), "only a ledger has this text");
 
     // The last rounds of a leaver are in no reading, but in the blocks.
@@ -315,7 +320,20 @@ fn registrations_follow_a_ledger_that_two_of_five_lack() {
     let reasoned = format!("{data},reason=test");
     pow(&ledger, "unregister", &["--sender", &controller(&net), "--data", &reasoned]);
     net.wait_for_masternode(3, false);
-    leavers_are_paid(&mut net, &owner);
+    // Somebody else takes the fourth over, in one block.
+    let ((fourth_owner, data), taker) = (founder(&net, 4), "7".repeat(56));
+    miner.pause(true);
+    pow(&ledger, "unregister", &["--sender", &fourth_owner, "--data", &data]);
+    pow(&ledger, "pay", &["--to", &taker, "--amount", "10001"]);
+    pow(&ledger, "register", &["--owner", &taker, "--data", &data]);
+    miner.pause(false);
+    let config = net.config(1);
+    let address = data.rsplit(':').next().expect("an address");
+    net.wait("the new owner", |_| {
+        let account = json(&hypernode(&["address", address, "--config", &config, "--json"]));
+        (account["registered"]["owner"] == taker.as_str()).then_some(())
+    });
+    leavers_are_paid(&mut net, [&owner, &fourth_owner, &taker]);
     drop(miner);
     end_in_agreement(net, &[1, 2, 3, 4, 5, 6]);
 }

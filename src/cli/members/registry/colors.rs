@@ -11,10 +11,9 @@ use hypernode_core::contract::ledger_news::LedgerFault;
 use serde::Serialize;
 
 use super::replay::patiently;
-use super::{failure, ledger_of};
+use super::{failure, source_of};
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::choice;
 use crate::cli::text::output::{Output, note};
 use crate::shell::disk::draft::Draft;
 use crate::shell::disk::ledger::{Colors as Lists, LedgerFile};
@@ -30,9 +29,9 @@ pub struct Colors {
     #[argh(option)]
     pub ledger: Option<PathBuf>,
 
-    /// main, test, or the path of a network file; main otherwise
-    #[argh(option, default = "\"main\".to_owned()")]
-    pub network: String,
+    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the configuration
+    #[argh(option)]
+    pub network: Option<String>,
 
     /// write them to this file instead
     #[argh(option)]
@@ -56,8 +55,9 @@ impl Colors {
     /// Gives the lists once, or until it is stopped.
     #[allow(clippy::disallowed_methods, reason = "the command does nothing else")]
     pub fn run(self, out: &mut Output) -> Outcome {
-        let controller = choice::load(&self.network)?.ledger.controller;
-        let mut file = LedgerFile::new(&ledger_of(self.ledger.clone())?);
+        let (path, network) = source_of(self.ledger.as_deref(), self.network.as_deref())?;
+        let controller = network.ledger.controller;
+        let mut file = LedgerFile::new(&path);
         let mut stamp = file.stamp();
         let mut lists =
             patiently(|| file.colors(&controller)).map_err(|fault| failure(file.path(), &fault))?;

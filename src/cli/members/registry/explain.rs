@@ -9,10 +9,9 @@ use hypernode_core::types::pow::Order;
 use serde::Serialize;
 
 use super::replay::{Extent, Replay, replay};
-use super::{RegisteredRow, ledger_of};
+use super::{RegisteredRow, source_of};
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::choice;
 use crate::cli::text::number::{count, whole};
 use crate::cli::text::output::{Output, note};
 use crate::cli::text::table::Table;
@@ -28,9 +27,9 @@ pub struct Explain {
     #[argh(option)]
     pub ledger: Option<PathBuf>,
 
-    /// main, test, or the path of a network file; main otherwise
-    #[argh(option, default = "\"main\".to_owned()")]
-    pub network: String,
+    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the configuration
+    #[argh(option)]
+    pub network: Option<String>,
 
     /// only what counts for this round: its time, depth and step
     #[argh(option, from_str_fn(whole))]
@@ -79,8 +78,7 @@ impl Explain {
     /// Prints it.
     pub fn run(self, out: &mut Output) -> Outcome {
         let extent = Extent::of(self.height, self.round)?.unwrap_or(Extent::Everything);
-        let network = choice::load(&self.network)?;
-        let path = ledger_of(self.ledger)?;
+        let (path, network) = source_of(self.ledger.as_deref(), self.network.as_deref())?;
         let replay = replay(&path, &network, extent)?;
         if let (Some(round), true) = (self.round, replay.is_open) {
             note(format_args!(

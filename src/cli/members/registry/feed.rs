@@ -13,9 +13,8 @@ use hypernode_core::types::pow::PowBlock;
 use serde::Serialize;
 use smol::Timer;
 
-use super::{failure, ledger_of};
+use super::{failure, source_of};
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::choice;
 use crate::cli::text::number::whole;
 use crate::cli::text::output::{Output, note};
 use crate::shell::disk::ledger::LedgerFile;
@@ -33,9 +32,9 @@ pub struct Feed {
     #[argh(option)]
     pub ledger: Option<PathBuf>,
 
-    /// main, test, or the path of a network file; main otherwise
-    #[argh(option, default = "\"main\".to_owned()")]
-    pub network: String,
+    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the configuration
+    #[argh(option)]
+    pub network: Option<String>,
 
     /// print also what came after this height; without it only what comes from now on
     #[argh(option, from_str_fn(whole))]
@@ -72,8 +71,7 @@ struct Watch {
 impl Feed {
     /// Prints until it is stopped.
     pub fn run(self, out: &mut Output) -> Outcome {
-        let network = choice::load(&self.network)?;
-        let path = ledger_of(self.ledger)?;
+        let (path, network) = source_of(self.ledger.as_deref(), self.network.as_deref())?;
         let mut file = LedgerFile::new(&path);
         let mut follower = LedgerFollower::new(Rc::new(network));
         let mut watch = Watch { json: self.json, ip: self.ip, above: self.height };

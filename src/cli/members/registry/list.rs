@@ -8,10 +8,9 @@ use hypernode_core::types::network::Network;
 use serde::Serialize;
 
 use super::replay::{Extent, replay};
-use super::{RegisteredRow, ledger_of};
+use super::{RegisteredRow, source_of};
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::choice;
 use crate::cli::text::number::{count, whole};
 use crate::cli::text::output::{Output, note};
 use crate::cli::text::table::Table;
@@ -25,9 +24,9 @@ pub struct List {
     #[argh(option)]
     pub ledger: Option<PathBuf>,
 
-    /// main, test, or the path of a network file; main otherwise
-    #[argh(option, default = "\"main\".to_owned()")]
-    pub network: String,
+    /// main, test, or the path of a network file; otherwise main, or without --ledger that of the configuration
+    #[argh(option)]
+    pub network: Option<String>,
 
     /// of this round
     #[argh(option, from_str_fn(whole))]
@@ -61,7 +60,7 @@ struct Report {
 impl List {
     /// Prints it.
     pub fn run(self, out: &mut Output) -> Outcome {
-        let network = choice::load(&self.network)?;
+        let (path, network) = source_of(self.ledger.as_deref(), self.network.as_deref())?;
         let (extent, round) = match Extent::of(self.height, self.round)? {
             Some(extent) => (extent, self.round),
             None => {
@@ -69,7 +68,6 @@ impl List {
                 (Extent::of(None, Some(round))?.expect("a round is given"), Some(round))
             }
         };
-        let path = ledger_of(self.ledger)?;
         let replay = replay(&path, &network, extent)?;
         let registered = sealable(replay.registry.by_owner());
         let is_wanted = |ip: String| self.ip.as_ref().is_none_or(|wanted| *wanted == ip);

@@ -86,7 +86,10 @@ struct Report {
 
 impl Register {
     /// Prints it; what would be refused ends with 1.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub fn run(mut self, out: &mut Output) -> Outcome {
+        // Copied texts often have spaces around them.
+        let texts = [&mut self.owner, &mut self.address, &mut self.ip, &mut self.port];
+        texts.into_iter().chain(&mut self.reward).for_each(|text| *text = text.trim().to_owned());
         let extent = Extent::of(self.height, self.round)?.unwrap_or(Extent::Everything);
         let network = choice::load(&self.network)?;
         let reward = self.reward.as_ref().map(|reward| format!(",reward={reward}"));
@@ -110,6 +113,10 @@ impl Register {
         let message = match verdict {
             Verdict::BadSender | Verdict::BadReward if has_typo => {
                 "a Bis1 address is mistyped: its checksum is wrong. Copy it from the wallet"
+                    .to_owned()
+            }
+            Verdict::BadData if self.ip.contains(':') => {
+                "it would be refused: --ip takes an IPv4 address alone, and --port the port"
                     .to_owned()
             }
             _ => message(verdict, self.ledger.is_some()),
@@ -184,7 +191,7 @@ fn message(verdict: Verdict, with_ledger: bool) -> String {
             "well formed; with --ledger also collateral and who has registered are checked"
                 .to_owned()
         }
-        (Verdict::BadAddress, _) => format!("{verdict}: see `hypernode address --check`"),
+        (Verdict::BadAddress, _) => format!("{verdict}: copy it from `hypernode status`"),
         _ => format!("it would be refused: {verdict}"),
     }
 }
@@ -206,7 +213,10 @@ fn print(report: &Report, out: &mut Output) -> Result<(), Failure> {
         out.line(format_args!("weight       {weight}"))?;
     }
     if let Some(short) = &report.short_by {
-        let advice = format!("the fee costs you one weight: add {short} coins first");
+        let advice = match report.weight {
+            Some(_) => format!("the fee costs you one weight: add {short} coins first"),
+            None => format!("after the fee too little is left: add {short} coins first"),
+        };
         out.line(format_args!("note         {}", style.bad(advice)))?;
     }
     let message = match report.code {

@@ -129,6 +129,16 @@ fn attempt(
             "the ledger is damaged from block {at} on, which does not count: {what}"
         ));
     }
+    if is_read
+        && last > 0
+        && last < network.ledger.first_height
+        && height >= network.ledger.first_height
+    {
+        let (name, first) = (&network.name, network.ledger.first_height);
+        note(format_args!(
+            "network {name} counts registrations from block {first} on; is --network missing?"
+        ));
+    }
     if matches!(extent, Extent::Everything) {
         replay.height = last;
     }

@@ -1,7 +1,9 @@
 //! The part of the API that says how well members do their work.
 
+use std::time::{Duration, UNIX_EPOCH};
+
 use hypernode_core::rules::registry::Registry;
-use hypernode_core::types::clock::{Clock, Round, Timestamp};
+use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
 use hypernode_core::types::pow::PowAddress;
 
 use super::super::document::{FiguresDocument, PeriodDocument};
@@ -31,6 +33,18 @@ pub fn read(context: &ApiContext, query: &str) -> Answered {
     }
     let not_sealed = || {
         let (first, last) = (network.first_round, state.round);
+        if query.contains_key("until") && to > last {
+            let end =
+                UNIX_EPOCH + Duration::from_millis(network.clock.start_of(last.next(), Slot(0)).0);
+            let message = format!(
+                "only the time before {} is sealed",
+                humantime::format_rfc3339_seconds(end)
+            );
+            return ApiError {
+                action: "end the period earlier".to_owned(),
+                ..ApiError::not_found(message)
+            };
+        }
         ApiError::not_found(format!(
             "the network has sealed rounds {first} to {last}, and not {to}"
         ))

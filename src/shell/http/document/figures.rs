@@ -33,7 +33,7 @@ pub struct FiguresDocument {
 pub(crate) struct PeriodDocument {
     #[serde(flatten)]
     pub figures: FiguresDocument,
-    /// Who left in these rounds, with what it did in them until then.
+    /// Who left in these rounds or got another reward address, with what it did in them until then.
     pub left: Vec<FigureDocument>,
 }
 
@@ -93,10 +93,10 @@ impl PeriodDocument {
         (network, ledger): (&Network, &Registry),
         (from, to): (Round, Round),
     ) -> Option<PeriodDocument> {
-        let (from, last, before, after) = readings(db, network, (from, to))?;
-        let Figures { rounds, members } = after.since(&before);
+        let (from, last, before, _) = readings(db, network, (from, to))?;
         let founders = founders(network);
         let period = leavers::of_period(db, network, (from, last), &before)?;
+        let Figures { rounds, members } = period.figures;
         let document = |figures: &MemberFigures, entry: Option<&Registered>, until: Round| {
             let reward = entry.and_then(|entry| reward(network, entry));
             let rounds = rounds.min(until.next().0.saturating_sub(from.0));
