@@ -3,6 +3,7 @@
 //!
 //! May import: `types`, `rules`, `contract`, `blocks`, `finality`.
 
+pub mod filter;
 pub mod index;
 pub mod own_records;
 pub mod proofs;

@@ -10,4 +10,5 @@ pub(super) mod halt;
 pub(super) mod key;
 pub(super) mod migrate;
 pub mod sign_state;
+pub(super) mod token;
 pub mod update;

@@ -31,7 +31,7 @@ use super::engine::{Engine, Outward, Parts, Step};
 use super::host::clock::SystemClock;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
-use super::http::api::{self, Api, ApiContext, Submission};
+use super::http::api::{self, Api, ApiContext, HttpPort, Submission};
 use super::memory::Bounds;
 use super::net::discovery::{Discoverer, DiscoveryOptions};
 use super::net::tcp::{self, Tcp};
@@ -87,9 +87,17 @@ pub struct RunOptions {
     pub lives_with: Option<u32>,
 }
 
+/// The options, and the port for the API if there is to be one.
+type Settings = (RunOptions, Option<HttpPort>);
+
 /// Runs a node until it is asked to stop, by SIGTERM or SIGINT. What `reload` reads counts after SIGHUP.
 pub fn run(options: RunOptions, reload: Reload) -> Result<(), RunError> {
-    let tie = match options.lives_with {
+    run_with((options, None), reload)
+}
+
+/// The same with a TCP port for the API.
+pub(crate) fn run_with(settings: Settings, reload: Reload) -> Result<(), RunError> {
+    let tie = match settings.0.lives_with {
         Some(process) => Tie::to(process).map_err(RunError::Tie)?,
         None => Tie::None,
     };
@@ -109,7 +117,7 @@ pub fn run(options: RunOptions, reload: Reload) -> Result<(), RunError> {
             }
         }
     });
-    smol::block_on(executor.run(drive(options, reload, Rc::clone(&executor), control)))
+    smol::block_on(executor.run(drive_with(settings, reload, Rc::clone(&executor), control)))
 }
 
 /// Runs a node on an executor until it is asked to stop, or nobody is left to ask.
@@ -119,7 +127,17 @@ pub async fn drive(
     executor: Rc<LocalExecutor<'static>>,
     control: Receiver<Control>,
 ) -> Result<(), RunError> {
+    drive_with((options, None), reload, executor, control).await
+}
+
+async fn drive_with(
+    (options, port): Settings,
+    reload: Reload,
+    executor: Rc<LocalExecutor<'static>>,
+    control: Receiver<Control>,
+) -> Result<(), RunError> {
     let mut driver = Driver::start(options, reload, &executor, control)?;
+    port.map_or(Ok(()), |port| driver.open_port(port))?;
     driver.service.ready();
     let why = driver.turn_until_stopped().await;
     match why {
@@ -218,7 +236,8 @@ impl Driver {
             refused: tcp.refused(),
             submissions: sender,
         };
-        let api = Api::start(executor, socket, &options.api_socket, view);
+        let api =
+            Api::start_in(executor, (socket, &options.api_socket), view, Some(&options.data_dir));
         let ledger = options.ledger.filter(|_| network.source == Source::Ledger);
         let ledger = ledger.map(|path| {
             log::info!("the PoW ledger is {}", path.display());
@@ -245,6 +264,19 @@ impl Driver {
             in_a_row: 0,
             ended: None,
         })
+    }
+
+    fn open_port(&mut self, port: HttpPort) -> Result<(), RunError> {
+        let (at, is_home_only) = (port.at, port.is_home_only);
+        match tcp::bind(at).and_then(|listener| self.api.open_port(port, listener)) {
+            Ok(()) => log::info!("the page and the API are at http://{at}"),
+            // A card has this port without being asked, and its node matters more than its page.
+            Err(error) if is_home_only => {
+                log::error!("there is no page: cannot listen on {at}: {error}")
+            }
+            Err(error) => return Err(RunError::Listen { at, error }),
+        }
+        Ok(())
     }
 
     async fn turn_until_stopped(&mut self) -> Why {
@@ -341,8 +373,11 @@ impl Driver {
     }
 
     fn give(&mut self, event: Event) {
-        let from = match event {
-            Event::Received { peer, .. } => Some(peer),
+        let from = match &event {
+            Event::Received { peer, message, .. } => {
+                self.api.saw(*peer, message, false);
+                Some(*peer)
+            }
             Event::Wake
             | Event::Connected { .. }
             | Event::DialFailed { .. }
@@ -357,7 +392,10 @@ impl Driver {
         self.ended = self.ended.or(stop);
         for effect in outward {
             match effect {
-                Outward::Send { peers, message } => self.tcp.send(&peers, &message),
+                Outward::Send { peers, message } => {
+                    peers.iter().for_each(|peer| self.api.saw(*peer, &message, true));
+                    self.tcp.send(&peers, &message);
+                }
                 Outward::Dial { endpoint } => self.tcp.dial(endpoint),
                 Outward::Resolve { name, member } => self.discoverer.resolve(name, member),
                 Outward::Close { peer, reason: _ } => self.tcp.close(peer),

@@ -7,4 +7,5 @@ pub(super) mod bounds;
 pub mod clock;
 pub mod crash;
 pub mod process;
+pub(crate) mod random;
 pub mod service_manager;

@@ -1,4 +1,4 @@
-//! The API. It owns the server with its routes, the JSON documents that they answer with, and the
+//! The API. It owns the server with its routes, the JSON documents that they answer with, the page, and the
 //! client that commands use.
 //!
 //! May import: `host`, `disk`, `net`, `engine`.
@@ -6,3 +6,4 @@
 pub mod api;
 pub mod client;
 pub mod document;
+mod page;

@@ -3,6 +3,7 @@
 //!
 //! May import: `host`, `telemetry`.
 
+pub(super) mod byte_count;
 pub mod connection;
 pub mod connection_limits;
 pub mod discovery;

@@ -16,6 +16,7 @@ use serde_json::Value;
 mod alerts;
 mod commands;
 mod exactly_once;
+mod http;
 mod joining;
 mod ledger;
 mod members;

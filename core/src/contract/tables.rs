@@ -88,6 +88,8 @@ pub(crate) enum Extra {
     Indexed = b'd',
     /// One-time key of an invitation that this node has made → until when it can be used.
     Invitation = b'i',
+    /// A topic or a sender ‖ 0 ‖ height of a sealed block with such a record → that of the one before, or 0.
+    Term = b'k',
     /// Height of a sealed block with records → that of the one before, or 0. These are the last rows of the table.
     RecordBlock = b'r',
 }

@@ -2,8 +2,11 @@
 //!
 //! The index is a list on disk that can be walked in both directions. It follows the seals in small steps, and remembers how far it has
 //! come. So it also fills in what an older version has stored, and a reader takes every block above that height as one that may hold
-//! records.
+//! records. Further lists find the blocks of one topic or sender (`filter.rs`).
 
+use std::collections::BTreeSet;
+
+use super::filter::{Filter, Term};
 use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
 use crate::rules::sealed::Anchor;
 use crate::types::clock::{Height, Monotonic};
@@ -17,6 +20,8 @@ const STEP_MESSAGES: usize = 1_000;
 const PAUSE_MS: u64 = 50;
 /// Progress without records is stored only after so many blocks: an idle network writes nothing for the index.
 const STORE_BLOCKS: u64 = 4_096;
+/// How often a search goes from the list of a topic to that of a sender and back, before it offers a block that is in only one.
+const HOPS_MAX: usize = 16;
 
 /// Writes the index, and finds blocks in it.
 #[derive(Debug, Clone, Copy)]
@@ -32,7 +37,19 @@ pub struct RecordIndex {
     next_step: Monotonic,
 }
 
+/// Finds the blocks that may hold the records of a filter.
+#[derive(Debug)]
+pub struct Selection {
+    index: RecordIndex,
+    terms: Vec<Vec<Term>>,
+}
+
 impl RecordIndex {
+    /// The part of the index for a filter.
+    pub fn select(&self, db: &dyn Reader, filter: &Filter) -> Selection {
+        Selection { index: *self, terms: filter.terms(db) }
+    }
+
     /// Goes on where the database says.
     pub(crate) fn open(db: &dyn Reader) -> RecordIndex {
         let stored = db.get(Table::OwnRecords, &Extra::Indexed.key(&[]));
@@ -76,7 +93,14 @@ impl RecordIndex {
             let height = self.indexed.next();
             let point = tables::main_hash(db, height).map(|hash| Point { height, hash });
             let messages = point.and_then(|point| tables::body(db, &point)).unwrap_or_default();
-            if messages.iter().any(|tx| matches!(tx.body, Body::Record(_))) {
+            let mut terms = BTreeSet::new();
+            for tx in &messages {
+                if let Body::Record(record) = &tx.body {
+                    terms.extend(Term::all(&tx.sender, &record.topic));
+                }
+            }
+            if !terms.is_empty() {
+                terms.iter().for_each(|term| term.add(db, height));
                 db.put(Table::OwnRecords, key_of(height), &self.newest);
                 self.newest = height;
             }
@@ -114,6 +138,45 @@ impl RecordIndex {
     }
 }
 
+impl Selection {
+    /// The lowest height from `from` on whose block may hold such records.
+    pub fn at_or_above(&self, db: &dyn Reader, from: Height) -> Height {
+        let beyond = self.index.indexed.next();
+        if self.terms.is_empty() || from >= beyond {
+            return self.index.at_or_above(db, from);
+        }
+        let step = |at, group: &[Term]| group.iter().filter_map(|it| it.at_or_above(db, at)).min();
+        self.common(from, step).map_or(beyond, |found| found.min(beyond))
+    }
+
+    /// The highest height below `limit` whose block may hold such records.
+    pub fn below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
+        if self.terms.is_empty() || limit > self.index.indexed.next() {
+            return self.index.below(db, limit);
+        }
+        let step = |at: Height, group: &[Term]| {
+            group.iter().filter_map(|it| it.below(db, at.next())).max()
+        };
+        self.common(Height(limit.0.checked_sub(1)?), step)
+    }
+
+    /// Goes from a height to the nearest that every group has. `step` gives the nearest of one group.
+    fn common(
+        &self,
+        mut at: Height,
+        step: impl Fn(Height, &[Term]) -> Option<Height>,
+    ) -> Option<Height> {
+        for _ in 0..HOPS_MAX {
+            let before = at;
+            at = self.terms.iter().try_fold(at, |at, group| step(at, group))?;
+            if at == before || self.terms.len() == 1 {
+                break;
+            }
+        }
+        Some(at)
+    }
+}
+
 fn key_of(height: Height) -> Vec<u8> {
     Extra::RecordBlock.key(&height.0.to_be_bytes())
 }
@@ -144,7 +207,7 @@ mod tests {
         for height in 1..=blocks {
             let round = Round(first + height);
             let record = with_records.iter().position(|it| *it == height).map(|at| {
-                let (topic, content) = (String::new(), "x".to_owned());
+                let (topic, content) = (format!("a/{}", height % 3), "x".to_owned());
                 let body = Body::Record(Record { number: at as u64 + 1, topic, content });
                 Tx::sign(round, body, &key(1), &node.builder.network, &node.builder.verifier)
             });
@@ -181,6 +244,47 @@ mod tests {
         assert_eq!(downwards(&index, &node.disk, 100), [2]);
         let above = [1, 2, 3, 259, 300].map(|from| index.at_or_above(&node.disk, Height(from)).0);
         assert_eq!(above, [2, 2, 100, 260, 300]);
+    }
+
+    #[test]
+    fn filter_finds_its_blocks_and_no_others() {
+        let mut node = chain(20, &[3, 4, 6, 8, 9]);
+        let index = step(&mut node);
+        let sender = |number| Some(node.builder.network.address_of(&key(number).public()));
+        let text = |text: &str| Some(text.to_owned());
+        for (topic, prefix, sender, expected) in [
+            (text("a/0"), None, None, vec![3, 6, 9]),
+            (text("a/2"), None, sender(1), vec![8]),
+            (text("a"), None, None, vec![]),
+            (None, text("a/"), None, vec![3, 4, 6, 8, 9]),
+            (None, text("a"), sender(1), vec![3, 4, 6, 8, 9]),
+            (None, text("a/1"), None, vec![4]),
+            (None, text("b"), None, vec![]),
+            (None, text("a"), sender(2), vec![]),
+        ] {
+            let (filter, db) = (Filter { topic, prefix, sender }, &node.disk);
+            let selection = index.select(db, &filter);
+            let down = std::iter::successors(selection.below(db, Height(21)), |at| {
+                selection.below(db, *at)
+            });
+            let mut down: Vec<u64> = down.map(|at| at.0).collect();
+            down.reverse();
+            let above =
+                |at: &Height| Some(selection.at_or_above(db, at.next())).filter(|it| it.0 <= 20);
+            let up: Vec<u64> =
+                std::iter::successors(above(&Height(0)), above).map(|at| at.0).collect();
+            assert_eq!((&down, &up), (&expected, &expected), "{filter:?}");
+        }
+    }
+
+    #[test]
+    fn list_forgets_blocks_that_another_chain_has_replaced() {
+        let mut node = chain(1, &[]);
+        let term = Term::all(&key(1).public(), "x").pop_first().unwrap();
+        node.event(0, |_, db| [2, 7, 9, 5].into_iter().for_each(|at| term.add(db, Height(at))));
+        let below = |limit| term.below(&node.disk, Height(limit)).map(|at| at.0);
+        assert_eq!([20, 5, 2].map(below), [Some(5), Some(2), None]);
+        assert_eq!(term.at_or_above(&node.disk, Height(6)), None);
     }
 
     #[test]

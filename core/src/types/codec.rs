@@ -63,7 +63,7 @@ pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8], max: usize) -> Resu
 
 /// Decodes only the value at the start of the bytes, canonical or not. With it a list can be counted before memory is
 /// reserved for it.
-pub(crate) fn decode_start<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
+pub fn decode_start<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> {
     postcard::take_from_bytes(bytes).map(|(value, _)| value).map_err(|_| CodecError::Malformed)
 }
 

@@ -25,7 +25,7 @@ pub struct Address {
     #[argh(option)]
     pub config: Option<PathBuf>,
 
-    /// unix socket of the node, instead
+    /// socket of the node or http://HOST:PORT, instead
     #[argh(option)]
     pub api: Option<PathBuf>,
 

@@ -23,7 +23,7 @@ pub struct Block {
     #[argh(option)]
     pub config: Option<PathBuf>,
 
-    /// unix socket of the node, instead
+    /// socket of the node or http://HOST:PORT, instead
     #[argh(option)]
     pub api: Option<PathBuf>,
 
@@ -44,7 +44,7 @@ pub struct Blocks {
     #[argh(option)]
     pub config: Option<PathBuf>,
 
-    /// unix socket of the node, instead
+    /// socket of the node or http://HOST:PORT, instead
     #[argh(option)]
     pub api: Option<PathBuf>,
 
@@ -69,7 +69,7 @@ pub struct Headers {
     #[argh(option)]
     pub config: Option<PathBuf>,
 
-    /// unix socket of the node, instead
+    /// socket of the node or http://HOST:PORT, instead
     #[argh(option)]
     pub api: Option<PathBuf>,
 

@@ -1,6 +1,7 @@
 //! `status`: how a node is, on one screen.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::note::Ruling;
@@ -17,7 +18,7 @@ use crate::cli::chain::seal::{missing, waiting};
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::api::{self, Api};
-use crate::cli::text::duration::{precise, words};
+use crate::cli::text::duration::{self, precise, words};
 use crate::cli::text::number::count;
 use crate::cli::text::output::{Output, shortened};
 use crate::cli::text::repeat::repeat;
@@ -25,6 +26,7 @@ use crate::cli::text::style::Style;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::StatusDocument;
 
+mod history;
 mod ledger;
 pub mod reach;
 
@@ -46,13 +48,21 @@ pub struct Status {
     #[argh(option)]
     pub config: Option<PathBuf>,
 
-    /// unix socket of the node, instead
+    /// socket of the node or http://HOST:PORT, instead
     #[argh(option)]
     pub api: Option<PathBuf>,
 
     /// look again each second
     #[argh(switch)]
     pub watch: bool,
+
+    /// show a row for each of the last 24 hours instead: health, CPU, memory, disk, traffic, seals
+    #[argh(switch)]
+    pub history: bool,
+
+    /// with --history: so far back, such as 7d; a year at most. Beyond three days a row is a day
+    #[argh(option, from_str_fn(duration::parse))]
+    pub last: Option<Duration>,
 
     /// print one JSON object (each second with --watch)
     #[argh(switch)]
@@ -63,6 +73,12 @@ impl Status {
     /// Prints it, once or each second.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+        if self.history || self.last.is_some() {
+            if self.watch {
+                return Err(Failure::usage("--history and --watch exclude each other"));
+            }
+            return history::show(&api, self.last, self.json, out);
+        }
         if self.watch {
             return repeat(out, self.json, |out| Ok(self.look(&api, out.style())?.0));
         }

@@ -1,4 +1,4 @@
-//! Asking a running node, over its Unix socket: which one, and what its answers mean for a command.
+//! Asking a running node, over its Unix socket or its HTTP port: which one, and what its answers mean for a command.
 
 use std::path::{Path, PathBuf};
 
@@ -15,16 +15,21 @@ use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::text::output::Output;
 use crate::shell::http::api::SOCKET_PATH_MAX;
-use crate::shell::http::client::{self, Answer, ClientError};
+use crate::shell::http::client::{self, Answer, ClientError, Remote};
 use crate::shell::http::document::{HeadersDocument, StatusDocument};
 
 /// Of HTTP.
 const BAD_REQUEST: u16 = 400;
+const DENIED: [u16; 2] = [401, 403];
+/// The environment variable with the token for `--api http://…`.
+const TOKEN: &str = "HYPERNODE_TOKEN";
 
 /// The interface of one node.
 #[derive(Debug)]
 pub struct Api {
+    /// Or the address of the port, for messages.
     socket: PathBuf,
+    remote: Option<Remote>,
 }
 
 /// The body of a refusal.
@@ -43,6 +48,15 @@ struct Reason {
 impl Api {
     /// The node of `--api SOCKET`, of `--config FILE`, or the installed one.
     pub fn choose(api: Option<&Path>, config: Option<&Path>) -> Result<Api, Failure> {
+        if let (Some(url), None) =
+            (api.and_then(Path::to_str).filter(|it| it.contains("://")), config)
+        {
+            let remote = remote(url)?;
+            return Ok(Api {
+                socket: format!("http://{}", remote.host).into(),
+                remote: Some(remote),
+            });
+        }
         match (api, config) {
             (Some(_), Some(_)) => Err(Failure::usage("--api and --config exclude each other")),
             (Some(socket), None) if socket.as_os_str().len() > SOCKET_PATH_MAX => {
@@ -53,15 +67,18 @@ impl Api {
                 Err(Failure::usage(message)
                     .action("name it by a shorter path, such as a relative one"))
             }
-            (Some(socket), None) => Ok(Api { socket: socket.to_owned() }),
-            (None, config) => Ok(Api { socket: Layers::read(config)?.api_socket()? }),
+            (Some(socket), None) => Ok(Api { socket: socket.to_owned(), remote: None }),
+            (None, config) => Ok(Api { socket: Layers::read(config)?.api_socket()?, remote: None }),
         }
     }
 
     /// The JSON text of an answer, without a line end.
     pub fn text(&self, path: &str) -> Result<String, Failure> {
-        let answer = client::get(&self.socket, path).map_err(|error| self.unreachable(&error))?;
-        text_of(answer)
+        let answer = match &self.remote {
+            Some(remote) => remote.ask(path, None, None),
+            None => client::get(&self.socket, path),
+        };
+        text_of(answer.map_err(|error| self.unreachable(&error))?)
     }
 
     /// Sends a body as JSON. The result is the JSON text of the answer, without a line end.
@@ -77,7 +94,10 @@ impl Api {
         body: &T,
     ) -> Result<String, Failure> {
         let body = serde_json::to_vec(body).expect("plain data");
-        let answer = client::post(&self.socket, path, key, &body);
+        let answer = match &self.remote {
+            Some(remote) => remote.ask(path, key, Some(&body)),
+            None => client::post(&self.socket, path, key, &body),
+        };
         text_of(answer.map_err(|error| self.unreachable(&error))?)
     }
 
@@ -99,6 +119,14 @@ impl Api {
     pub fn why_no_seal(&self) -> Option<String> {
         let StatusDocument { verdict, .. } = self.value("/v1/status").ok()?;
         health::why_no_seal(&verdict).map(str::to_owned)
+    }
+
+    /// Refuses a node on another machine, for a command that changes the node's files.
+    pub(crate) fn require_local(&self) -> Result<(), Failure> {
+        self.remote.as_ref().map_or(Ok(()), |_| {
+            Err(Failure::usage("this command changes files of the node")
+                .action("give it on the node's machine, without --api http://…"))
+        })
     }
 
     /// Has the node read its configuration and its network file again.
@@ -144,6 +172,10 @@ impl Api {
                     "--api takes the socket of a node, api.sock; its configuration goes to --config",
                 )
             }
+            ClientError::NotRunning if self.remote.is_some() => {
+                Failure::new(Exit::Unreachable, "not_running", message)
+                    .action("see whether it runs, and has `http` in its configuration")
+            }
             ClientError::NotRunning => Failure::new(
                 Exit::Unreachable,
                 "not_running",
@@ -161,6 +193,35 @@ impl Api {
                 .action("look at its log; start it again when it stays so"),
         }
     }
+}
+
+/// The port at a URL. The token is in the environment, or at the end of a link that `hypernode page` has printed.
+#[allow(
+    clippy::disallowed_methods,
+    reason = "a secret must not stand on a command line, where all users see it"
+)]
+fn remote(url: &str) -> Result<Remote, Failure> {
+    let (address, linked) =
+        url.split_once("#token=").map_or((url, None), |(it, token)| (it, Some(token)));
+    let (scheme, host) = address.split_once("://").unwrap_or_default();
+    if !scheme.eq_ignore_ascii_case("http") {
+        return Err(Failure::usage("--api takes a socket or http://HOST:PORT")
+            .action("commands speak no TLS: reach the port through a tunnel, such as `ssh -L 8080:127.0.0.1:8080`"));
+    }
+    let host = host.trim_end_matches('/').trim_end_matches("/v1").to_owned();
+    if host.is_empty()
+        || !host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_:[]".contains(&byte))
+    {
+        return Err(Failure::usage("--api takes http://HOST:PORT, without a user or a path")
+            .action(format!("put the token into the environment variable {TOKEN}")));
+    }
+    let token = linked.map(str::to_owned).or_else(|| std::env::var(TOKEN).ok());
+    let token = token.map(|it| it.trim().to_owned()).filter(|it| !it.is_empty());
+    if token.as_ref().is_some_and(|it| !it.bytes().all(|byte| byte.is_ascii_graphic())) {
+        return Err(Failure::usage(format!("{TOKEN} holds more than a token"))
+            .action("it is the last line that `hypernode token new` prints"));
+    }
+    Ok(Remote { host, token })
 }
 
 fn text_of(answer: Answer) -> Result<String, Failure> {
@@ -188,7 +249,14 @@ fn refused(answer: &Answer) -> Failure {
                 "storage_failed" => Exit::Storage,
                 // The arguments went into the request.
                 _ if answer.status == BAD_REQUEST => Exit::Usage,
+                _ if DENIED.contains(&answer.status) => Exit::Permission,
                 _ => Exit::Failed,
+            };
+            let action = match answer.status == DENIED[0] {
+                true => Some(format!(
+                    "make one with `hypernode token new NAME` on the node's machine, and set {TOKEN} to it"
+                )),
+                false => action,
             };
             let failure = Failure::new(exit, code, message);
             match action {

@@ -13,13 +13,15 @@ use log::LevelFilter;
 use super::{choice, home};
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
+use crate::shell::http::api::HttpPort;
 use crate::shell::http::api::SOCKET_PATH_MAX;
 use crate::shell::memory::{Bounds, MemoryClass};
 use crate::shell::net::discovery::DiscoveryOptions;
 use fault::Fault;
 use raw::{Key, Raw, Source};
 use value::{
-    AUTO, contact, endpoint, is_metered, is_on, level, lives_with, map_size, memory, peers, public,
+    AUTO, contact, endpoint, http, http_names, is_metered, is_on, level, lives_with, map_size,
+    memory, peers, public,
 };
 
 pub(in crate::cli) mod fault;
@@ -178,6 +180,7 @@ impl Layers {
 
     /// Everything a node needs, checked.
     pub fn validate(&self) -> Result<Config, Failure> {
+        self.http()?;
         let memory = self.value(Key::Memory, memory)?;
         let mut bounds = memory.bounds();
         bounds.map_bytes = self.value(Key::MapSize, map_size)?.unwrap_or(bounds.map_bytes);
@@ -204,6 +207,12 @@ impl Layers {
         })
     }
 
+    /// The TCP port of the API, if there is to be one.
+    pub(crate) fn http(&self) -> Result<Option<HttpPort>, Failure> {
+        let names = self.value(Key::HttpNames, http_names)?;
+        Ok(self.value(Key::Http, http)?.map(|port| HttpPort { names, ..port }))
+    }
+
     /// All that is wrong, where [`Layers::validate`] ends at the first.
     pub fn faults(&self) -> Vec<Fault> {
         let values = Key::ALL.into_iter().filter_map(|key| {
@@ -216,6 +225,8 @@ impl Layers {
                 Key::Contact => self.value(key, contact).err(),
                 Key::Line => self.value(key, is_metered).err(),
                 Key::ApiSocket => self.api_socket().err(),
+                Key::Http => self.value(key, http).err(),
+                Key::HttpNames => self.value(key, http_names).err(),
                 Key::Memory => self.value(key, memory).err(),
                 Key::MapSize => self.value(key, map_size).err(),
                 Key::Log => self.value(key, level).err(),
@@ -243,6 +254,8 @@ impl Layers {
             }
             Key::Ledger => self.ledger().map(path),
             Key::Listen
+            | Key::Http
+            | Key::HttpNames
             | Key::Peers
             | Key::Public
             | Key::PortMapping
@@ -325,9 +338,12 @@ pub(in crate::cli) fn built_in(key: Key) -> Option<&'static str> {
         Key::ApiSocket => Some(API_SOCKET),
         Key::Memory | Key::MapSize => Some(AUTO),
         Key::Line => Some("unmetered"),
+        Key::Http => Some("off"),
         Key::Log => Some("info"),
         Key::PortMapping | Key::LocalDiscovery => Some("on"),
-        Key::Peers | Key::Public | Key::Contact | Key::Ledger | Key::LivesWith => None,
+        Key::Peers | Key::Public | Key::Contact | Key::HttpNames | Key::Ledger | Key::LivesWith => {
+            None
+        }
     }
 }
 

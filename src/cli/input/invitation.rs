@@ -1,4 +1,4 @@
-//! The line of text with which a friend joins a network: what is in it, and how it is written.
+//! Finds the line of text with which a friend joins a network.
 //!
 //! People send it through chats, which break long lines, and read it from photos. So it is one word of small letters and digits with a
 //! checksum (bech32m, BIP 350), which finds it in a text also if it is in pieces. With IPv4 addresses it has at most 300 characters, which fit
@@ -8,44 +8,22 @@ use std::collections::BTreeSet;
 use std::io::{self, IsTerminal};
 
 use bech32::primitives::decode::CheckedHrpstring;
-use bech32::{Bech32m, Checksum, Hrp};
+use bech32::{Bech32m, Checksum};
 use hypernode_core::types::codec;
-use hypernode_core::types::hash::{Hash, hash};
-use hypernode_core::types::host_port::HostPort;
-use hypernode_core::types::invitation::Voucher;
-use hypernode_core::types::key::SecretKey;
-use hypernode_core::types::point::SealRef;
 use hypernode_core::types::text::mailed_words;
-use serde::{Deserialize, Serialize};
 
 use super::file;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::shell::disk::text_encoding;
+pub use crate::shell::http::document::{ENDPOINTS_MAX, Invitation, one_time_key};
 
-/// What all invitations begin with, before a 1.
-const PREFIX: Hrp = Hrp::parse_unchecked("hn");
-/// The most members that an invitation names.
-pub const ENDPOINTS_MAX: usize = 3;
 /// The longest text in which an invitation is looked for, in bytes.
 const TEXT_MAX: u64 = 1024 * 1024;
 /// How many places in a text are tried as the beginning of an invitation.
 const STARTS_MAX: usize = 64;
 /// The longest invitation, in bytes before it is written.
 const BYTES_MAX: usize = 1024;
-
-/// What a friend needs to find a network, to know that it is the right one, and to be let in.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Invitation {
-    pub network_id: Hash,
-    /// The newest seal when the invitation was made. The friend's node refuses chains that do not contain it.
-    pub seal: SealRef,
-    /// The one-time key is made of it.
-    pub secret: [u8; 16],
-    pub voucher: Voucher,
-    /// Where members listen.
-    pub endpoints: Vec<HostPort>,
-}
 
 impl Invitation {
     /// The invitation in these arguments, or in standard input if there are none.
@@ -54,11 +32,6 @@ impl Invitation {
             return Invitation::parse(&words.join(" "));
         }
         Invitation::parse(&text_encoding::decode_leniently(&file::input_bytes(TEXT_MAX)?))
-    }
-
-    /// The one word.
-    pub fn to_text(&self) -> String {
-        bech32::encode::<Bech32m>(PREFIX, &codec::encode(self)).expect("it is short enough")
     }
 
     /// The invitation in a text, such as the mail in which it came.
@@ -78,11 +51,6 @@ impl Invitation {
         }
         Ok(invitation)
     }
-
-    /// The key that the friend signs his request with.
-    pub fn one_time_key(&self) -> SecretKey {
-        one_time_key(&self.secret)
-    }
 }
 
 /// The word in a text that begins with `hn1` and has its checksum. It may be in pieces, and end wherever one of them ends.
@@ -97,7 +65,9 @@ fn find(text: &str) -> Result<String, &'static str> {
             let letters =
                 piece.split(|it: char| !it.is_ascii_alphanumeric()).next().unwrap_or_default();
             word += letters;
-            if CheckedHrpstring::new::<Bech32m>(&word).is_ok_and(|it| it.hrp() == PREFIX) {
+            if CheckedHrpstring::new::<Bech32m>(&word)
+                .is_ok_and(|it| it.hrp() == Invitation::PREFIX)
+            {
                 found.insert(word.clone());
             }
             if letters.len() < piece.len() || word.len() > Bech32m::CODE_LENGTH {
@@ -111,15 +81,13 @@ fn find(text: &str) -> Result<String, &'static str> {
     found.pop_first().ok_or(error)
 }
 
-/// The one-time key that is made of a secret.
-pub fn one_time_key(secret: &[u8; 16]) -> SecretKey {
-    SecretKey::from_seed(hash("invitation", &[secret]).0)
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
+    use hypernode_core::types::hash::Hash;
+    use hypernode_core::types::invitation::Voucher;
     use hypernode_core::types::key::Signature;
+    use hypernode_core::types::point::SealRef;
 
     fn invitation() -> Invitation {
         let endpoint = |number| format!("203.0.113.{number}:65535").parse().unwrap();

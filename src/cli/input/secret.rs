@@ -16,15 +16,12 @@ use crate::shell::disk::key_file;
 const MODE: u32 = 0o600;
 
 /// Bytes from the randomness of the system.
-#[allow(clippy::disallowed_methods, reason = "keys are made here")]
 pub fn random<const N: usize>() -> Result<[u8; N], Failure> {
-    let mut bytes = [0; N];
-    getrandom::fill(&mut bytes).map_err(|error| {
+    crate::shell::host::random::bytes().map_err(|error| {
         let message = format!("the system gives no randomness: {error}");
         Failure::new(Exit::Failed, "randomness", message)
             .action("make the key on another machine, and copy it here")
-    })?;
-    Ok(bytes)
+    })
 }
 
 /// A new key.

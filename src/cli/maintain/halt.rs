@@ -42,7 +42,7 @@ pub struct Show {
     #[argh(option)]
     pub config: Option<PathBuf>,
 
-    /// unix socket of the node, instead; it runs
+    /// socket of the node or http://HOST:PORT, instead; it runs
     #[argh(option)]
     pub api: Option<PathBuf>,
 

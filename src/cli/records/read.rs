@@ -30,13 +30,21 @@ pub struct Read {
     #[argh(option)]
     pub config: Option<PathBuf>,
 
-    /// unix socket of the node, instead
+    /// socket of the node or http://HOST:PORT, instead
     #[argh(option)]
     pub api: Option<PathBuf>,
 
     /// only what is about this
     #[argh(option)]
     pub topic: Option<String>,
+
+    /// only topics that begin with this
+    #[argh(option)]
+    pub prefix: Option<String>,
+
+    /// only what this member has written: a name, an address or a public key
+    #[argh(option)]
+    pub sender: Option<String>,
 
     /// begin with the block of this height; 1 shows everything
     #[argh(option, from_str_fn(whole))]
@@ -69,10 +77,12 @@ impl Read {
     /// Prints them.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
-        if !self.topic.as_deref().is_none_or(is_topic) {
-            return Err(Failure::usage(
-                "--topic: at most 32 letters, digits, and the characters . - _ /",
-            ));
+        for (option, text) in [("--topic", &self.topic), ("--prefix", &self.prefix)] {
+            if !text.as_deref().is_none_or(is_topic) {
+                return Err(Failure::usage(format!(
+                    "{option}: at most 32 letters, digits, and the characters . - _ /"
+                )));
+            }
         }
         let mut place = match (self.from, self.last) {
             (Some(_), Some(_)) => {
@@ -94,6 +104,8 @@ impl Read {
                     if let (true, None, false) = (place.is_empty, self.from, self.json) {
                         note(if self.topic.is_some() {
                             "no record has this topic"
+                        } else if self.prefix.is_some() || self.sender.is_some() {
+                            "there is no such record"
                         } else {
                             "there are no records yet"
                         });
@@ -156,8 +168,12 @@ impl Read {
     }
 
     fn ask(&self, api: &Api, way: &str, height: Height) -> Result<RecordsDocument, Failure> {
-        let topic = self.topic.as_ref().map(|topic| format!("&topic={topic}")).unwrap_or_default();
-        api.value(&format!("/v1/records?{way}={height}{topic}"))
+        let mut query = form_urlencoded::Serializer::new(String::new());
+        let filter = [("topic", &self.topic), ("prefix", &self.prefix), ("sender", &self.sender)];
+        query.extend_pairs(
+            filter.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?))),
+        );
+        api.value(&format!("/v1/records?{}", query.append_pair(way, &height.to_string()).finish()))
     }
 
     /// Prints some blocks' records. Returns whether there are more blocks.

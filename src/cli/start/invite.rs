@@ -6,12 +6,11 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::Verifier;
-use serde::Serialize;
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::api::{self, Api};
-use crate::cli::input::invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
+use crate::cli::input::invitation::{Invitation, one_time_key};
 use crate::cli::input::secret;
 use crate::cli::text::duration::words;
 use crate::cli::text::number::count;
@@ -29,7 +28,7 @@ pub struct Invite {
     #[argh(option)]
     pub config: Option<PathBuf>,
 
-    /// unix socket of the node, instead
+    /// socket of the node or http://HOST:PORT, instead
     #[argh(option)]
     pub api: Option<PathBuf>,
 
@@ -48,15 +47,6 @@ pub struct Invite {
     /// with --revoke: the line that this command has printed
     #[argh(positional)]
     pub invitation: Vec<String>,
-}
-
-#[derive(Serialize)]
-struct Report {
-    invitation: String,
-    /// Until when it can be used, in Unix seconds.
-    until: u64,
-    /// Where the friend looks for members.
-    endpoints: Vec<HostPort>,
 }
 
 impl Invite {
@@ -107,34 +97,14 @@ impl Invite {
         let secret = secret::random()?;
         let change = InvitationChange::Make { key: one_time_key(&secret).public() };
         let answer: InvitationDocument = api::parse(&api.post("/v1/invitations", &change)?)?;
-        let voucher = answer.voucher().ok_or_else(|| {
-            Failure::new(Exit::Unreachable, "malformed", "the node's answer is not understood")
-                .action("use the same version for commands and node")
-        })?;
-        let mut endpoints = self.address.clone().map_or(answer.own, |given| vec![given]);
-        // One place is for another member, in case our port is closed.
-        endpoints.truncate(ENDPOINTS_MAX - 1);
-        for other in answer.others {
-            if !endpoints.contains(&other) {
-                endpoints.push(other);
-            }
-        }
-        endpoints.truncate(ENDPOINTS_MAX);
-        if endpoints.is_empty() {
-            return Err(Failure::new(
+        let report = answer.line(secret, self.address.clone()).ok_or_else(|| {
+            Failure::new(
                 Exit::Failed,
                 "no_address",
                 "this node does not know where others can reach it",
             )
-            .action("say it with --address, such as --address 192.168.1.11:6969"));
-        }
-        let (network_id, seal) = (answer.network_id, answer.seal);
-        let is_private = endpoints.iter().all(HostPort::is_private);
-        let report = Report {
-            until: answer.until,
-            endpoints: endpoints.clone(),
-            invitation: Invitation { network_id, seal, secret, voucher, endpoints }.to_text(),
-        };
+            .action("say it with --address, such as --address 192.168.1.11:6969")
+        })?;
         if self.json {
             out.json("invite", &report)?;
             return Ok(Exit::Done);
@@ -154,7 +124,7 @@ impl Invite {
         {
             note(&reason.text);
         }
-        if is_private {
+        if report.is_private {
             let port = report.endpoints[0].port();
             note(format_args!(
                 "it works for friends in the same home network. For others, forward port {port} to this machine in your \

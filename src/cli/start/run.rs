@@ -11,6 +11,7 @@ use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::config::raw::{Key, Setting, Source};
 use crate::cli::input::config::{Config, Layers};
 use crate::shell::driver::{self, Fresh, Reload, RunOptions};
+use crate::shell::http::api::HttpPort;
 use crate::shell::telemetry::logging;
 
 /// Run the node, until SIGTERM or Ctrl-C.
@@ -37,12 +38,14 @@ impl Run {
                 .because(&error)
                 .action("the system is out of files: end other programs, or raise the limit")
         })?;
-        driver::run(options(config.clone()), self.reload(config)).map_err(|error| {
-            let exit = Exit::from_code(error.exit_code());
-            Failure::new(exit, error.code(), "the node cannot run")
-                .because(&error)
-                .action(error.action())
-        })?;
+        let port = layers.http()?;
+        driver::run_with((options(config.clone()), port.clone()), self.reload(config, port))
+            .map_err(|error| {
+                let exit = Exit::from_code(error.exit_code());
+                Failure::new(exit, error.code(), "the node cannot run")
+                    .because(&error)
+                    .action(error.action())
+            })?;
         Ok(Exit::Done)
     }
 
@@ -53,11 +56,12 @@ impl Run {
     }
 
     /// Reads the same again, for a node that was started with `config`.
-    fn reload(self, config: Config) -> Reload {
+    fn reload(self, config: Config, port: Option<HttpPort>) -> Reload {
         Box::new(move || {
-            let read = self.layers().and_then(|layers| checked(&layers));
-            let fresh = read.map_err(|failure| failure.line())?;
-            let later = config.changed(&fresh);
+            let read = self.layers().and_then(|layers| Ok((checked(&layers)?, layers.http()?)));
+            let (fresh, fresh_port) = read.map_err(|failure| failure.line())?;
+            let mut later = config.changed(&fresh);
+            later.extend((fresh_port != port).then(|| Key::Http.name()));
             Ok(Fresh { network: fresh.network, log: fresh.log, later })
         })
     }

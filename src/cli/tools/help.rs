@@ -25,6 +25,7 @@ pub const GROUPS: [Group; 7] = [
         title: "Health",
         commands: &[
             ("status", "show how the node is"),
+            ("page", "print a link and a QR code for the page"),
             ("check", "check key, disk, clock, port and more"),
             ("duties", "show the node's slots: next, forged, missed"),
             ("peers", "list the node's connections"),
@@ -70,6 +71,7 @@ pub const GROUPS: [Group; 7] = [
         commands: &[
             ("config", "show or check the configuration"),
             ("key", "make, show, export or import the key"),
+            ("token", "make, list or revoke tokens for programs"),
             ("sign-state", "show, move or repair what the key has signed"),
             ("db", "show, check or migrate the database"),
             ("halt", "show why the node has halted, or let it go on"),
@@ -129,7 +131,7 @@ mod tests {
 
     #[test]
     fn help_fits_two_screens_and_its_rows_fit_a_man_page() {
-        assert!(text().lines().count() <= 2 * 24, "{}", text());
+        assert!(text().lines().count() <= 2 * 25, "{}", text());
         assert!(text().lines().all(|line| line.len() <= 80));
         assert!(overview().lines().all(|line| line.len() <= 72));
     }

@@ -95,6 +95,7 @@ fn whole(entries: &[Entry]) -> String {
         "A key of the configuration in capitals, such as `HYPERNODE_DATA_DIR`: it counts more than the files and less \
          than an option. Other names with this prefix are left alone.",
     );
+    page.term("HYPERNODE_TOKEN", "The token for `--api http://HOST:PORT`.");
     page.term("NO_COLOR", "When it is set and not empty, nothing is coloured.");
     exit_codes(&mut page);
     page.section("EXAMPLES");

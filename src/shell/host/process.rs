@@ -6,6 +6,7 @@ use std::os::fd::OwnedFd;
 
 use async_signal::{Signal, Signals};
 use rustix::process::{Pid, PidfdFlags, Resource, getrlimit};
+use rustix::time::{ClockId, clock_gettime};
 use smol::Async;
 use smol::stream::StreamExt;
 
@@ -18,6 +19,20 @@ pub fn open_files_max() -> Option<u64> {
 /// them. What the file system writes for itself comes on top.
 pub fn bytes_written() -> Option<u64> {
     written(&fs::read_to_string("/proc/self/io").ok()?)
+}
+
+/// Milliseconds of CPU time that this process has used.
+pub(crate) fn cpu_ms() -> u64 {
+    let used = clock_gettime(ClockId::ProcessCPUTime);
+    u64::try_from(used.tv_sec).unwrap_or(0) * 1000
+        + u64::try_from(used.tv_nsec).unwrap_or(0) / 1_000_000
+}
+
+/// The memory of this process, without the pages of files, which the kernel takes back when it needs them.
+pub(crate) fn memory_bytes() -> Option<u64> {
+    let text = fs::read_to_string("/proc/self/status").ok()?;
+    let kib = text.lines().find_map(|line| line.strip_prefix("RssAnon:"))?;
+    kib.split_whitespace().next()?.parse::<u64>().ok().map(|kib| kib * 1024)
 }
 
 fn written(text: &str) -> Option<u64> {

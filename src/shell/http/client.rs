@@ -1,8 +1,10 @@
-//! A client of the API for commands: blocking HTTP/1.1 over a Unix socket, one request for each connection, with
+//! A client of the API for commands: blocking HTTP/1.1 over a Unix socket or TCP, one request for each connection, with
 //! nothing but system calls so that a command starts at once.
 
 use std::fmt;
 use std::io::{self, Read, Write};
+use std::net::{TcpStream, ToSocketAddrs};
+use std::os::fd::AsFd;
 use std::os::unix::net::UnixStream;
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -15,7 +17,7 @@ use rustix::process::Pid;
 pub const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// For the whole request.
 const TIME: Duration = Duration::from_secs(10);
-/// The head of an answer: ours has 150 bytes.
+/// The head of an answer: ours has 400 bytes.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 
 /// What the node answered.
@@ -67,12 +69,65 @@ fn request(
     time: Duration,
 ) -> Result<Answer, ClientError> {
     let deadline = Instant::now() + time;
-    let mut stream = connect(socket, time)?;
-    let mut bytes = format!(
-        "{what} HTTP/1.1\r\nHost: hypernode\r\n{header}Content-Length: {}\r\n\r\n",
-        body.len()
-    )
-    .into_bytes();
+    exchange(connect(socket, time)?, what, &format!("Host: hypernode\r\n{header}"), body, deadline)
+}
+
+/// The HTTP port of a node.
+#[derive(Clone)]
+pub(crate) struct Remote {
+    /// With its port, if the address has one.
+    pub host: String,
+    pub token: Option<String>,
+}
+
+impl Remote {
+    /// Asks for a path; with a body it is a POST.
+    #[allow(clippy::disallowed_methods, reason = "a deadline is kept by a clock")]
+    pub(crate) fn ask(
+        &self,
+        path: &str,
+        key: Option<&str>,
+        body: Option<&[u8]>,
+    ) -> Result<Answer, ClientError> {
+        let deadline = Instant::now() + TIME;
+        let has_port = self.host.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
+        let place = if has_port { self.host.clone() } else { format!("{}:80", self.host) };
+        let mut stream = Err(io::ErrorKind::NotFound.into());
+        for address in place.to_socket_addrs().map_err(ClientError::Io)? {
+            stream = stream.or_else(|_: io::Error| TcpStream::connect_timeout(&address, TIME / 2));
+        }
+        let fields = [
+            ("Host", Some(self.host.clone())),
+            ("Authorization", self.token.as_ref().map(|it| format!("Bearer {it}"))),
+            ("Idempotency-Key", key.map(str::to_owned)),
+        ];
+        let header: Vec<String> = fields
+            .into_iter()
+            .filter_map(|(name, value)| Some(format!("{name}: {}\r\n", value?)))
+            .collect();
+        let what = format!("{} {path}", if body.is_some() { "POST" } else { "GET" });
+        exchange(stream?, &what, &header.concat(), body.unwrap_or_default(), deadline)
+    }
+}
+
+impl fmt::Debug for Remote {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.host)
+    }
+}
+
+#[allow(clippy::disallowed_methods, reason = "a deadline is kept by a clock")]
+fn exchange(
+    mut stream: impl Read + Write + AsFd,
+    what: &str,
+    header: &str,
+    body: &[u8],
+    deadline: Instant,
+) -> Result<Answer, ClientError> {
+    let length = body.len();
+    let mut bytes =
+        format!("{what} HTTP/1.1\r\n{header}Connection: close\r\nContent-Length: {length}\r\n\r\n")
+            .into_bytes();
     bytes.extend_from_slice(body);
     // A server may answer and close before it has read a body that is too long: the answer counts.
     let written = stream.write_all(&bytes);
@@ -83,7 +138,7 @@ fn request(
         if left.is_zero() {
             return Err(ClientError::Timeout);
         }
-        stream.set_read_timeout(Some(left))?;
+        sockopt::set_socket_timeout(&stream, Timeout::Recv, Some(left)).map_err(io::Error::from)?;
         match stream.read(&mut piece) {
             Ok(0) => break,
             Ok(count) => answer.extend_from_slice(&piece[..count]),

@@ -28,7 +28,10 @@ mod listing;
 mod members;
 mod names;
 mod outlook;
+mod overview;
+mod presence;
 mod record;
+mod record_search;
 mod round;
 mod seal;
 mod search;
@@ -38,6 +41,7 @@ pub(crate) use figures::PeriodDocument;
 pub use figures::{FigureDocument, FiguresDocument};
 pub use halt::{Evidence, HaltDocument};
 pub use invitation::InvitationDocument;
+pub use invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
 pub(crate) use invitation::{EndedInvitations, InvitationChange};
 pub use listing::ListingDocument;
 pub(crate) use listing::RecoveryOrder;
@@ -46,7 +50,10 @@ pub use members::{
     DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument, VoteError,
     VoteOrder, WantedDecision,
 };
+pub(crate) use overview::{OverviewDocument, Sighting, TrafficKind, without_places};
+pub(crate) use presence::DaysDocument;
 pub use record::{NewRecord, ProofDocument, RecordDocument, RecordsDocument};
+pub(crate) use record_search::{Part, RecordSearch};
 pub use round::{RoundDocument, SlotDocument, SlotState};
 pub use seal::{SealDocument, VoterDocument};
 pub use search::{AccountDocument, FoundDocument, SentDocument};

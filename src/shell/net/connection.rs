@@ -17,6 +17,7 @@ use smol::future::FutureExt;
 use smol::io::{AsyncReadExt, AsyncWriteExt};
 use smol::{LocalExecutor, Task, Timer};
 
+use super::byte_count;
 use super::frame::{FrameDecoder, Owed};
 use super::noise::{Channel, Opener, RECORD_PLAIN_MAX, Sealer};
 use super::read_rate_limit::ReadRateLimit;
@@ -218,7 +219,7 @@ async fn read(
         rate_limit.pay(opener.records() - before, messages).await;
         match stream.read(&mut bytes).await {
             Ok(0) | Err(_) => return Fault::None,
-            Ok(count) => length = count,
+            Ok(count) => length = byte_count::received(count),
         }
     }
 }
@@ -254,7 +255,7 @@ async fn write(
             };
             match stream.write(rest).or(stalled).await {
                 Ok(0) => return Err(Fault::Stuck),
-                Ok(count) => rest = &rest[count..],
+                Ok(count) => rest = &rest[byte_count::sent(count)..],
                 Err(_) => return Err(Fault::None),
             }
         }

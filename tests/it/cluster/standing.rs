@@ -1,5 +1,7 @@
 //! Members learn where they stand: when they are dropped, still needed, declined, or the last ones left.
 
+#![allow(clippy::unwrap_used, reason = "a test fails by a panic")]
+
 use super::village::Village;
 use super::*;
 

@@ -92,6 +92,14 @@ impl Village {
         self.spawn(name, name, &["run"]);
     }
 
+    /// Ends a process in order.
+    pub fn stop(&mut self, label: &str) {
+        let mut process = self.processes.remove(label).unwrap();
+        rustix::process::kill_process(rustix::process::Pid::from_child(&process), Signal::TERM)
+            .unwrap();
+        process.wait().unwrap();
+    }
+
     pub fn kill(&mut self, label: &str) {
         let mut process = self.processes.remove(label).unwrap();
         process.kill().unwrap();

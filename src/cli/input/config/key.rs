@@ -23,11 +23,13 @@ pub enum Key {
     MapSize,
     Log,
     LivesWith,
+    Http,
+    HttpNames,
 }
 
 impl Key {
     /// All of them, in the order of the documentation.
-    pub const ALL: [Key; 17] = [
+    pub const ALL: [Key; 19] = [
         Key::Network,
         Key::Secret,
         Key::Listen,
@@ -45,6 +47,8 @@ impl Key {
         Key::MapSize,
         Key::Log,
         Key::LivesWith,
+        Key::Http,
+        Key::HttpNames,
     ];
 
     /// Its name in files; in the environment in capitals after `HYPERNODE_`.
@@ -62,6 +66,8 @@ impl Key {
             Key::DataDir => "data_dir",
             Key::SignDir => "sign_dir",
             Key::ApiSocket => "api_socket",
+            Key::Http => "http",
+            Key::HttpNames => "http_names",
             Key::Ledger => "ledger",
             Key::Memory => "memory",
             Key::MapSize => "map_size",
@@ -77,6 +83,7 @@ impl Key {
             "mail" | "email" | "notify" | "alerts" => Some(Key::Contact),
             "seeds" | "bootstrap" => Some(Key::Peers),
             "upnp" => Some(Key::PortMapping),
+            "web" | "page" | "metrics" | "http_port" => Some(Key::Http),
             "ram" => Some(Key::Memory),
             _ => None,
         }

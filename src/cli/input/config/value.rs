@@ -9,6 +9,7 @@ use log::LevelFilter;
 
 use crate::cli::text::number::{size, whole};
 use crate::shell::disk::store::MAP_MAX_BYTES;
+use crate::shell::http::api::{HTTP_PORT, HttpPort};
 use crate::shell::memory::MemoryClass;
 
 /// What the machine decides.
@@ -33,6 +34,46 @@ pub fn endpoint(text: &str) -> Result<Endpoint, String> {
             Err(format!("{text:?} is neither a port nor IP:PORT, such as {PORT} or 0.0.0.0:{PORT}"))
         }
     }
+}
+
+/// The TCP port of the API. A port alone is for this machine only, and `home` is for the home network.
+pub(crate) fn http(text: &str) -> Result<Option<HttpPort>, String> {
+    let lower = text.to_ascii_lowercase();
+    let bare = lower.trim_start_matches("http://").trim_end_matches('/');
+    if bare.is_empty() || is_on(bare) == Ok(false) {
+        return Ok(None);
+    }
+    let home = bare.strip_prefix("home");
+    let is_ip = bare == "localhost" || bare.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    let at = match (home, whole(bare)) {
+        _ if is_on(bare) == Ok(true) => endpoint(&format!("localhost:{HTTP_PORT}")),
+        (Some(""), _) => endpoint("80"),
+        (Some(port), _) if port.starts_with(':') => endpoint(port),
+        (_, Ok(port)) => endpoint(&format!("localhost:{port}")),
+        _ if is_ip => endpoint(bare).map(|at| Endpoint { port: HTTP_PORT, ..at }),
+        _ => endpoint(bare),
+    };
+    let at = at.map_err(|_| {
+        format!(
+            "{text:?}: write IP:PORT such as 127.0.0.1:{HTTP_PORT}, or home:{HTTP_PORT}, or off"
+        )
+    })?;
+    Ok(Some(HttpPort { at, is_home_only: home.is_some(), names: Vec::new() }))
+}
+
+/// Names of hosts, also as they stand in a browser's address bar.
+pub(crate) fn http_names(text: &str) -> Result<Vec<String>, String> {
+    let name = |word: &str| {
+        let host =
+            word.rsplit("://").next().unwrap_or(word).split([':', '/']).next().unwrap_or(word);
+        let is_plain =
+            host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
+        let name = host.trim_end_matches('.').to_ascii_lowercase();
+        (is_plain && !name.is_empty())
+            .then_some(name)
+            .ok_or_else(|| format!("{word:?} is no name such as node.example.org"))
+    };
+    text.split([',', ' ']).filter(|word| !word.is_empty()).map(name).collect()
 }
 
 /// Where this node can be reached; with an empty text it finds that out itself.
@@ -198,5 +239,29 @@ mod tests {
             assert!(contact(bad).is_err(), "{bad:?}");
         }
         assert!(lives_with("4294967296").is_err());
+    }
+
+    #[test]
+    fn http_port_is_open_to_others_only_where_the_text_says_so() {
+        let read =
+            |text: &str| http(text).map(|it| it.map(|it| (it.at.to_string(), it.is_home_only)));
+        for (text, at, is_home_only) in [
+            ("8081", "127.0.0.1:8081", false),
+            ("on", "127.0.0.1:8080", false),
+            ("http://localhost:81/", "127.0.0.1:81", false),
+            ("0.0.0.0", "0.0.0.0:8080", false),
+            ("Home", "[::]:80", true),
+            ("home:8080", "[::]:8080", true),
+        ] {
+            assert_eq!(read(text), Ok(Some((at.to_owned(), is_home_only))), "{text}");
+        }
+        assert_eq!([read("off"), read("")], [Ok(None), Ok(None)]);
+        for bad in ["homely", "home:0", "99999", "https://127.0.0.1:1", "example.org:80"] {
+            assert!(read(bad).is_err(), "{bad}");
+        }
+        assert_eq!(
+            http_names("https://A.example:8443/, b.example").unwrap(),
+            ["a.example", "b.example"]
+        );
     }
 }

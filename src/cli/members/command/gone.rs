@@ -36,6 +36,7 @@ pub struct Gone {
 impl Gone {
     /// Lists the checkpoint, and has the node take it.
     pub fn run(self, api: &Api, config: Option<&Path>, json: bool, out: &mut Output) -> Outcome {
+        api.require_local()?;
         let gone = self.members.iter().flat_map(|word| word.split(',')).filter(|it| !it.is_empty());
         let order = RecoveryOrder { gone: gone.map(str::to_owned).collect() };
         if order.gone.is_empty() {

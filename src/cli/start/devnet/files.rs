@@ -65,6 +65,11 @@ impl Member {
         self.dir.join("api.sock")
     }
 
+    /// Where its page is, unless its configuration says otherwise.
+    pub fn http(&self) -> Endpoint {
+        Endpoint { port: self.endpoint.port + 1, ..self.endpoint }
+    }
+
     /// What it has signed.
     pub fn sign_dir(&self) -> PathBuf {
         self.dir.join("sign")

@@ -14,7 +14,8 @@ use rustix::process::{Pid, Signal, kill_process};
 use super::files::Member;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
-use crate::cli::input::config::raw::ENVIRONMENT;
+use crate::cli::input::config::Layers;
+use crate::cli::input::config::raw::{ENVIRONMENT, Key, Source};
 use crate::shell::disk::directory::{Lock, LockError};
 
 /// Looks at a node that is asked to end, before it is killed, and the pause between two: 3 seconds.
@@ -140,6 +141,12 @@ fn spawn(binary: &Path, member: &Member) -> std::io::Result<Child> {
     }
     // Only our own children have this: they end at once when we are gone before they can tie themselves to us.
     command.env(LIVES_WITH, std::process::id().to_string());
+    // Not in its file, which an older version could not read then.
+    let layers = Layers::read(Some(&member.config())).ok();
+    let own = layers.as_ref().and_then(|it| it.raw.setting(Key::Http));
+    if !own.is_some_and(|it| matches!(it.source, Source::Line(..))) {
+        command.env("HYPERNODE_HTTP", member.http().to_string());
+    }
     // A group of its own: Ctrl-C in the terminal reaches the devnet alone, which then stops its nodes in order.
     command.process_group(0);
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);

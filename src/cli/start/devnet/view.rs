@@ -39,7 +39,7 @@ pub struct DevnetView {
     /// For a terminal of this size.
     size: (usize, usize),
     /// What a person can do with a devnet. Each round shows another one.
-    ideas: [Idea; 4],
+    ideas: [Idea; 6],
     title: String,
     /// For whom a seal waited when that was last said, and which.
     missing: Option<(u64, Vec<String>)>,
@@ -239,7 +239,7 @@ impl DevnetView {
         lines.extend(slots);
         lines.push(String::new());
         let round = snapshot.clock.at(snapshot.now).map_or(0, |(round, _)| round.0);
-        let idea = &self.ideas[usize::try_from(round % 4).expect("below 4")];
+        let idea = &self.ideas[usize::try_from(round % 6).expect("below 6")];
         // Cut off, it would be of no use.
         let fits = idea.what.len() + 2 + idea.command.chars().count() <= self.size.0;
         let command = if fits { &idea.command } else { idea.short };
@@ -298,10 +298,22 @@ fn doing(round: Round, slot: Slot, clock: Clock, record: &Record) -> String {
     }
 }
 
-fn ideas(files: &DevnetFiles) -> [Idea; 4] {
+fn ideas(files: &DevnetFiles) -> [Idea; 6] {
     let socket = files.nodes.first().map(|node| node.socket()).unwrap_or_default();
     let other = files.nodes.last().map(|node| node.config()).unwrap_or_default();
+    let page =
+        files.nodes.first().map(|node| format!("http://{}/", node.http())).unwrap_or_default();
     [
+        Idea {
+            what: "the page",
+            command: page,
+            short: "hypernode page --api FOLDER/node-1/api.sock",
+        },
+        Idea {
+            what: "log in there",
+            command: command("page --api", &socket),
+            short: "hypernode page --api FOLDER/node-1/api.sock",
+        },
         Idea {
             what: "ask a node",
             command: command("status --api", &socket),

@@ -2,6 +2,7 @@
 
 use hyper::StatusCode;
 use hypernode_core::contract::event::{Answer, Request};
+use hypernode_core::monitor::health::Health;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -43,4 +44,15 @@ pub(super) async fn ask(context: &ApiContext, request: Request) -> Result<Answer
 
 pub(super) fn no_storage() -> ApiError {
     ApiError::storage("the node lost its storage", "ask /v1/status, then try again")
+}
+
+/// The HTTP status code of `/health`. Some programs look at nothing else.
+pub(super) fn status_code(health: Health) -> StatusCode {
+    match health {
+        Health::Healthy => StatusCode::OK,
+        Health::Starting | Health::Syncing => StatusCode::PARTIAL_CONTENT,
+        Health::Degraded | Health::Halted | Health::StorageFailed => {
+            StatusCode::SERVICE_UNAVAILABLE
+        }
+    }
 }

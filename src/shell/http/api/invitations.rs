@@ -3,12 +3,16 @@
 use hypernode_core::contract::event::{Answer, InvitationOrder, Request};
 use hypernode_core::node::Node;
 use hypernode_core::rules::refusal::Refusal;
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::OpenInvitation;
 use hypernode_core::types::key::PublicKey;
 
 use super::answer::{Answered, ask, failed, no_storage, ok, parse, unreadable};
 use super::{ApiContext, ApiError};
-use crate::shell::http::document::{EndedInvitations, InvitationChange, InvitationDocument};
+use crate::shell::host::random;
+use crate::shell::http::document::{
+    EndedInvitations, InvitationChange, InvitationDocument, one_time_key,
+};
 
 /// An invitation for the owner of a one-time key. The node does not remember it.
 pub fn read(context: &ApiContext, key: &str) -> Answered {
@@ -20,14 +24,39 @@ pub fn read(context: &ApiContext, key: &str) -> Answered {
 pub async fn change(context: &ApiContext, body: &[u8]) -> Answered {
     let change = parse(body, "bad_invitation")?;
     if let InvitationChange::Make { key } = change {
-        let document = sign(context, &key)?;
-        let until_hour = document.voucher().map_or(0, |voucher| voucher.until_hour);
-        order(context, InvitationOrder::Remember(OpenInvitation { key, until_hour })).await?;
-        return ok("hypernode.invitation/1", document);
+        return ok("hypernode.invitation/1", make(context, key).await?);
+    }
+    if let InvitationChange::Line { address } = &change {
+        return line(context, address.as_deref().unwrap_or_default().trim()).await;
     }
     let (wanted, ended) = ending(context, &change)?;
     order(context, wanted).await?;
     ok("hypernode.revoked/1", ended)
+}
+
+async fn make(context: &ApiContext, key: PublicKey) -> Result<InvitationDocument, ApiError> {
+    let document = sign(context, &key)?;
+    let until_hour = document.voucher().map_or(0, |voucher| voucher.until_hour);
+    order(context, InvitationOrder::Remember(OpenInvitation { key, until_hour })).await?;
+    Ok(document)
+}
+
+/// The whole line, for clients that cannot make a key.
+async fn line(context: &ApiContext, address: &str) -> Answered {
+    let address = (!address.is_empty()).then(|| HostPort::typed(address)).transpose();
+    let address = address.map_err(|why| ApiError::bad("bad_invitation", why))?;
+    let secret =
+        random::bytes().map_err(|error| ApiError::storage(error.to_string(), "try again"))?;
+    let line = make(context, one_time_key(&secret).public()).await?.line(secret, address);
+    let line = line.ok_or_else(|| {
+        let message = "this node does not know where others can reach it";
+        ApiError::unprocessable(
+            "no_address",
+            message,
+            "give its address, such as 192.168.1.11:6969",
+        )
+    })?;
+    ok("hypernode.invite/1", line)
 }
 
 fn sign(context: &ApiContext, key: &PublicKey) -> Result<InvitationDocument, ApiError> {
@@ -44,7 +73,9 @@ fn ending(
     let (engine, now) = (context.engine.borrow(), context.clock.now());
     let node = engine.node().map_err(failed)?;
     let invitations = match *change {
-        InvitationChange::Make { .. } | InvitationChange::RevokeAll => {
+        InvitationChange::Make { .. }
+        | InvitationChange::Line { .. }
+        | InvitationChange::RevokeAll => {
             engine.read(|db| node.open_invitations(db, now)).map_err(unreadable)?
         }
         InvitationChange::Revoke { key, until_hour } => {

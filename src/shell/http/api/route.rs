@@ -2,9 +2,7 @@
 
 use std::ops::Range;
 
-use hyper::StatusCode;
 use hypernode_core::contract::event::{Answer, Request};
-use hypernode_core::monitor::health::Health;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Height, Round};
 use hypernode_core::types::hash::{Hash, TxId};
@@ -18,7 +16,7 @@ use super::super::document::{
     ProofDocument, RecentDocument, RoundDocument, SealDocument, StatusDocument, TxIdDocument,
     called, verdict,
 };
-use super::answer::{Answered, ask, failed, no_storage, ok, unreadable};
+use super::answer::{Answered, ask, failed, no_storage, ok, status_code, unreadable};
 use super::query::{count, no_query, number, numbers};
 use super::{ApiContext, ApiError, figures, invitations, members, records, watch};
 
@@ -48,7 +46,8 @@ const LISTS: [&str; 7] = [
 pub fn method(path: &str) -> Option<&'static str> {
     match path {
         "/v1/txs" | "/v1/votes" | "/v1/invitations" | "/v1/recovery" => Some("POST"),
-        "/v1/records" | "/v1/watch" => Some("GET, POST"),
+        "/v1/records" | "/v1/watch" | "/v1/tokens" => Some("GET, POST"),
+        "/metrics" | "/overview" | "/overview/days" | "/v1/history" | "/v1/stream" => Some("GET"),
         "/health" | "/v1/status" | "/v1/peers" | "/v1/mempool" | "/v1/headers" | "/v1/halt"
         | "/v1/checkpoint" | "/v1/blocks" | "/v1/round" | "/v1/members" | "/v1/figures" => {
             Some("GET")
@@ -138,17 +137,6 @@ fn health(context: &ApiContext) -> Answered {
     let status = engine.status(context.clock.now());
     let verdict = verdict(status.as_ref().map_err(|failure| *failure));
     Ok((status_code(verdict.health), Document::new("hypernode.health/1", verdict).to_json()))
-}
-
-/// The HTTP status code of `/health`. Some programs look at nothing else.
-pub(super) fn status_code(health: Health) -> StatusCode {
-    match health {
-        Health::Healthy => StatusCode::OK,
-        Health::Starting | Health::Syncing => StatusCode::PARTIAL_CONTENT,
-        Health::Degraded | Health::Halted | Health::StorageFailed => {
-            StatusCode::SERVICE_UNAVAILABLE
-        }
-    }
 }
 
 fn status(context: &ApiContext) -> Answered {

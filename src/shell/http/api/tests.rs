@@ -16,9 +16,18 @@ use hypernode_core::types::tx::{Body as TxBody, Tx};
 use hypernode_core::types::{codec, hex};
 use serde_json::Value;
 
+use std::cell::RefCell;
+use std::os::unix::fs::PermissionsExt;
+
+use hyper::header::RETRY_AFTER;
+use hypernode_core::contract::event::Answer;
+
 use super::*;
+use crate::shell::engine::Engine;
 use crate::shell::engine::tests::parts;
+use crate::shell::host::clock::SystemClock;
 use crate::shell::http::client;
+use crate::shell::net::connection_limits::Refused;
 
 /// An engine that knows no block and what `batch` has, in a directory of its own.
 fn engine(dir: &Path, batch: &Batch) -> Engine {
@@ -105,7 +114,7 @@ fn post(answers: Vec<Option<Answer>>, body: impl Into<Vec<u8>>) -> (u16, Value) 
 #[test]
 fn invalid_request_is_answered_with_its_error() {
     for (path, status, is) in [
-        ("/", 404, "not_found"),
+        ("/page/nothing", 404, "not_found"),
         ("/v1/nothing", 404, "not_found"),
         ("/v1/txs", 405, "method_not_allowed"),
         ("/v1/blocks/1", 404, "not_found"),
@@ -211,7 +220,7 @@ fn each_health_has_its_status_code() {
         (Health::StorageFailed, 503),
     ];
     for (health, code) in all {
-        assert_eq!(super::route::status_code(health).as_u16(), code, "{health:?}");
+        assert_eq!(answer::status_code(health).as_u16(), code, "{health:?}");
     }
 }
 
@@ -316,7 +325,7 @@ fn head_is_answered_like_get_without_the_body() {
 #[test]
 fn time_to_wait_is_in_a_header_too() {
     let error = ApiError { retry_after: Some(7), ..ApiError::not_found("nothing") };
-    assert_eq!(response(Err(error)).headers()[RETRY_AFTER], "7");
+    assert_eq!(exchange::refusal(&error).headers()[RETRY_AFTER], "7");
 }
 
 #[test]
@@ -358,30 +367,4 @@ fn socket_in_use_or_other_file_is_not_replaced() {
     assert!(matches!(bind(&path), Err(SocketError::InUse { .. })));
     drop(listener);
     bind(&path).expect("the one there is a leftover");
-}
-
-#[test]
-fn user_with_most_connections_loses_the_oldest_of_his() {
-    for (users, place) in [(&[7, 0, 5, 5, 5, 7][..], 2), (&[0, 5], 0), (&[5, 0, 5], 0)] {
-        let held: Vec<_> = users.iter().map(|user| (*user, 1)).collect();
-        assert_eq!(gives_way(&held), place, "{users:?}");
-    }
-}
-
-#[test]
-fn unread_answers_are_bounded_at_the_cost_of_the_user_who_has_most() {
-    let executor = LocalExecutor::new();
-    let quarter = UNREAD_BYTES_MAX / 4;
-    let connect = |(user, bytes)| {
-        let serving = executor.spawn(std::future::pending());
-        Connection { user, answer_bytes: Rc::new(Cell::new(bytes)), serving }
-    };
-    let held = [(5, quarter), (7, 0), (7, quarter), (7, quarter), (7, quarter)];
-    let mut connections = Vec::from(held.map(connect));
-    assert!(!make_room(&mut connections, 7, quarter), "he has most");
-    assert!(make_room(&mut connections, 7, 100), "a short answer");
-    assert_eq!(connections.len(), held.len());
-    assert!(make_room(&mut connections, 5, quarter));
-    let left: Vec<_> = connections.iter().map(|it| (it.user, it.answer_bytes.get())).collect();
-    assert_eq!(left, [held[0], held[1], held[3], held[4]]);
 }

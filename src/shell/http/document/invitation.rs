@@ -1,16 +1,46 @@
 //! What somebody needs to become a member.
 
+use bech32::{Bech32m, Hrp};
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::Now;
 use hypernode_core::types::codec;
 use hypernode_core::types::hash::Hash;
+use hypernode_core::types::hash::hash;
 use hypernode_core::types::hex;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::Voucher;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::point::SealRef;
 use serde::{Deserialize, Serialize};
+
+/// The most members that an invitation names.
+pub const ENDPOINTS_MAX: usize = 3;
+
+/// What a friend needs to find a network, to know that it is the right one, and to be let in.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Invitation {
+    pub network_id: Hash,
+    /// The newest seal when the invitation was made. The friend's node refuses chains that do not contain it.
+    pub seal: SealRef,
+    /// The one-time key is made of it.
+    pub secret: [u8; 16],
+    pub voucher: Voucher,
+    /// Where members listen.
+    pub endpoints: Vec<HostPort>,
+}
+
+/// `hypernode.invite/1`: an invitation as people send it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct InvitationLine {
+    pub invitation: String,
+    /// Until when it can be used, in Unix seconds.
+    pub until: u64,
+    pub endpoints: Vec<HostPort>,
+    /// Whether it works only in the same home network.
+    pub is_private: bool,
+}
 
 /// `hypernode.invitation/1`.
 #[derive(Debug, Serialize, Deserialize)]
@@ -39,6 +69,11 @@ pub(crate) enum InvitationChange {
         key: PublicKey,
         until_hour: u32,
     },
+    /// Makes the one-time key, too. `address` is where the friend can reach this node.
+    Line {
+        #[serde(default)]
+        address: Option<String>,
+    },
     RevokeAll,
     /// The request of who has this key.
     Decline {
@@ -55,7 +90,52 @@ pub(crate) struct EndedInvitations {
     pub requests: Vec<Name>,
 }
 
+impl Invitation {
+    /// What all invitations begin with, before a 1.
+    pub(crate) const PREFIX: Hrp = Hrp::parse_unchecked("hn");
+
+    /// The one word.
+    pub fn to_text(&self) -> String {
+        bech32::encode::<Bech32m>(Invitation::PREFIX, &codec::encode(self))
+            .expect("it is short enough")
+    }
+
+    /// The key that the friend signs his request with.
+    pub fn one_time_key(&self) -> SecretKey {
+        one_time_key(&self.secret)
+    }
+}
+
+/// The one-time key that is made of a secret.
+pub fn one_time_key(secret: &[u8; 16]) -> SecretKey {
+    SecretKey::from_seed(hash("invitation", &[secret]).0)
+}
+
 impl InvitationDocument {
+    /// The line for the friend, given the secret of its one-time key. Nothing if no place is known at which he could ask.
+    pub(crate) fn line(
+        &self,
+        secret: [u8; 16],
+        address: Option<HostPort>,
+    ) -> Option<InvitationLine> {
+        let mut endpoints = address.map_or_else(|| self.own.clone(), |given| vec![given]);
+        // One place is for another member, in case our port is closed.
+        endpoints.truncate(ENDPOINTS_MAX - 1);
+        for other in &self.others {
+            if endpoints.len() < ENDPOINTS_MAX && !endpoints.contains(other) {
+                endpoints.push(other.clone());
+            }
+        }
+        let (network_id, seal, voucher) = (self.network_id, self.seal, self.voucher()?);
+        let invitation = Invitation { network_id, seal, secret, voucher, endpoints };
+        (!invitation.endpoints.is_empty()).then(|| InvitationLine {
+            invitation: invitation.to_text(),
+            until: self.until,
+            is_private: invitation.endpoints.iter().all(HostPort::is_private),
+            endpoints: invitation.endpoints,
+        })
+    }
+
     /// An invitation for the owner of a one-time key. Nothing if this node may not invite anybody.
     pub fn new(node: &Node, network_id: Hash, key: &PublicKey, now: Now) -> Option<Self> {
         let voucher = node.invite(key, now)?;

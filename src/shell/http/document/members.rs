@@ -112,6 +112,12 @@ pub struct DecisionDocument {
     /// Null unless seals would be at risk after it.
     #[serde(default)]
     pub warning: Option<String>,
+    /// Whether this node is for it.
+    #[serde(default)]
+    pub voted: bool,
+    /// As a vote names it. Null if this node does not know the key or the parameter.
+    #[serde(default)]
+    pub decision: Option<WantedDecision>,
 }
 
 /// What a client wants this node to vote for.
@@ -175,7 +181,7 @@ impl MembersDocument {
             decisions: Vec::new(),
         };
         for tally in &open {
-            let mut open = decision(tally, &ballots, state, network);
+            let mut open = decision(tally, &ballots, node, network);
             let lost = match tally.decision {
                 Decision::Drop { member } | Decision::Void { member } => Some(member.to_string()),
                 Decision::Admit { .. } | Decision::Set(_) | Decision::Unvoid { .. } => {
@@ -262,12 +268,8 @@ fn member(
     }
 }
 
-fn decision(
-    tally: &Tally,
-    ballots: &Ballots,
-    state: &SealedState,
-    network: &Network,
-) -> DecisionDocument {
+fn decision(tally: &Tally, ballots: &Ballots, node: &Node, network: &Network) -> DecisionDocument {
+    let state = node.sealed_state();
     let is_for = |key: &&PublicKey| {
         ballots.get(*key).is_some_and(|it| it.iter().any(|it| it.decision == tally.decision))
     };
@@ -307,7 +309,26 @@ fn decision(
         percent: (tally.weight * 100).checked_div(tally.total).unwrap_or(0),
         needed: NEEDED_PERCENT,
         warning: None,
+        voted: is_for(&&node.public_key()),
+        decision: wanted(&tally.decision, node, network),
     }
+}
+
+fn wanted(decision: &Decision, node: &Node, network: &Network) -> Option<WantedDecision> {
+    Some(match *decision {
+        Decision::Admit { member, name, weight } => {
+            let members = node.sealed_state().heard.iter().map(|heard| heard.public_key);
+            let mut keys = node.join_requests().map(|it| it.request.applicant).chain(members);
+            let public_key = keys.find(|key| network.address_of(key) == member)?;
+            WantedDecision::Admit { name, public_key, weight }
+        }
+        Decision::Drop { member } => WantedDecision::Drop { member: member.to_string() },
+        Decision::Void { member } => WantedDecision::Void { member: member.to_string() },
+        Decision::Unvoid { member } => WantedDecision::Unvoid { member: member.to_string() },
+        Decision::Set(Setting { parameter, value }) => {
+            WantedDecision::Parameter { name: Parameter::of(parameter)?.name().to_owned(), value }
+        }
+    })
 }
 
 /// How people call a member: by its name, or by its address if it has none.

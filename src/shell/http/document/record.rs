@@ -14,8 +14,7 @@ use hypernode_core::types::tx::{Body, Tx};
 use serde::{Deserialize, Serialize};
 
 use super::names::in_block;
-use super::round::tip;
-use super::search::{self, Allowance, Searched};
+use super::search::Searched;
 
 /// `hypernode.record/1`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -70,82 +69,6 @@ pub struct NewRecord {
     pub number: Option<u64>,
 }
 
-impl RecordsDocument {
-    /// How many of the newest records are shown by default, however old they are.
-    pub(crate) const NEWEST: usize = 100;
-
-    /// The first of the blocks whose records are all shown by default.
-    pub(crate) fn recent(tip: Height) -> Height {
-        search::recent(tip)
-    }
-
-    /// The records in the blocks from a height on, of all topics or of one. By default those of the last 1,000 blocks, and the newest.
-    pub fn search(
-        db: &dyn Reader,
-        node: &Node,
-        topic: Option<&str>,
-        from: Option<Height>,
-    ) -> RecordsDocument {
-        let from = from.unwrap_or_else(|| {
-            let newest = RecordsDocument::before(db, node, topic, Height(u64::MAX)).records;
-            let oldest = newest.iter().rev().take(Self::NEWEST).filter_map(|it| it.height).min();
-            let recent = search::recent(tip(db));
-            oldest.map_or(recent, |oldest| oldest.min(recent))
-        });
-        let mut records = Vec::new();
-        let skip = |height| node.record_index().at_or_above(db, height);
-        let searched = search::read(db, Some(from), skip, |point, messages| {
-            records.extend(of_topic(db, node, (point, messages), topic));
-            true
-        });
-        RecordsDocument::new(db, node, records, searched)
-    }
-
-    /// The newest records below a height, from as many blocks as one question may read.
-    pub(crate) fn before(
-        db: &dyn Reader,
-        node: &Node,
-        topic: Option<&str>,
-        limit: Height,
-    ) -> RecordsDocument {
-        let limit = limit.clamp(Height(1), tip(db).next());
-        let (mut blocks, mut from, mut allowance) = (Vec::new(), limit, Allowance::default());
-        while from > Height(1) && allowance.is_left() {
-            from = node.record_index().below(db, from).unwrap_or(Height(1));
-            blocks.extend(allowance.read(db, from).map(|block| of_topic(db, node, block, topic)));
-        }
-        let searched = Searched { from, to: Height(limit.0 - 1), next: None };
-        RecordsDocument::new(db, node, blocks.into_iter().rev().flatten().collect(), searched)
-    }
-
-    fn new(
-        db: &dyn Reader,
-        node: &Node,
-        records: Vec<RecordDocument>,
-        searched: Searched,
-    ) -> RecordsDocument {
-        let follow_from = searched.to.min(node.sealed_height()).next().max(searched.from);
-        let older = node.record_index().below(db, searched.from).map(|_| searched.from);
-        RecordsDocument { records, searched, follow_from, older }
-    }
-}
-
-/// The records of a block, of all topics or of one.
-fn of_topic(
-    db: &dyn Reader,
-    node: &Node,
-    (point, messages): (Point, Vec<Tx>),
-    topic: Option<&str>,
-) -> Vec<RecordDocument> {
-    let is_wanted =
-        |_: &PublicKey, record: &Record| topic.is_none_or(|topic| record.topic == topic);
-    let mut records =
-        of_block(db, node.names(), (&point, node.sealed_height()), messages, is_wanted);
-    // In a block messages stand in the order of their ids. Those of one sender are read in that of their numbers.
-    records.sort_by_key(|record| (record.sender, record.number));
-    records
-}
-
 impl RecordDocument {
     /// The record of this node with a number, in the chain or on its way there.
     pub fn own(db: &dyn Reader, node: &Node, number: u64) -> Option<RecordDocument> {
@@ -182,7 +105,7 @@ impl RecordDocument {
 }
 
 /// Those records of a block that are wanted.
-fn of_block(
+pub(super) fn of_block(
     db: &dyn Reader,
     names: Names<'_>,
     (point, sealed): (&Point, Height),

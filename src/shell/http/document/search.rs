@@ -101,24 +101,19 @@ impl AccountDocument {
     ) -> AccountDocument {
         let names = Names { network, state: Some(state) };
         let (mut blocks, mut messages) = (Vec::new(), Vec::new());
-        let searched = read(
-            db,
-            from,
-            |any| any,
-            |point, list| {
-                if let Some(stored) = tables::header(db, &point) {
-                    let header = stored.header.header;
-                    if network.address_of(&header.forger) == *address {
-                        let Point { height, hash } = point;
-                        let (round, slot) = (header.round, header.slot);
-                        blocks.push(ForgedDocument { height, hash, round, slot });
-                    }
+        let searched = read(db, from, |point, list| {
+            if let Some(stored) = tables::header(db, &point) {
+                let header = stored.header.header;
+                if network.address_of(&header.forger) == *address {
+                    let Point { height, hash } = point;
+                    let (round, slot) = (header.round, header.slot);
+                    blocks.push(ForgedDocument { height, hash, round, slot });
                 }
-                let own = list.into_iter().filter(|tx| tx.sender_address(network) == *address);
-                messages.extend(own.map(|tx| SentDocument::new(Some(point), tx, db, names)));
-                true
-            },
-        );
+            }
+            let own = list.into_iter().filter(|tx| tx.sender_address(network) == *address);
+            messages.extend(own.map(|tx| SentDocument::new(Some(point), tx, db, names)));
+            true
+        });
         let registered = state.registered(address).map(|hn| RegisteredDocument {
             endpoint: hn.endpoint().to_string(),
             weight: hn.weight,
@@ -152,17 +147,12 @@ impl FoundDocument {
         from: Option<Height>,
     ) -> FoundDocument {
         let mut found = waiting.map(|tx| SentDocument::new(None, tx, db, names));
-        let searched = read(
-            db,
-            from,
-            |any| any,
-            |point, list| {
-                if let (None, Some(tx)) = (&found, list.into_iter().find(|tx| tx.id() == id)) {
-                    found = Some(SentDocument::new(Some(point), tx, db, names));
-                }
-                found.is_none()
-            },
-        );
+        let searched = read(db, from, |point, list| {
+            if let (None, Some(tx)) = (&found, list.into_iter().find(|tx| tx.id() == id)) {
+                found = Some(SentDocument::new(Some(point), tx, db, names));
+            }
+            found.is_none()
+        });
         FoundDocument { id, found, searched }
     }
 }
@@ -182,11 +172,18 @@ impl SentDocument {
 pub(super) struct Allowance {
     blocks: u64,
     bytes: usize,
+    /// Whether the question says how many records it wants, which bounds the answer.
+    is_counted: bool,
 }
 
 impl Allowance {
+    pub(super) fn new(is_counted: bool) -> Allowance {
+        Allowance { is_counted, ..Allowance::default() }
+    }
+
     pub(super) fn is_left(&self) -> bool {
-        self.blocks <= BLOCKS_MAX && self.bytes < BYTES_MAX
+        let times: u8 = if self.is_counted { 8 } else { 1 };
+        self.blocks <= BLOCKS_MAX * u64::from(times) && self.bytes < BYTES_MAX * usize::from(times)
     }
 
     /// The messages of a block of the best chain. A body that was forgotten has none to show.
@@ -204,17 +201,16 @@ pub(super) fn recent(tip: Height) -> Height {
     Height(tip.0.saturating_sub(BLOCKS_BACK - 1))
 }
 
-/// Reads blocks of the best chain upwards, until `wants` has enough. `skip` gives the first block from a height on that is worth reading.
+/// Reads blocks of the best chain upwards, until `wants` has enough.
 pub(super) fn read(
     db: &dyn Reader,
     from: Option<Height>,
-    skip: impl Fn(Height) -> Height,
     mut wants: impl FnMut(Point, Vec<Tx>) -> bool,
 ) -> Searched {
     let (tip, from) = (tip(db), from.unwrap_or_else(|| recent(tip(db))).max(Height(1)));
     let (mut to, mut allowance) = (Height(from.0 - 1), Allowance::default());
     while to < tip && allowance.is_left() {
-        to = skip(to.next()).min(tip);
+        to = to.next();
         if allowance.read(db, to).is_some_and(|(point, list)| !wants(point, list)) {
             return Searched { from, to, next: None };
         }

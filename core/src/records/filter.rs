@@ -1,0 +1,125 @@
+//! Which records a reader wants, and the rows of the index that find them.
+//!
+//! A *term* is something by which records are looked for: a topic, the part of a topic up to a slash, or a sender. Each term has a
+//! list of the blocks that hold such a record. A row names the block before it, and a last row names the newest block. So one
+//! lookup finds the next block in either direction, however long the chain is.
+
+use std::collections::BTreeSet;
+
+use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::types::address::Address;
+use crate::types::clock::Height;
+use crate::types::key::PublicKey;
+
+/// The height in the key of a list's last row.
+const END: Height = Height(u64::MAX);
+/// A prefix that does not end in a slash is looked up by its topics, if it has at most so many.
+const TOPICS_MAX: usize = 64;
+
+/// Conditions that a record must all meet.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub struct Filter {
+    pub topic: Option<String>,
+    /// What the topic begins with.
+    pub prefix: Option<String>,
+    pub sender: Option<Address>,
+}
+
+/// The beginning of the keys of a list.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Term(Vec<u8>);
+
+impl Filter {
+    /// Whether a record of this sender and topic is wanted.
+    pub fn matches(&self, sender: &PublicKey, topic: &str) -> bool {
+        self.topic.as_ref().is_none_or(|wanted| wanted == topic)
+            && self.prefix.as_ref().is_none_or(|prefix| topic.starts_with(prefix))
+            && self.sender.is_none_or(|wanted| wanted == Address::of(sender, wanted.0[0]))
+    }
+
+    /// Groups of terms. A block with a wanted record has one term of each group.
+    pub(super) fn terms(&self, db: &dyn Reader) -> Vec<Vec<Term>> {
+        let by_topic = match (&self.topic, &self.prefix) {
+            (Some(topic), _) => Some(vec![Term::topic(topic)]),
+            (None, Some(prefix)) if prefix.ends_with('/') => Some(vec![Term::folder(prefix)]),
+            (None, Some(prefix)) => topics_with(db, prefix)
+                .or_else(|| Some(vec![Term::folder(&prefix[..=prefix.rfind('/')?])])),
+            (None, None) => None,
+        };
+        by_topic.into_iter().chain(self.sender.map(|sender| vec![Term::sender(&sender)])).collect()
+    }
+}
+
+impl Term {
+    /// All terms of a record.
+    pub(super) fn all(sender: &PublicKey, topic: &str) -> BTreeSet<Term> {
+        let folders = topic.match_indices('/').map(|(at, _)| Term::folder(&topic[..=at]));
+        folders.chain([Term::topic(topic), Term::sender(&Address::of(sender, 0))]).collect()
+    }
+
+    fn topic(topic: &str) -> Term {
+        Term::new(b't', topic.as_bytes())
+    }
+
+    fn folder(folder: &str) -> Term {
+        Term::new(b'f', folder.as_bytes())
+    }
+
+    /// By the hash in its address, which is the same on every network.
+    fn sender(address: &Address) -> Term {
+        Term::new(b's', &address.0[1..21])
+    }
+
+    fn new(kind: u8, text: &[u8]) -> Term {
+        Term(Extra::Term.key(&[&[kind], text, &[0]].concat()))
+    }
+
+    /// Adds a block to the end of the list. Blocks from its height on are of seals that were taken back, and go.
+    pub(super) fn add(&self, db: &mut Overlay, height: Height) {
+        let before = self.below(db, height);
+        while let Some((stale, _)) = self.row(db, height).filter(|(at, _)| *at != END) {
+            db.delete(Table::OwnRecords, self.key(stale));
+        }
+        db.put(Table::OwnRecords, self.key(height), &before.unwrap_or_default());
+        db.put(Table::OwnRecords, self.key(END), &height);
+    }
+
+    /// The lowest block of the list from a height on.
+    pub(super) fn at_or_above(&self, db: &dyn Reader, from: Height) -> Option<Height> {
+        self.row(db, from).map(|(height, _)| height).filter(|height| *height != END)
+    }
+
+    /// The highest block of the list below a height.
+    pub(super) fn below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
+        self.row(db, limit).map(|(_, before)| before).filter(|it| (Height(1)..limit).contains(it))
+    }
+
+    /// The first row from a height on: its height, and that of the row before.
+    fn row(&self, db: &dyn Reader, from: Height) -> Option<(Height, Height)> {
+        let (key, value) = db.next(Table::OwnRecords, &self.key(from))?;
+        let height = u64::from_be_bytes(key.strip_prefix(&self.0[..])?.try_into().ok()?);
+        Some((Height(height), tables::parse(&value)?))
+    }
+
+    fn key(&self, height: Height) -> Vec<u8> {
+        [&self.0[..], &height.0.to_be_bytes()].concat()
+    }
+}
+
+/// The terms of all topics with a prefix. Nothing if there are too many.
+fn topics_with(db: &dyn Reader, prefix: &str) -> Option<Vec<Term>> {
+    let Term(mut start) = Term::topic(prefix);
+    start.pop();
+    let (mut terms, mut from) = (Vec::new(), start.clone());
+    while let Some((mut key, _)) =
+        db.next(Table::OwnRecords, &from).filter(|(key, _)| key.starts_with(&start))
+    {
+        if terms.len() == TOPICS_MAX {
+            return None;
+        }
+        key.truncate(key.len().saturating_sub(size_of::<u64>()));
+        from = [&key[..], &[u8::MAX; size_of::<u64>() + 1]].concat();
+        terms.push(Term(key));
+    }
+    Some(terms)
+}

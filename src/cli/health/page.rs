@@ -1,0 +1,128 @@
+//! `page`: a link that logs a browser in to the node's page.
+
+use std::path::PathBuf;
+
+use argh::{ArgsInfo, FromArgs};
+use hypernode_core::types::endpoint::{Endpoint, Family};
+use qrcodegen::{QrCode, QrCodeEcc};
+use serde::Serialize;
+
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::maintain::token::{Keeper, NO_PORT};
+use crate::cli::text::output::{Output, note};
+use crate::shell::net::discovery::route;
+
+/// What the names of its tokens begin with, before a number.
+const NAME: &str = "page-";
+/// So many links work at a time. The oldest then stops.
+const LINKS_MAX: usize = 32;
+/// The light border around a QR code, in its squares.
+const BORDER: i32 = 2;
+
+/// Print a link that logs a browser in to the node's page, and its QR code for a phone. Whoever has the link can write, vote and invite.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "page")]
+pub struct Page {
+    /// configuration of the node
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// unix socket of the node, instead
+    #[argh(option)]
+    pub api: Option<PathBuf>,
+
+    /// a link that can only read
+    #[argh(switch)]
+    pub read_only: bool,
+
+    /// where the browser finds the page, such as https://node.example.org behind a proxy
+    #[argh(option)]
+    pub url: Option<String>,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+}
+
+#[derive(Serialize)]
+struct Report {
+    link: String,
+    /// Of its token, for `token revoke`.
+    name: String,
+    write: bool,
+}
+
+impl Page {
+    /// Makes a token, and prints the link with it.
+    pub fn run(self, out: &mut Output) -> Outcome {
+        let keeper = Keeper::choose(self.api.as_deref(), self.config.as_deref())?;
+        let known = keeper.list()?;
+        let at = known.http.ok_or_else(|| {
+            Failure::new(
+                Exit::Configuration,
+                "no_page",
+                "this node has no HTTP port, and so no page",
+            )
+            .action(NO_PORT)
+        })?;
+        let number = |name: &str| name.strip_prefix(NAME)?.parse::<u32>().ok();
+        let links: Vec<u32> = known.tokens.iter().filter_map(|token| number(&token.name)).collect();
+        let next = links.iter().max().map_or(1, |last| u64::from(*last) + 1);
+        let made = keeper.add(&format!("{NAME}{next}"), !self.read_only)?;
+        if let Some(oldest) = links.first().filter(|_| links.len() >= LINKS_MAX) {
+            keeper.revoke(&format!("{NAME}{oldest}"))?;
+            note(format_args!("the oldest link, {NAME}{oldest}, no longer works"));
+        }
+        // A browser does not send what follows the #, so no log has the token.
+        let link = format!("{}/#token={}", self.site(at), made.token);
+        let report = Report { link, name: made.known.name, write: made.known.write };
+        if self.json {
+            return out.json("page", &report).map(|()| Exit::Done);
+        }
+        if matches!(keeper, Keeper::File(..)) {
+            note("the node is not running: the link works once it is");
+        }
+        if at.ip.is_loopback() && self.url.is_none() {
+            note("the link works on this machine only; for a phone, set http = \"home:8080\"");
+        }
+        note(format_args!("keep it secret; `hypernode token revoke {}` ends it", report.name));
+        let code = QrCode::encode_text(&report.link, QrCodeEcc::Low).ok();
+        code.iter().flat_map(rows).try_for_each(|row| out.line(row))?;
+        out.line(report.link).map(|()| Exit::Done)
+    }
+
+    fn site(&self, at: Endpoint) -> String {
+        match self.url.as_deref().map(|url| url.trim().trim_end_matches('/')) {
+            Some(url) if url.contains("://") => url.to_owned(),
+            Some(host) => format!("http://{host}"),
+            None => {
+                // Not all phones find NAME.local, and all find an address.
+                let own = || {
+                    [Family::V4, Family::V6]
+                        .into_iter()
+                        .find_map(|family| route::local_ip(at, family))
+                };
+                let ip = if at.ip.is_unspecified() {
+                    own().unwrap_or([127, 0, 0, 1].into())
+                } else {
+                    at.ip
+                };
+                let site = format!("http://{}", Endpoint { ip, ..at });
+                site.strip_suffix(":80").unwrap_or(&site).to_owned()
+            }
+        }
+    }
+}
+
+/// A QR code as text, two squares in each character. The ink is the light part, as most terminals are dark.
+fn rows(code: &QrCode) -> Vec<String> {
+    let all = -BORDER..code.size() + BORDER;
+    let sign = |x, y| match (code.get_module(x, y), code.get_module(x, y + 1)) {
+        (false, false) => '█',
+        (false, true) => '▀',
+        (true, false) => '▄',
+        (true, true) => ' ',
+    };
+    all.clone().step_by(2).map(|y| all.clone().map(|x| sign(x, y)).collect()).collect()
+}

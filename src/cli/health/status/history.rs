@@ -1,0 +1,77 @@
+//! `status --history`: how the node was, hour by hour.
+
+use std::time::Duration;
+
+use hypernode_core::types::clock::Timestamp;
+
+use crate::cli::exit::Exit;
+use crate::cli::failure::Outcome;
+use crate::cli::input::api::Api;
+use crate::cli::text::date;
+use crate::cli::text::duration::words;
+use crate::cli::text::output::{Output, note};
+use crate::cli::text::table::Table;
+use crate::shell::disk::status_history::{HOUR_MS, HOURS, Row};
+use crate::shell::http::api::HistoryDocument;
+
+const DAY_HOURS: u64 = 24;
+/// Up to so many hours each has its row.
+const HOURLY_MAX: u64 = 72;
+
+/// Prints the rows of some time.
+pub fn show(api: &Api, last: Option<Duration>, json: bool, out: &mut Output) -> Outcome {
+    let hours = last.map_or(DAY_HOURS, |last| last.as_secs().div_ceil(3600)).clamp(1, HOURS);
+    let path = format!("/v1/history?hours={hours}");
+    if json {
+        return api.print(&path, out);
+    }
+    let HistoryDocument { hours: rows, .. } = api.value(&path)?;
+    if rows.is_empty() {
+        note("there is no history yet: it begins ten seconds after the node trusts its clock");
+        return Ok(Exit::Done);
+    }
+    let (step, shown) = match hours > HOURLY_MAX {
+        true => (DAY_HOURS * HOUR_MS, "2026-12-17".len()),
+        false => (HOUR_MS, "2026-12-17 14:00".len()),
+    };
+    let heads = [
+        "UTC",
+        ">ran",
+        ">healthy",
+        ">CPU",
+        ">memory",
+        ">database",
+        ">written",
+        ">traffic",
+        ">seal",
+        ">missed",
+    ];
+    let mut table = Table::new(&heads);
+    for group in rows.chunk_by(|one, next| one.at.0 / step == next.at.0 / step) {
+        let mut row = Row { at: Timestamp(group[0].at.0 / step * step), ..Row::default() };
+        group.iter().for_each(|hour| row.add(hour));
+        table.row(vec![
+            date::to_second(row.at).chars().take(shown).collect(),
+            words(row.seconds * 1000),
+            percent(row.healthy_seconds, row.seconds),
+            percent(row.cpu_ms, row.seconds * 1000),
+            megabytes(row.memory_bytes),
+            megabytes(row.database_bytes),
+            megabytes(row.written_bytes),
+            megabytes(row.received_bytes + row.sent_bytes),
+            row.seal_delay_ms.map_or_else(|| "-".to_owned(), words),
+            format!("{} of {}", row.missed, row.missed + row.forged),
+        ]);
+    }
+    out.line(table.text_within(out.columns())).map(|()| Exit::Done)
+}
+
+fn percent(part: u64, all: u64) -> String {
+    (part * 1000)
+        .checked_div(all)
+        .map_or_else(|| "-".to_owned(), |it| format!("{}.{} %", it / 10, it % 10))
+}
+
+fn megabytes(bytes: u64) -> String {
+    format!("{}.{} MB", bytes / 1_000_000, bytes / 100_000 % 10)
+}

@@ -1,0 +1,221 @@
+//! `token new|list|revoke`: the tokens with which programs use the node's HTTP port.
+
+use std::path::{Path, PathBuf};
+
+use argh::{ArgsInfo, FromArgs};
+
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::{self, Api};
+use crate::cli::input::config::Layers;
+use crate::cli::text::date;
+use crate::cli::text::output::{Output, note};
+use crate::cli::text::table::Table;
+use crate::shell::disk::file_permissions;
+use crate::shell::disk::tokens::{self, TokenError, Tokens};
+use crate::shell::host::clock::SystemClock;
+use crate::shell::http::api::{NewToken, TokenOrder, TokensDocument};
+
+/// What to do about a node without an HTTP port.
+pub const NO_PORT: &str =
+    "set http in the configuration, such as http = \"home:8080\", and restart the node";
+
+/// Make, list or revoke the tokens with which programs use the node's HTTP port.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "token")]
+pub struct Token {
+    #[argh(subcommand)]
+    pub action: Action,
+}
+
+/// What to do.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand)]
+pub enum Action {
+    New(New),
+    List(List),
+    Revoke(Revoke),
+}
+
+/// Make a token and print it, this once. Send it as `Authorization: Bearer TOKEN`, or set HYPERNODE_TOKEN for commands.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "new")]
+pub struct New {
+    /// configuration of the node
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// unix socket of the node, instead
+    #[argh(option)]
+    pub api: Option<PathBuf>,
+
+    /// let it write records, vote and invite, too
+    #[argh(switch)]
+    pub write: bool,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+
+    /// what it is for, such as backup-script
+    #[argh(positional)]
+    pub name: String,
+}
+
+/// List the tokens by name.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "list")]
+pub struct List {
+    /// configuration of the node
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// unix socket of the node, instead
+    #[argh(option)]
+    pub api: Option<PathBuf>,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+}
+
+/// End a token at once.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "revoke")]
+pub struct Revoke {
+    /// configuration of the node
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// unix socket of the node, instead
+    #[argh(option)]
+    pub api: Option<PathBuf>,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+
+    /// its name
+    #[argh(positional)]
+    pub name: String,
+}
+
+/// Who has the tokens of a node.
+pub enum Keeper {
+    Node(Api),
+    /// The node is stopped.
+    File(Tokens, Box<Layers>),
+}
+
+impl Token {
+    /// Whether errors are to be JSON.
+    pub fn json(&self) -> bool {
+        let (Action::New(New { json, .. })
+        | Action::List(List { json, .. })
+        | Action::Revoke(Revoke { json, .. })) = &self.action;
+        *json
+    }
+
+    /// Does it.
+    pub fn run(self, out: &mut Output) -> Outcome {
+        let (Action::New(New { api, config, json, .. })
+        | Action::List(List { api, config, json })
+        | Action::Revoke(Revoke { api, config, json, .. })) = &self.action;
+        let keeper = Keeper::choose(api.as_deref(), config.as_deref())?;
+        match (&self.action, json) {
+            (Action::New(new), true) => out.json("token", &keeper.add(&new.name, new.write)?)?,
+            (Action::New(New { name, write, .. }), false) => {
+                let (has_port, made) = (keeper.list()?.http.is_some(), keeper.add(name, *write)?);
+                if !has_port {
+                    note(format_args!("this node has no HTTP port yet: {NO_PORT}"));
+                }
+                let may = if *write { "read and write" } else { "read" };
+                note(format_args!(
+                    "the token {name} may {may}. Keep it secret; it is shown only now:"
+                ));
+                out.line(made.token)?;
+            }
+            (Action::List(_), true) => out.json("tokens", &keeper.list()?)?,
+            (Action::List(_), false) => print(&keeper.list()?.tokens, out)?,
+            (Action::Revoke(Revoke { name, .. }), _) => {
+                keeper.revoke(name)?;
+                match json {
+                    true => out.json("tokens", &keeper.list()?)?,
+                    false => out.line(format_args!("The token {name} is revoked."))?,
+                }
+            }
+        }
+        Ok(Exit::Done)
+    }
+}
+
+impl Keeper {
+    /// The running node, or else its file.
+    pub fn choose(api: Option<&Path>, config: Option<&Path>) -> Result<Keeper, Failure> {
+        let node = Api::choose(api, config)?;
+        node.require_local()?;
+        if api.is_none() && node.version().is_err_and(|failure| failure.is("not_running")) {
+            let layers = Layers::read(config)?;
+            return Ok(Keeper::File(Tokens::of(&layers.data_dir()), Box::new(layers)));
+        }
+        Ok(Keeper::Node(node))
+    }
+
+    /// All tokens, and the port.
+    pub fn list(&self) -> Result<TokensDocument, Failure> {
+        match self {
+            Keeper::Node(api) => api.value("/v1/tokens"),
+            Keeper::File(tokens, layers) => {
+                let http = layers.http()?.map(|port| port.at);
+                Ok(TokensDocument { tokens: tokens.list().map_err(|it| failure(&it))?, http })
+            }
+        }
+    }
+
+    /// Makes one.
+    pub fn add(&self, name: &str, write: bool) -> Result<NewToken, Failure> {
+        let name = name.to_owned();
+        match self {
+            Keeper::Node(api) => {
+                api::parse(&api.post("/v1/tokens", &TokenOrder::New { name, write })?)
+            }
+            Keeper::File(tokens, _) => {
+                let known = tokens::Token { name, write, created: SystemClock::start().now().wall };
+                Ok(NewToken { token: tokens.add(known.clone()).map_err(|it| failure(&it))?, known })
+            }
+        }
+    }
+
+    /// Ends one.
+    pub fn revoke(&self, name: &str) -> Result<(), Failure> {
+        match self {
+            Keeper::Node(api) => {
+                api.post("/v1/tokens", &TokenOrder::Revoke { name: name.to_owned() }).map(drop)
+            }
+            Keeper::File(tokens, _) => tokens.revoke(name).map(drop).map_err(|it| failure(&it)),
+        }
+    }
+}
+
+fn print(tokens: &[tokens::Token], out: &mut Output) -> Result<(), Failure> {
+    if tokens.is_empty() {
+        note("there are no tokens: `hypernode token new NAME` makes one");
+        return Ok(());
+    }
+    let mut table = Table::new(&["name", "may", "made"]);
+    for token in tokens {
+        let may = if token.write { "read and write" } else { "read" };
+        table.row(vec![token.name.clone(), may.to_owned(), date::to_second(token.created)]);
+    }
+    out.line(table.text())
+}
+
+fn failure(error: &TokenError) -> Failure {
+    let exit = match error {
+        TokenError::BadName => Exit::Usage,
+        TokenError::Io(_, error) if file_permissions::is_denied(error) => Exit::Permission,
+        TokenError::Io(..) => Exit::Storage,
+        TokenError::Taken(_) | TokenError::Unknown(_) | TokenError::TooMany => Exit::Failed,
+    };
+    Failure::new(exit, error.code(), error.to_string()).action(error.action())
+}

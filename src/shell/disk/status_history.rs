@@ -1,0 +1,180 @@
+//! The history of a node's status: one row for each hour of the last year (`docs/internals/storage.md`).
+//!
+//! Each hour has its fixed place in one file, which so never grows beyond a year. Nothing is flushed: a power cut may take the
+//! newest row, and a checksum finds one that is torn.
+
+use std::fs::{File, OpenOptions};
+use std::io::{self, ErrorKind};
+use std::os::unix::fs::{FileExt, OpenOptionsExt};
+use std::path::{Path, PathBuf};
+
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::codec;
+use hypernode_core::types::hash::hash;
+use serde::{Deserialize, Serialize};
+
+use super::file_permissions;
+
+/// The hours of a leap year.
+pub const HOURS: u64 = 366 * 24;
+/// Milliseconds in an hour.
+pub const HOUR_MS: u64 = 3_600_000;
+/// The file's name in the data directory.
+const FILE: &str = "status.history";
+/// A row's place: its checksum, the row, and zeros.
+const PLACE_BYTES: usize = 128;
+const CHECKSUM_BYTES: usize = 8;
+
+/// What a node did in some time.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Row {
+    /// When that time began.
+    pub at: Timestamp,
+    /// How long the node ran in it, and how long it was healthy.
+    pub seconds: u64,
+    pub healthy_seconds: u64,
+    pub cpu_ms: u64,
+    /// The most that was seen.
+    pub memory_bytes: u64,
+    /// At the end.
+    pub database_bytes: u64,
+    pub disk_free_bytes: u64,
+    pub written_bytes: u64,
+    pub received_bytes: u64,
+    pub sent_bytes: u64,
+    /// Seals whose delay is known, and the mean time from the end of their rounds' last slots.
+    pub seals: u64,
+    pub seal_delay_ms: Option<u64>,
+    /// Of our own slots.
+    pub forged: u64,
+    pub missed: u64,
+}
+
+/// The file of a node's history.
+#[derive(Debug)]
+pub struct HistoryFile {
+    path: PathBuf,
+}
+
+impl Row {
+    /// Adds the time that follows.
+    pub fn add(&mut self, next: &Row) {
+        let delays = |row: &Row| row.seal_delay_ms.unwrap_or(0).saturating_mul(row.seals);
+        let seals = self.seals + next.seals;
+        *self = Row {
+            at: self.at,
+            seconds: self.seconds + next.seconds,
+            healthy_seconds: self.healthy_seconds + next.healthy_seconds,
+            cpu_ms: self.cpu_ms + next.cpu_ms,
+            memory_bytes: self.memory_bytes.max(next.memory_bytes),
+            written_bytes: self.written_bytes + next.written_bytes,
+            received_bytes: self.received_bytes + next.received_bytes,
+            sent_bytes: self.sent_bytes + next.sent_bytes,
+            seals,
+            seal_delay_ms: delays(self)
+                .saturating_add(delays(next))
+                .saturating_add(seals / 2)
+                .checked_div(seals),
+            forged: self.forged + next.forged,
+            missed: self.missed + next.missed,
+            ..*next
+        };
+    }
+}
+
+impl HistoryFile {
+    /// That of the node with this data directory.
+    pub fn of(data_dir: &Path) -> HistoryFile {
+        HistoryFile { path: data_dir.join(FILE) }
+    }
+
+    /// Puts the row of an hour in its place.
+    pub fn write(&self, row: &Row) -> io::Result<()> {
+        let mut bytes = codec::encode(row);
+        // No node counts so high that a row is longer. One that were would not be read back.
+        bytes.resize(PLACE_BYTES - CHECKSUM_BYTES, 0);
+        let file = OpenOptions::new()
+            .write(true)
+            .create(true)
+            .truncate(false)
+            .mode(0o600)
+            .open(&self.path)?;
+        file_permissions::give(&file, &self.path);
+        file.write_all_at(&[&checksum(&bytes)[..], &bytes].concat(), offset(row.at.0 / HOUR_MS))
+    }
+
+    /// The rows of so many hours up to the one of `last`, the oldest first.
+    pub fn read(&self, last: Timestamp, hours: u64) -> io::Result<Vec<Row>> {
+        let file = match File::open(&self.path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+            other => other?,
+        };
+        let next = last.0 / HOUR_MS + 1;
+        let row = |hour: u64| {
+            let mut place = [0; PLACE_BYTES];
+            file.read_exact_at(&mut place, offset(hour)).ok()?;
+            let (sum, bytes) = place.split_at(CHECKSUM_BYTES);
+            let row = codec::decode_start::<Row>(bytes).ok()?;
+            (row.at.0 == hour * HOUR_MS && sum == checksum(bytes)).then_some(row)
+        };
+        Ok((next.saturating_sub(hours.min(HOURS))..next).filter_map(row).collect())
+    }
+}
+
+fn offset(hour: u64) -> u64 {
+    hour % HOURS * PLACE_BYTES as u64
+}
+
+fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {
+    *hash("status-history", &[bytes]).0.first_chunk().expect("a hash has 32 bytes")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_keeps_one_year_and_no_torn_row() {
+        let dir = tempfile::tempdir().unwrap();
+        let history = HistoryFile::of(dir.path());
+        let row = |hour: u64| Row {
+            at: Timestamp(hour * HOUR_MS),
+            sent_bytes: hour << 20,
+            ..Row::default()
+        };
+        let end = 500_000 + 2 * HOURS;
+        (500_000..=end)
+            .filter(|hour| *hour != end - 1)
+            .for_each(|hour| history.write(&row(hour)).unwrap());
+        assert_eq!(history.path.metadata().unwrap().len(), HOURS * 128);
+        assert_eq!(history.read(row(end).at, u64::MAX).unwrap().len() as u64, HOURS - 1);
+        assert_eq!(history.read(row(end).at, 3).unwrap(), [row(end - 2), row(end)]);
+
+        let file = OpenOptions::new().write(true).open(&history.path).unwrap();
+        file.write_all_at(&[9], offset(end) + 16).unwrap();
+        assert_eq!(history.read(row(end).at, 3).unwrap(), [row(end - 2)]);
+    }
+
+    #[test]
+    fn rows_add_up() {
+        let mut row = Row {
+            seconds: 10,
+            memory_bytes: 9,
+            seals: 3,
+            seal_delay_ms: Some(10),
+            ..Row::default()
+        };
+        row.add(&Row {
+            seconds: 5,
+            memory_bytes: 7,
+            database_bytes: 4,
+            seals: 1,
+            seal_delay_ms: Some(50),
+            ..Row::default()
+        });
+        assert_eq!(
+            (row.seconds, row.memory_bytes, row.database_bytes, row.seal_delay_ms),
+            (15, 9, 4, Some(20))
+        );
+    }
+}

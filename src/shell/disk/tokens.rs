@@ -1,0 +1,181 @@
+//! The tokens with which programs and browsers use the HTTP port. The file has their hashes only.
+
+use std::fmt;
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Write};
+use std::path::{Path, PathBuf};
+
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::hash::{Hash, hash};
+use hypernode_core::types::hex;
+use rustix::fs::{FlockOperation, flock};
+use serde::{Deserialize, Serialize};
+
+use super::directory;
+use crate::shell::host::random;
+
+/// The file's name in the data directory.
+const FILE: &str = "tokens.json";
+/// The most tokens, and the longest name of one.
+const TOKENS_MAX: usize = 256;
+const NAME_MAX: usize = 32;
+/// What every token begins with, so that people and scanners for secrets know one.
+const PREFIX: &str = "hnt_";
+
+/// The file of a node's tokens.
+#[derive(Debug, Clone)]
+pub struct Tokens {
+    dir: PathBuf,
+}
+
+/// What may be known of a token.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Token {
+    pub name: String,
+    /// Whether it may change something.
+    pub write: bool,
+    pub created: Timestamp,
+}
+
+/// A token as the file has it.
+#[derive(Debug, Serialize, Deserialize)]
+struct Stored {
+    #[serde(flatten)]
+    token: Token,
+    hash: Hash,
+}
+
+/// Why tokens cannot be read or changed.
+#[derive(Debug)]
+pub enum TokenError {
+    BadName,
+    Taken(String),
+    Unknown(String),
+    TooMany,
+    Io(PathBuf, io::Error),
+}
+
+impl Tokens {
+    /// Those of the node with this data directory.
+    pub fn of(data_dir: &Path) -> Tokens {
+        Tokens { dir: data_dir.to_owned() }
+    }
+
+    /// What stands for a token in the file. A token is random, so a quick hash is enough.
+    pub fn digest(secret: &str) -> Hash {
+        hash("token", &[secret.as_bytes()])
+    }
+
+    /// All of them, the oldest first.
+    pub fn list(&self) -> Result<Vec<Token>, TokenError> {
+        Ok(self.read()?.into_iter().map(|stored| stored.token).collect())
+    }
+
+    /// The token with this digest. The file is read each time, so a revoked one stops working at once.
+    pub fn find(&self, digest: Hash) -> Result<Option<Token>, TokenError> {
+        Ok(self.read()?.into_iter().find(|it| it.hash == digest).map(|stored| stored.token))
+    }
+
+    /// Makes a token, and returns its secret.
+    pub fn add(&self, token: Token) -> Result<String, TokenError> {
+        let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b".-_".contains(&byte);
+        if !(1..=NAME_MAX).contains(&token.name.len()) || !token.name.bytes().all(is_plain) {
+            return Err(TokenError::BadName);
+        }
+        let bytes = random::bytes::<20>()
+            .map_err(|error| self.failed(io::Error::other(error.to_string())))?;
+        let secret = format!("{PREFIX}{}", hex::encode(&bytes));
+        self.change(|all| {
+            if all.iter().any(|it| it.token.name.eq_ignore_ascii_case(&token.name)) {
+                return Err(TokenError::Taken(token.name));
+            }
+            if all.len() >= TOKENS_MAX {
+                return Err(TokenError::TooMany);
+            }
+            all.push(Stored { token, hash: Tokens::digest(&secret) });
+            Ok(secret)
+        })
+    }
+
+    /// Ends the token with a name.
+    pub fn revoke(&self, name: &str) -> Result<Token, TokenError> {
+        self.change(|all| {
+            let at = all.iter().position(|it| it.token.name.eq_ignore_ascii_case(name));
+            Ok(all.remove(at.ok_or_else(|| TokenError::Unknown(name.to_owned()))?).token)
+        })
+    }
+
+    fn read(&self) -> Result<Vec<Stored>, TokenError> {
+        match fs::read(self.dir.join(FILE)) {
+            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| self.failed(error.into())),
+            Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+            Err(error) => Err(self.failed(error)),
+        }
+    }
+
+    fn change<T>(
+        &self,
+        edit: impl FnOnce(&mut Vec<Stored>) -> Result<T, TokenError>,
+    ) -> Result<T, TokenError> {
+        // Two commands at once must not undo each other. The node does not wait for one.
+        let lock = || -> io::Result<File> {
+            directory::make(&self.dir)?;
+            let dir = File::open(&self.dir)?;
+            flock(&dir, FlockOperation::NonBlockingLockExclusive)?;
+            Ok(dir)
+        };
+        let _lock = lock().map_err(|error| self.failed(error))?;
+        let mut all = self.read()?;
+        let result = edit(&mut all)?;
+        let mut text = serde_json::to_vec_pretty(&all).expect("they are plain data");
+        text.push(b'\n');
+        directory::replace(&self.dir.join(FILE), |file| file.write_all(&text))
+            .map_err(|error| self.failed(error))?;
+        Ok(result)
+    }
+
+    fn failed(&self, error: io::Error) -> TokenError {
+        TokenError::Io(self.dir.join(FILE), error)
+    }
+}
+
+impl TokenError {
+    /// Its name in JSON.
+    pub fn code(&self) -> &'static str {
+        match self {
+            TokenError::BadName => "bad_name",
+            TokenError::Taken(_) => "name_taken",
+            TokenError::Unknown(_) => "no_token",
+            TokenError::TooMany => "too_many",
+            TokenError::Io(..) => "storage_failed",
+        }
+    }
+
+    /// What to do about it.
+    pub fn action(&self) -> &'static str {
+        match self {
+            TokenError::BadName => "choose a name such as phone or backup-script",
+            TokenError::Taken(_) => "choose another name, or revoke that token first",
+            TokenError::Unknown(_) => "`hypernode token list` shows the names",
+            TokenError::TooMany => "revoke one: `hypernode token list` shows them",
+            TokenError::Io(_, error) if error.kind() == ErrorKind::WouldBlock => "try again",
+            TokenError::Io(..) => {
+                "the node's user must be able to write it; if it is damaged, delete it and make new tokens"
+            }
+        }
+    }
+}
+
+impl fmt::Display for TokenError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            TokenError::BadName => {
+                write!(f, "a token's name has 1 to {NAME_MAX} letters, digits and . - _")
+            }
+            TokenError::Taken(name) => write!(f, "there is a token called {name} already"),
+            TokenError::Unknown(name) => write!(f, "there is no token called {name:?}"),
+            TokenError::TooMany => write!(f, "a node has at most {TOKENS_MAX} tokens"),
+            TokenError::Io(path, error) => write!(f, "{}: {error}", path.display()),
+        }
+    }
+}

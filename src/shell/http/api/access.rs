@@ -1,0 +1,139 @@
+//! Who may ask what. On the Unix socket the file's permissions have decided; on the port, tokens do.
+
+use std::rc::Rc;
+
+use hyper::header::{AUTHORIZATION, HOST, HeaderName, ORIGIN};
+use hyper::http::request::Parts;
+use hyper::{Method, StatusCode};
+use hypernode_core::types::hash::Hash;
+use serde::Serialize;
+
+use super::error::ApiError;
+use super::port::HttpPort;
+use super::service::Service;
+use crate::shell::disk::tokens::Tokens;
+
+/// Where a client has come in.
+pub enum Door {
+    Socket,
+    Port {
+        port: Rc<HttpPort>,
+        /// Whether its address is one that the port answers.
+        is_welcome: bool,
+    },
+}
+
+/// What a client may do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Access {
+    /// Health, names and rounds.
+    None,
+    Read,
+    Write,
+    /// Also tokens: whoever has one must not be able to outlive its revocation.
+    #[serde(rename = "write")]
+    Owner,
+}
+
+/// A client that may have its answer.
+#[derive(Debug, Clone, Copy)]
+pub struct Client {
+    pub access: Access,
+    /// The digest of its token.
+    pub token: Option<Hash>,
+}
+
+impl Door {
+    /// The client of a request, if it may ask that.
+    pub fn admit(&self, service: &Service, request: &Parts) -> Result<Client, ApiError> {
+        let Door::Port { port, is_welcome } = self else {
+            return Ok(Client { access: Access::Owner, token: None });
+        };
+        let header =
+            |name: HeaderName| request.headers.get(name).map(|it| it.to_str().unwrap_or("?"));
+        if !is_welcome {
+            return Err(forbidden(
+                "foreign_client",
+                "this node answers its home network only",
+                "ask from there",
+            ));
+        }
+        // Browsers always send `Host`; the health checks of some proxies do not.
+        let host = header(HOST);
+        if !host.is_none_or(|host| port.is_own_host(host)) {
+            let action = "use its IP address, or add the name to http_names in its configuration";
+            return Err(forbidden("foreign_host", "this node does not know that name", action));
+        }
+        if !header(ORIGIN).is_none_or(|origin| port.is_own_origin(origin, host.unwrap_or_default()))
+        {
+            let action = "open the node's own page; behind a proxy, add its name to http_names";
+            return Err(forbidden(
+                "foreign_origin",
+                "other web sites may not ask this node",
+                action,
+            ));
+        }
+        let path = request.uri.path();
+        let secret = header(AUTHORIZATION).and_then(|it| it.split_once(' '));
+        let secret = secret.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
+        let token = secret.map(|(_, secret)| Tokens::digest(secret.trim()));
+        let access = token.map_or(Ok(Access::None), |token| access_of(service, token));
+        let needed = needed(&request.method, path);
+        // The page learns from its overview that it is logged out. Nothing else that is open looks at a token.
+        let is_open = needed == Access::None && (token.is_none() || path != "/overview");
+        let access = if is_open { access.unwrap_or(Access::None) } else { access? };
+        match access {
+            _ if is_open || access >= needed.max(Access::Read) => Ok(Client { access, token }),
+            Access::None => Err(unauthorized(token.is_some())),
+            _ if needed == Access::Owner => {
+                let action = "give the command on the node's own machine";
+                Err(forbidden(
+                    "socket_only",
+                    "tokens are managed on the node's socket only",
+                    action,
+                ))
+            }
+            Access::Read | Access::Write | Access::Owner => {
+                let action = "make one with `hypernode token new NAME --write`";
+                Err(forbidden("read_only", "this needs a token that may write", action))
+            }
+        }
+    }
+}
+
+/// What a token allows at present.
+pub fn access_of(service: &Service, token: Hash) -> Result<Access, ApiError> {
+    let found = service.tokens()?.find(token).map_err(|_| {
+        ApiError::storage("the node cannot read its tokens", "`hypernode token list` says why")
+    })?;
+    Ok(found.map_or(Access::None, |it| if it.write { Access::Write } else { Access::Read }))
+}
+
+fn needed(method: &Method, path: &str) -> Access {
+    let is_read = matches!(*method, Method::GET | Method::HEAD);
+    if path.starts_with("/v1/tokens") {
+        Access::Owner
+    } else if !path.starts_with("/v1") {
+        Access::None
+    // This one signs an invitation.
+    } else if is_read && !path.starts_with("/v1/invitations/") {
+        Access::Read
+    } else {
+        Access::Write
+    }
+}
+
+fn forbidden(code: &'static str, message: &str, action: &str) -> ApiError {
+    ApiError::new(StatusCode::FORBIDDEN, code, message, action)
+}
+
+fn unauthorized(has_token: bool) -> ApiError {
+    let (code, message) = match has_token {
+        true => ("bad_token", "this token is wrong, or was revoked"),
+        false => ("no_token", "this needs a token"),
+    };
+    let action =
+        "make one with `hypernode token new NAME`, and send it as `Authorization: Bearer TOKEN`";
+    ApiError::new(StatusCode::UNAUTHORIZED, code, message, action)
+}

@@ -1,0 +1,271 @@
+//! One request and its answer, in HTTP.
+
+use std::cell::{Cell, OnceCell};
+use std::convert::Infallible;
+use std::rc::Rc;
+use std::time::Duration;
+
+use http_body_util::{BodyExt, Either, Full, LengthLimitError, Limited, StreamBody};
+use hyper::body::{Body, Bytes, Frame, Incoming};
+use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
+use hyper::server::conn::http1;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response, StatusCode};
+use hypernode_core::types::clock::Monotonic;
+use smol::Timer;
+use smol::future::FutureExt;
+use smol::io::{AsyncRead, AsyncWrite};
+use smol::stream::{BoxedLocal, StreamExt};
+use smol_hyper::rt::{FuturesIo, SmolTimer};
+
+use super::access::{Access, Client, Door};
+use super::answer::Answered;
+use super::error::ApiError;
+use super::service::Service;
+use super::stream::{self, RecordStream};
+use super::{history, metrics, overview, query, records, route, tokens};
+use crate::shell::http::page;
+
+/// Bytes of a request before its body.
+pub const HEAD_BYTES_MAX: usize = 16 * 1024;
+/// Bytes of a body: a message has at most 4,096, twice that in hex.
+pub const BODY_BYTES_MAX: usize = 16 * 1024;
+/// From accepting a connection to closing it, unless it waits for seals.
+const CONNECTION_MS: u64 = 10_000;
+const JSON: &str = "application/json";
+/// In every answer. Nothing may be stored, framed, taken for another type, or loaded by another site; the page loads only its own files.
+const HEADERS: [(&str, &str); 5] = [
+    (
+        "content-security-policy",
+        "default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
+    ),
+    ("cache-control", "no-store"),
+    ("x-content-type-options", "nosniff"),
+    ("cross-origin-resource-policy", "same-origin"),
+    ("referrer-policy", "same-origin"),
+];
+
+type ReplyBody = Either<Full<Bytes>, StreamBody<BoxedLocal<Result<Frame<Bytes>, Infallible>>>>;
+
+/// What a connection holds.
+#[derive(Default)]
+pub struct Place {
+    /// The length of its answer, once there is one. We hold it until the client has read it all.
+    pub answer_bytes: Cell<usize>,
+    /// Whether it is we who keep it waiting.
+    pub is_queued: Cell<bool>,
+    /// When it is closed.
+    pub deadline: Cell<Monotonic>,
+    /// Its place among those that wait for seals.
+    pub long: OnceCell<Rc<()>>,
+}
+
+enum Reply {
+    Whole(StatusCode, &'static str, Bytes),
+    Stream(RecordStream),
+}
+
+impl Place {
+    /// Whether it waits for seals.
+    pub fn is_long(&self) -> bool {
+        self.long.get().is_some()
+    }
+
+    fn make_long(&self, service: &Service) -> Result<(), ApiError> {
+        let long = service.take_long_place()?;
+        self.long.get_or_init(|| long);
+        Ok(())
+    }
+
+    fn keep_for(&self, service: &Service, ms: u64) {
+        self.deadline.set(service.context.clock.now().mono.plus(ms));
+    }
+}
+
+/// Answers the one request of a client, and ends its stream. `may_send` is asked whether there is room for an answer of so many bytes.
+pub async fn run<S>(
+    stream: S,
+    service: &Rc<Service>,
+    (door, place): (&Door, &Rc<Place>),
+    may_send: impl Fn(usize) -> bool,
+) where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    place.keep_for(service, CONNECTION_MS);
+    let answering = service_fn(|request| async {
+        let response = match answer(service, (door, place), request).await {
+            Ok(Reply::Whole(_, _, bytes)) if !may_send(bytes.len()) => refusal(&busy()),
+            Ok(Reply::Whole(status, kind, bytes)) => {
+                response(status, kind, Either::Left(Full::new(bytes)))
+            }
+            Ok(Reply::Stream(records)) => events(records, Rc::clone(service), Rc::clone(place)),
+            Err(error) => refusal(&error),
+        };
+        Ok::<_, Infallible>(response)
+    });
+    let connection = http1::Builder::new()
+        .timer(SmolTimer::new())
+        .header_read_timeout(Duration::from_millis(CONNECTION_MS))
+        .max_buf_size(HEAD_BYTES_MAX)
+        // Pieces of an answer are queued as they are, and not copied into a buffer that grows.
+        .writev(true)
+        .keep_alive(false)
+        .serve_connection(FuturesIo::new(stream), answering);
+    let late = async {
+        while let left @ 1.. = place.deadline.get().since(service.context.clock.now().mono) {
+            Timer::after(Duration::from_millis(left.min(CONNECTION_MS))).await;
+        }
+        Ok(())
+    };
+    if let Err(error) = connection.or(late).await {
+        log::debug!("the API lost a connection: {error}");
+    }
+}
+
+async fn answer(
+    service: &Service,
+    (door, place): (&Door, &Place),
+    request: Request<Incoming>,
+) -> Result<Reply, ApiError> {
+    let (request, incoming) = request.into_parts();
+    let client = door.admit(service, &request)?;
+    let (path, query) = (request.uri.path(), request.uri.query().unwrap_or(""));
+    let header = |name: &str| request.headers.get(name).map(HeaderValue::as_bytes);
+    let allowed = route::method(path).or_else(|| page::file(path).map(|_| "GET"));
+    let allowed = allowed.ok_or_else(|| ApiError::not_found("there is nothing of this name"))?;
+    match request.method {
+        Method::POST if allowed.contains("POST") => {
+            let bytes = body(incoming).await?;
+            post(service, place, (path, query), header("idempotency-key"), &bytes).await.map(json)
+        }
+        Method::GET if path == "/v1/stream" => {
+            let records = RecordStream::open(service, client, query, header("last-event-id"))?;
+            place.make_long(service).map(|()| Reply::Stream(records))
+        }
+        // hyper leaves the body out of the answer to a HEAD.
+        Method::GET | Method::HEAD if allowed.contains("GET") => match door {
+            Door::Socket => get(service, client, path, query),
+            Door::Port { .. } => {
+                place.is_queued.set(true);
+                let reply = service.in_turn(|| get(service, client, path, query)).await;
+                place.is_queued.set(false);
+                reply
+            }
+        },
+        _ => Err(ApiError::method(allowed)),
+    }
+}
+
+fn get(service: &Service, client: Client, path: &str, query: &str) -> Result<Reply, ApiError> {
+    let whole = |kind, bytes: Bytes| Ok(Reply::Whole(StatusCode::OK, kind, bytes));
+    if let Some((kind, text)) = page::file(path) {
+        return whole(kind, Bytes::from_static(text.as_bytes()));
+    }
+    match path {
+        "/metrics" => return whole(metrics::TYPE, metrics::text(service).into()),
+        "/v1/stream" => return whole(stream::TYPE, Bytes::new()),
+        "/health" if client.access == Access::None => overview::health(service, query),
+        "/overview" => overview::read(service, client.access, query),
+        "/overview/days" => overview::days(service, query),
+        "/v1/history" => history::read(&service.history.borrow(), &service.context, query),
+        "/v1/tokens" => query::no_query(query).and_then(|()| tokens::list(service)),
+        _ => route::read(&service.context, path, query),
+    }
+    .map(json)
+}
+
+async fn post(
+    service: &Service,
+    place: &Place,
+    (path, query): (&str, &str),
+    key: Option<&[u8]>,
+    body: &[u8],
+) -> Answered {
+    if path == "/v1/records" && records::wants_seal(query)? {
+        place.make_long(service)?;
+        let wait_ms = records::seal_wait_ms(&service.context);
+        place.keep_for(service, wait_ms + CONNECTION_MS);
+        return records::write_and_wait(service, key, body, wait_ms).await;
+    }
+    query::no_query(query)?;
+    match path {
+        "/v1/tokens" => tokens::change(service, body),
+        _ => route::post(&service.context, path, key, body).await,
+    }
+}
+
+fn json((status, bytes): (StatusCode, Vec<u8>)) -> Reply {
+    Reply::Whole(status, JSON, bytes.into())
+}
+
+/// hyper asks for the next piece only when the client has taken the ones before. So a slow reader costs nothing but its place.
+fn events(records: RecordStream, service: Rc<Service>, place: Rc<Place>) -> Response<ReplyBody> {
+    let pieces =
+        smol::stream::unfold((records, service, place), async |(mut records, service, place)| {
+            place.keep_for(&service, stream::STALL_MS);
+            let piece = records.next(&service).await?;
+            Some((Ok(Frame::data(piece.into())), (records, service, place)))
+        });
+    let mut response = response(
+        StatusCode::OK,
+        stream::TYPE,
+        Either::Right(StreamBody::new(pieces.boxed_local())),
+    );
+    // nginx would hold the events back otherwise.
+    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
+    response
+}
+
+fn busy() -> ApiError {
+    let (status, message) = (
+        StatusCode::SERVICE_UNAVAILABLE,
+        "your programs have too many answers that they have not read yet",
+    );
+    ApiError::new(status, "busy", message, "ask again in a moment, with fewer requests at once")
+}
+
+/// The answer that tells of an error.
+pub fn refusal(error: &ApiError) -> Response<ReplyBody> {
+    let mut response =
+        response(error.status, JSON, Either::Left(Full::new(error.to_json().into())));
+    let headers = response.headers_mut();
+    if let Some(seconds) = error.retry_after {
+        headers.insert(RETRY_AFTER, seconds.into());
+    }
+    if let Some(method) = error.allowed {
+        let methods = HeaderValue::from_str(&method.replace("GET", "GET, HEAD"));
+        headers.insert(ALLOW, methods.expect("they are plain words"));
+    }
+    if error.status == StatusCode::UNAUTHORIZED {
+        headers.insert(WWW_AUTHENTICATE, HeaderValue::from_static("Bearer"));
+    }
+    response
+}
+
+fn response(status: StatusCode, kind: &'static str, body: ReplyBody) -> Response<ReplyBody> {
+    let mut response = Response::new(body);
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
+    headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+    for (name, value) in HEADERS {
+        headers.insert(name, HeaderValue::from_static(value));
+    }
+    response
+}
+
+async fn body<B>(body: B) -> Result<Bytes, ApiError>
+where
+    B: Body,
+    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
+{
+    match Limited::new(body, BODY_BYTES_MAX).collect().await {
+        Ok(whole) => Ok(whole.to_bytes()),
+        Err(error) if error.is::<LengthLimitError>() => Err(ApiError::new(
+            StatusCode::PAYLOAD_TOO_LARGE,
+            "too_large",
+            "the body is longer than 16 KiB",
+            "send less",
+        )),
+        Err(_) => Err(ApiError::bad("bad_body", "the body did not arrive whole")),
+    }
+}

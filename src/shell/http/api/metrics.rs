@@ -1,0 +1,256 @@
+//! `/metrics`, in the text format of Prometheus (`docs/operate/monitoring.md`). It needs no token, so its labels are names and codes only.
+
+use std::fmt::{Display, Write};
+
+use hypernode_core::contract::status::Status;
+use hypernode_core::monitor::health::{Health, Verdict};
+
+use super::history::DELAY_BOUNDS_MS;
+use super::service::Service;
+use crate::shell::host::process;
+use crate::shell::http::document::{MemberState, MembersDocument, verdict};
+use crate::shell::net::byte_count;
+
+/// Its media type.
+pub const TYPE: &str = "text/plain; version=0.0.4; charset=utf-8";
+/// So many members at most have series of their own.
+const MEMBERS_MAX: usize = 64;
+const HEALTHS: [Health; 6] = [
+    Health::Healthy,
+    Health::Starting,
+    Health::Syncing,
+    Health::Degraded,
+    Health::Halted,
+    Health::StorageFailed,
+];
+
+/// The text so far.
+#[derive(Default)]
+struct Metrics(String);
+
+/// Milliseconds, shown as seconds.
+struct Seconds(i128);
+
+/// All metrics. What is not known is left out.
+pub fn text(service: &Service) -> String {
+    let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
+    let (status, mut metrics) = (engine.status(now), Metrics::default());
+    let name =
+        status.as_ref().ok().and_then(|it| it.name).map(|it| it.to_string()).unwrap_or_default();
+    let (version, network) = (env!("CARGO_PKG_VERSION"), &engine.network().name);
+    let labels = format!("{{version=\"{version}\",network=\"{network}\",name=\"{name}\"}}");
+    metrics.family("info", "The version of the program, its network and its name.", [(labels, 1)]);
+    metrics.health(&verdict(status.as_ref().map_err(|failure| *failure)));
+    if let (Ok(status), Ok(node)) = (&status, engine.node()) {
+        metrics.chain(status);
+        metrics.node(status);
+        metrics.members(&MembersDocument::new(node, engine.network(), now));
+    }
+    metrics.delays(service);
+    metrics.process(service);
+    metrics.0
+}
+
+impl Metrics {
+    fn health(&mut self, verdict: &Verdict) {
+        self.flag("healthy", "Whether all is well.", verdict.health == Health::Healthy);
+        let states = HEALTHS.map(|it| (label("state", it.name()), u8::from(it == verdict.health)));
+        self.family("health", "1 for the health that the node has.", states);
+        let mut codes: Vec<&str> = verdict.reasons.iter().map(|it| it.code.as_str()).collect();
+        codes.sort_unstable();
+        codes.dedup();
+        self.family(
+            "health_reason",
+            "1 for each reason that status gives.",
+            codes.iter().map(|it| (label("code", it), 1)),
+        );
+    }
+
+    fn chain(&mut self, status: &Status) {
+        let seal = &status.seal;
+        self.one("height", "Height of the newest block.", status.tip.point.height);
+        self.some("round", "The present round.", status.round);
+        self.one("round_seconds", "Length of a round.", seconds(status.round_ms));
+        self.one(
+            "chain_tips",
+            "Ends of chains that the node knows; more than 1 is a fork.",
+            status.chain_tips,
+        );
+        self.flag("sync_behind", "Whether the node is catching up.", status.sync.behind);
+        let refused =
+            status.refused_blocks.iter().map(|(code, count)| (label("code", code), count));
+        self.family("blocks_refused_total", "Blocks that were against the rules.", refused);
+        self.one("seal_index", "Number of the newest seal.", seal.index);
+        self.one("seal_height", "Height up to which blocks are final.", seal.height);
+        self.some("seal_age_rounds", "Rounds since the newest seal.", seal.age_rounds);
+        self.flag(
+            "seal_late",
+            "Whether the next seal is late.",
+            seal.open.as_ref().is_some_and(|it| it.late),
+        );
+        self.one("offences", "Proofs that a member has signed twice.", status.evidence_count);
+        self.one("mempool_messages", "Messages that wait for a block.", status.mempool.messages);
+        self.one("mempool_bytes", "Their size.", status.mempool.bytes);
+    }
+
+    fn node(&mut self, status: &Status) {
+        let (peers, clock) = (&status.peers, &status.clock);
+        self.flag("is_member", "Whether this node is a member.", status.masternode);
+        self.one(
+            "slots_forged_total",
+            "Slots of this node in which it forged.",
+            status.duties.forged,
+        );
+        self.one("slots_missed_total", "Slots of this node that it missed.", status.duties.missed);
+        self.flag(
+            "sign_state_proven",
+            "Whether the sign state lets the node sign.",
+            status.sign_state.proven,
+        );
+        let ways = [("out", peers.dialled), ("in", peers.accepted)];
+        self.family(
+            "peers",
+            "Connections to other nodes.",
+            ways.map(|(way, count)| (label("direction", way), count)),
+        );
+        self.one("peers_members", "Members that are connected.", peers.masternodes);
+        self.one("peers_banned", "Peers that are banned.", peers.banned);
+        self.flag("clock_trusted", "Whether the node trusts its clock.", clock.trusted);
+        self.flag(
+            "clock_synchronised",
+            "Whether the system has synchronised the clock.",
+            clock.synchronised,
+        );
+        self.some(
+            "clock_offset_seconds",
+            "How far the peers' clocks are from ours.",
+            clock.peers_offset_ms.map(seconds),
+        );
+        self.flag(
+            "update_needed",
+            "Whether members decide on something that this version lacks.",
+            status.update.is_some(),
+        );
+    }
+
+    fn members(&mut self, document: &MembersDocument) {
+        let members = &document.members;
+        let states = [
+            ("up", MemberState::Up),
+            ("away", MemberState::Away),
+            ("new", MemberState::New),
+            ("void", MemberState::Void),
+        ];
+        let counts = states.map(|(name, state)| {
+            (label("state", name), members.iter().filter(|it| it.state == state).count())
+        });
+        self.family("members", "Members by their state.", counts);
+        let named = members.iter().filter_map(|it| {
+            Some((label("member", it.name?), u8::from(it.state == MemberState::Up)))
+        });
+        self.family("member_up", "Whether a member with a name is there.", named.take(MEMBERS_MAX));
+        self.one("join_requests", "Who wants to become a member.", document.requests.len());
+        self.one(
+            "open_decisions",
+            "Decisions that some members are for.",
+            document.decisions.len(),
+        );
+        let parts = |version: &str| {
+            version.split('.').map(|it| it.parse().unwrap_or(0)).collect::<Vec<u64>>()
+        };
+        let versions = members.iter().filter_map(|it| it.version.as_deref());
+        let newer = versions.filter(|it| parts(it) > parts(env!("CARGO_PKG_VERSION"))).count();
+        self.one("update_newer_members", "Connected members that run a newer version.", newer);
+    }
+
+    fn delays(&mut self, service: &Service) {
+        let delays = service.history.borrow().delays;
+        let name = "seal_delay_seconds";
+        self.head(name, "Time from the end of a round's last slot to its seal.", "histogram");
+        for (bound, count) in DELAY_BOUNDS_MS.into_iter().zip(delays.within) {
+            self.line(name, &format!("_bucket{}", label("le", seconds(bound))), count);
+        }
+        self.line(name, &format!("_bucket{}", label("le", "+Inf")), delays.count);
+        self.line(name, "_sum", seconds(delays.sum_ms));
+        self.line(name, "_count", delays.count);
+    }
+
+    fn process(&mut self, service: &Service) {
+        let (now, disk) = (service.context.clock.now(), service.history.borrow().disk());
+        let (received, sent) = byte_count::totals();
+        self.one("received_bytes_total", "Bytes from other nodes.", received);
+        self.one("sent_bytes_total", "Bytes to other nodes.", sent);
+        self.some("database_bytes", "Size of the database.", disk.map(|(database, _)| database));
+        self.some("disk_free_bytes", "Free space on its disk.", disk.map(|(_, free)| free));
+        self.some(
+            "disk_written_bytes_total",
+            "Bytes that the process has written to disks.",
+            process::bytes_written(),
+        );
+        self.one(
+            "api_streams",
+            "Streams, and writers that wait for a seal.",
+            service.long_connections(),
+        );
+        self.one(
+            "process_cpu_seconds_total",
+            "CPU time of the process.",
+            seconds(process::cpu_ms()),
+        );
+        self.some(
+            "process_memory_bytes",
+            "Memory of the process, without mapped files.",
+            process::memory_bytes(),
+        );
+        self.one("process_uptime_seconds", "Time since the process started.", seconds(now.mono.0));
+    }
+
+    fn flag(&mut self, name: &str, help: &str, is: bool) {
+        self.one(name, help, u8::from(is));
+    }
+
+    fn one(&mut self, name: &str, help: &str, value: impl Display) {
+        self.some(name, help, Some(value));
+    }
+
+    fn some(&mut self, name: &str, help: &str, value: Option<impl Display>) {
+        self.family(name, help, value.map(|value| (String::new(), value)));
+    }
+
+    /// A metric with its series. One whose name ends in `_total` is a counter.
+    fn family(
+        &mut self,
+        name: &str,
+        help: &str,
+        series: impl IntoIterator<Item = (String, impl Display)>,
+    ) {
+        self.head(name, help, if name.ends_with("_total") { "counter" } else { "gauge" });
+        series.into_iter().for_each(|(labels, value)| self.line(name, &labels, value));
+    }
+
+    fn head(&mut self, name: &str, help: &str, kind: &str) {
+        writeln!(self.0, "# HELP hypernode_{name} {help}\n# TYPE hypernode_{name} {kind}")
+            .expect("a string takes all text");
+    }
+
+    fn line(&mut self, name: &str, rest: &str, value: impl Display) {
+        writeln!(self.0, "hypernode_{name}{rest} {value}").expect("a string takes all text");
+    }
+}
+
+/// Names and codes have no character that needs escaping.
+fn label(name: &str, value: impl Display) -> String {
+    format!("{{{name}=\"{value}\"}}")
+}
+
+fn seconds(ms: impl Into<i128>) -> Seconds {
+    Seconds(ms.into())
+}
+
+impl Display for Seconds {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        let (sign, ms) = (if self.0 < 0 { "-" } else { "" }, self.0.abs());
+        let text = format!("{sign}{}.{:03}", ms / 1000, ms % 1000);
+        f.write_str(text.trim_end_matches('0').trim_end_matches('.'))
+    }
+}

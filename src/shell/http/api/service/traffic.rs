@@ -1,0 +1,50 @@
+//! The last blocks and votes that this node has sent and received, for the page's picture.
+
+use std::collections::VecDeque;
+
+use hypernode_core::contract::event::PeerId;
+use hypernode_core::types::message::Message;
+
+use crate::shell::host::clock::SystemClock;
+use crate::shell::http::document::{Sighting, TrafficKind};
+
+const SIGHTINGS_MAX: usize = 256;
+
+/// The oldest first.
+#[derive(Default)]
+pub struct Traffic(VecDeque<Sighting>);
+
+impl Traffic {
+    /// Remembers a message to or from a peer, if it is one of these.
+    pub fn note(
+        &mut self,
+        clock: &SystemClock,
+        (peer, is_sent): (PeerId, bool),
+        message: &Message,
+    ) {
+        let kind = if matches!(message, Message::NewBlock { .. }) {
+            TrafficKind::Block
+        } else if matches!(message, Message::Proposal(_) | Message::Vote(_) | Message::Votes(_)) {
+            TrafficKind::Vote
+        } else if matches!(message, Message::Seals { .. }) {
+            TrafficKind::Seal
+        } else {
+            return;
+        };
+        let id = self.last_id() + 1;
+        if self.0.len() == SIGHTINGS_MAX {
+            self.0.pop_front();
+        }
+        self.0.push_back(Sighting { id, at: clock.now().wall, kind, peer: peer.0, is_sent });
+    }
+
+    /// The id of the newest one.
+    pub fn last_id(&self) -> u64 {
+        self.0.back().map_or(0, |seen| seen.id)
+    }
+
+    /// Those after an id; none without one.
+    pub fn after(&self, id: Option<u64>) -> Vec<Sighting> {
+        self.0.iter().filter(|seen| id.is_some_and(|id| seen.id > id)).copied().collect()
+    }
+}

@@ -1,0 +1,100 @@
+//! Makes the Unix socket of the API.
+
+use std::fmt;
+use std::fs::Permissions;
+use std::io;
+use std::os::unix::fs::{FileTypeExt, PermissionsExt};
+use std::path::{Path, PathBuf};
+
+use async_net::unix::UnixListener;
+use rustix::fs::Mode;
+use rustix::net::{self, AddressFamily, SocketAddrUnix, SocketFlags, SocketType};
+use smol::Async;
+
+use crate::shell::disk::file_permissions;
+
+/// Longest path of a Unix socket, in bytes: the kernel has 108, one of them a zero.
+pub const SOCKET_PATH_MAX: usize = 107;
+/// For the node's user and group.
+const SOCKET_MODE: u32 = 0o660;
+/// Connections that wait to be accepted.
+const BACKLOG: i32 = 256;
+
+/// Why there is no API.
+#[derive(Debug)]
+pub enum SocketError {
+    /// A socket's path has at most 107 bytes.
+    TooLong {
+        path: PathBuf,
+    },
+    /// Something else has this name.
+    NoSocket {
+        path: PathBuf,
+    },
+    /// Another process answers there.
+    InUse {
+        path: PathBuf,
+    },
+    Io {
+        path: PathBuf,
+        error: io::Error,
+    },
+}
+
+/// Makes the socket. The caller holds the data directory, so that a socket nobody answers is a leftover.
+pub fn bind(path: &Path) -> Result<UnixListener, SocketError> {
+    let failed = |error| SocketError::Io { path: path.to_owned(), error };
+    if path.as_os_str().len() > SOCKET_PATH_MAX {
+        return Err(SocketError::TooLong { path: path.to_owned() });
+    }
+    match std::fs::symlink_metadata(path) {
+        Ok(there) if !there.file_type().is_socket() => {
+            return Err(SocketError::NoSocket { path: path.to_owned() });
+        }
+        Ok(_) if std::os::unix::net::UnixStream::connect(path).is_ok() => {
+            return Err(SocketError::InUse { path: path.to_owned() });
+        }
+        Ok(_) => std::fs::remove_file(path).map_err(failed)?,
+        Err(error) if error.kind() == io::ErrorKind::NotFound => {}
+        Err(error) => return Err(failed(error)),
+    }
+    let listener = make(path).map_err(failed)?;
+    Async::new(listener).map(UnixListener::from).map_err(failed)
+}
+
+/// A socket that is never open to others: its name appears with the mode that the socket has by then, and the umask of
+/// the process, which all threads share, stays as it is.
+fn make(path: &Path) -> io::Result<std::os::unix::net::UnixListener> {
+    let (flags, address) = (SocketFlags::CLOEXEC, SocketAddrUnix::new(path)?);
+    let socket = net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
+    rustix::fs::fchmod(&socket, Mode::from_raw_mode(SOCKET_MODE))?;
+    net::bind(&socket, &address)?;
+    // The umask may have taken rights away.
+    std::fs::set_permissions(path, Permissions::from_mode(SOCKET_MODE))?;
+    file_permissions::give_name(path);
+    net::listen(&socket, BACKLOG)?;
+    Ok(socket.into())
+}
+
+impl fmt::Display for SocketError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            SocketError::TooLong { path } => write!(
+                f,
+                "the path of the API's socket is longer than {SOCKET_PATH_MAX} bytes: {}",
+                path.display()
+            ),
+            SocketError::NoSocket { path } => {
+                write!(f, "{} is there and is no socket", path.display())
+            }
+            SocketError::InUse { path } => {
+                write!(f, "another node answers on {}", path.display())
+            }
+            SocketError::Io { path, error } => {
+                write!(f, "cannot make the API's socket {}: {error}", path.display())
+            }
+        }
+    }
+}
+
+impl std::error::Error for SocketError {}

@@ -1,0 +1,187 @@
+//! Sealed records as server-sent events.
+//!
+//! A stream holds no records, only its place in the chain, and reads on when its client has taken what it got. The id of an event is
+//! that place, and is the same at every node.
+
+use std::fmt;
+use std::rc::Rc;
+use std::time::Duration;
+
+use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::node::Node;
+use hypernode_core::records::filter::Filter;
+use hypernode_core::types::clock::Height;
+use hypernode_core::types::point::Point;
+use smol::Timer;
+use smol::future::FutureExt;
+
+use super::access::{self, Access, Client};
+use super::answer::failed;
+use super::error::ApiError;
+use super::service::block_cache::{self, RecordEvent};
+use super::service::{LONG_MAX, Service};
+use super::{query, records};
+use crate::shell::http::document::{Document, RecordDocument, RecordSearch};
+
+/// Its media type.
+pub const TYPE: &str = "text/event-stream";
+/// A client that takes nothing for so long is cut off. It loses nothing: it can go on from its last id.
+pub const STALL_MS: u64 = 60_000;
+/// The memory of all streams: for each what hyper reads and queues, and the cache with a block of 4 MiB.
+pub const MEMORY_BYTES: usize = LONG_MAX * 40 * 1024 + block_cache::BYTES_MAX + (4 << 20);
+/// A piece ends after the event that makes it so long, or after so many blocks.
+const PIECE_BYTES: usize = 4 * 1024;
+const PIECE_BLOCKS: usize = 16;
+/// After so much silence a comment is sent, so that proxies keep the connection.
+const QUIET: Duration = Duration::from_secs(15);
+
+/// The records for one client.
+pub struct RecordStream {
+    client: Client,
+    filter: Filter,
+    at: Position,
+    has_begun: bool,
+}
+
+/// A place in the chain: so many records of this block, of whatever topic, are behind it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct Position {
+    height: Height,
+    passed: usize,
+}
+
+impl RecordStream {
+    /// Begins after the event `last_id`, or where the query says, or with the next seal.
+    pub fn open(
+        service: &Service,
+        client: Client,
+        query: &str,
+        last_id: Option<&[u8]>,
+    ) -> Result<RecordStream, ApiError> {
+        let numbers =
+            query::numbers_beside(query, &["from"], &["topic", "prefix", "sender", "after"])?;
+        let engine = service.context.engine.borrow();
+        let node = engine.node().map_err(failed)?;
+        let filter = records::filter(node, engine.network(), query)?;
+        let last_id =
+            last_id.filter(|id| !id.is_empty()).map(|id| String::from_utf8_lossy(id).into_owned());
+        let at = match last_id.or(query::text(query, "after")?) {
+            Some(id) => Position::parse(&id).ok_or_else(|| {
+                ApiError::bad("bad_event_id", "the id of an event is two numbers, such as 4711-2")
+            })?,
+            None => {
+                let from = numbers.get("from").map(|from| Height(*from));
+                Position { height: from.unwrap_or(node.sealed_height().next()), passed: 0 }
+            }
+        };
+        Ok(RecordStream { client, filter, at, has_begun: false })
+    }
+
+    /// The next bytes to send. Nothing when the token is revoked or the storage fails.
+    pub async fn next(&mut self, service: &Service) -> Option<Vec<u8>> {
+        if !std::mem::replace(&mut self.has_begun, true) {
+            // So that a client that loses the connection before its first record knows where to go on.
+            return Some(format!("retry: 2000\nid: {}\n\n", self.at).into_bytes());
+        }
+        let mut quiet = Timer::after(QUIET);
+        loop {
+            let seal = service.next_seal();
+            let (piece, is_at_end) = service.in_turn(|| self.read(service)).await?;
+            if !piece.is_empty() {
+                return Some(piece);
+            }
+            let silence = async {
+                (&mut quiet).await;
+                true
+            };
+            let news = async {
+                if is_at_end {
+                    seal.await
+                } else {
+                    smol::future::yield_now().await
+                }
+                false
+            };
+            if silence.or(news).await {
+                return Some(b":\n\n".to_vec());
+            }
+        }
+    }
+
+    /// Some events, and whether they are all that is sealed.
+    fn read(&mut self, service: &Service) -> Option<(Vec<u8>, bool)> {
+        let may_read = |token| access::access_of(service, token).is_ok_and(|it| it >= Access::Read);
+        if !self.client.token.is_none_or(may_read) {
+            return None;
+        }
+        let engine = service.context.engine.borrow();
+        let node = engine.node().ok()?;
+        let read = engine.read(|db| self.read_blocks(service, db, node));
+        if read.is_err() {
+            // A read that failed looks like a block without records.
+            service.blocks.take();
+        }
+        Some((read.ok()??, self.at.height > node.sealed_height()))
+    }
+
+    fn read_blocks(&mut self, service: &Service, db: &dyn Reader, node: &Node) -> Option<Vec<u8>> {
+        let (search, end) =
+            (RecordSearch::new(db, node, &self.filter), node.sealed_height().next());
+        let mut piece = Vec::new();
+        for _ in 0..PIECE_BLOCKS {
+            let height = search.next_block(self.at.height.max(Height(1))).min(end);
+            if height > self.at.height {
+                self.at = Position { height, passed: 0 };
+            }
+            if self.at.height >= end {
+                break;
+            }
+            let point = Point { height, hash: tables::main_hash(db, height)? };
+            let events = service.blocks.borrow_mut().get(point, || events_of(db, node, height));
+            for event in events.iter().skip(self.at.passed) {
+                self.at.passed += 1;
+                if self.filter.matches(&event.sender, &event.topic) {
+                    piece.extend_from_slice(&event.text);
+                }
+                if piece.len() >= PIECE_BYTES {
+                    piece.shrink_to_fit();
+                    return Some(piece);
+                }
+            }
+            self.at = Position { height: height.next(), passed: 0 };
+        }
+        Some(piece)
+    }
+}
+
+fn events_of(db: &dyn Reader, node: &Node, height: Height) -> Rc<[RecordEvent]> {
+    let event = |(record, passed): (RecordDocument, usize)| {
+        // JSON escapes line ends, so it is one line.
+        let json = Document::new("hypernode.record/1", &record).to_json();
+        let head = format!("id: {}\ndata: ", Position { height, passed });
+        let text = [head.as_bytes(), json.trim_ascii_end(), b"\n\n"].concat().into();
+        RecordEvent { sender: record.sender, topic: record.topic, text }
+    };
+    RecordSearch::new(db, node, &Filter::default())
+        .all_of(height)
+        .into_iter()
+        .zip(1..)
+        .map(event)
+        .collect()
+}
+
+impl Position {
+    fn parse(text: &str) -> Option<Position> {
+        let (height, passed) = text.trim().split_once('-')?;
+        Some(Position {
+            height: Height(query::number(height)?),
+            passed: query::number(passed)?.try_into().ok()?,
+        })
+    }
+}
+
+impl fmt::Display for Position {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}-{}", self.height, self.passed)
+    }
+}

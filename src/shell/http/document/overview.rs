@@ -1,0 +1,227 @@
+//! What the page shows to everybody: health, names and rounds. It has no record, address or contact.
+
+use hypernode_core::contract::status::PeerStatus;
+use hypernode_core::contract::tables::Reader;
+use hypernode_core::monitor::health::Verdict;
+use hypernode_core::node::Node;
+use hypernode_core::types::clock::{Height, Now, Round, Slot, Timestamp};
+use hypernode_core::types::name::Name;
+use hypernode_core::types::network::Network;
+use serde::Serialize;
+
+use super::members::{MemberState, MembersDocument};
+use super::round::{RoundDocument, SlotState};
+use super::seal::SealDocument;
+
+/// The most members that are shown.
+pub(super) const MEMBERS_MAX: usize = 64;
+/// Characters of an address that stand for a member without a name.
+const LABEL_LENGTH: usize = 8;
+/// No word is as long as this, and every address and key is.
+const WORD_MAX: usize = 24;
+
+/// `hypernode.overview/1`.
+#[derive(Debug, Default, Serialize)]
+pub(crate) struct OverviewDocument {
+    network: String,
+    name: String,
+    time: Timestamp,
+    slot_ms: u64,
+    round_ms: u64,
+    height: Height,
+    seal: Option<SealView>,
+    member_count: usize,
+    members: Vec<MemberView>,
+    round: Option<RoundView>,
+    /// Who has signed the newest seal.
+    signers: Vec<String>,
+    traffic: Vec<TrafficView>,
+}
+
+/// A block or a vote that this node has sent or received.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Sighting {
+    pub id: u64,
+    pub at: Timestamp,
+    pub kind: TrafficKind,
+    pub peer: u64,
+    pub is_sent: bool,
+}
+
+/// What travels.
+#[derive(Debug, Clone, Copy, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum TrafficKind {
+    Block,
+    Vote,
+    Seal,
+}
+
+#[derive(Debug, Serialize)]
+struct SealView {
+    index: u64,
+    round: Round,
+    height: Height,
+    delay_ms: Option<u64>,
+}
+
+#[derive(Debug, Serialize)]
+struct MemberView {
+    name: String,
+    state: MemberState,
+    since: Option<u64>,
+    votes: bool,
+    own: bool,
+    connected: bool,
+    round_trip_ms: Option<u64>,
+}
+
+#[derive(Debug, Serialize)]
+struct RoundView {
+    round: Round,
+    starts_at: Timestamp,
+    forged_until: Timestamp,
+    ends_at: Timestamp,
+    sealed: bool,
+    slots: Vec<SlotView>,
+}
+
+#[derive(Debug, Serialize)]
+struct SlotView {
+    slot: Slot,
+    starts_at: Timestamp,
+    state: SlotState,
+    juror: Option<String>,
+    own: bool,
+    height: Option<Height>,
+    messages: Option<u32>,
+}
+
+#[derive(Debug, Serialize)]
+struct TrafficView {
+    id: u64,
+    at: Timestamp,
+    kind: TrafficKind,
+    from: String,
+    to: String,
+}
+
+impl OverviewDocument {
+    /// What is known without the database.
+    pub(crate) fn bare(network: &Network, now: Now) -> OverviewDocument {
+        let (slot_ms, round_ms) = (network.clock.slot_ms, network.clock.round_ms());
+        let network = network.name.clone();
+        OverviewDocument { network, time: now.wall, slot_ms, round_ms, ..Default::default() }
+    }
+
+    /// What a node knows, with this traffic.
+    pub(crate) fn new(
+        db: &dyn Reader,
+        (node, network): (&Node, &Network),
+        now: Now,
+        traffic: &[Sighting],
+    ) -> OverviewDocument {
+        let (status, peers) = (node.status(now), node.peers(now));
+        let name = label(status.name, &status.address);
+        let mut members = MembersDocument::new(node, network, now).members;
+        let member_count = members.len();
+        let peer_of =
+            |address: &str| peers.iter().find(|it| it.address.as_deref() == Some(address));
+        // Of a large network: this node and its peers first.
+        members.sort_by_key(|it| (it.address != status.address, peer_of(&it.address).is_none()));
+        members.truncate(MEMBERS_MAX);
+        members.sort_by_key(|it| label(it.name, &it.address));
+        let members = members.into_iter().map(|member| MemberView {
+            name: label(member.name, &member.address),
+            state: member.state,
+            since: member.since,
+            votes: member.votes,
+            own: member.address == status.address,
+            connected: peer_of(&member.address).is_some(),
+            round_trip_ms: peer_of(&member.address).and_then(|peer| peer.round_trip_ms),
+        });
+        let voters = SealDocument::at(db, node.names(), status.seal.index).map(|seal| seal.voters);
+        let signers = voters.iter().flatten().filter(|voter| voter.signed == Some(true));
+        let round =
+            status.round.map(|round| RoundDocument::at(db, (node, network), now.wall, round));
+        let seal = &status.seal;
+        OverviewDocument {
+            height: status.tip.point.height,
+            seal: (seal.index > 0).then_some(SealView {
+                index: seal.index,
+                round: seal.round,
+                height: seal.height,
+                delay_ms: seal.delay_ms,
+            }),
+            member_count,
+            members: members.collect(),
+            round: round.map(RoundView::from),
+            signers: signers.take(MEMBERS_MAX).map(|it| label(it.name, &it.address)).collect(),
+            traffic: traffic.iter().filter_map(|it| TrafficView::new(it, &name, &peers)).collect(),
+            name,
+            ..OverviewDocument::bare(network, now)
+        }
+    }
+}
+
+impl From<RoundDocument> for RoundView {
+    fn from(round: RoundDocument) -> RoundView {
+        let RoundDocument { round, starts_at, forged_until, ends_at, sealed, slots, .. } = round;
+        let slots = slots.into_iter().map(|slot| SlotView {
+            slot: slot.slot,
+            starts_at: slot.starts_at,
+            state: slot.state,
+            juror: slot.juror.map(|address| label(slot.juror_name, &address)),
+            own: slot.own,
+            height: slot.height,
+            messages: slot.messages,
+        });
+        RoundView { round, starts_at, forged_until, ends_at, sealed, slots: slots.collect() }
+    }
+}
+
+impl TrafficView {
+    /// Nothing unless the peer is a member that is still connected.
+    fn new(seen: &Sighting, own: &str, peers: &[PeerStatus]) -> Option<TrafficView> {
+        let peer = peers.iter().find(|it| it.peer == seen.peer && it.masternode)?;
+        let (own, other) = (own.to_owned(), label(peer.name, peer.address.as_ref()?));
+        let (from, to) = if seen.is_sent { (own, other) } else { (other, own) };
+        Some(TrafficView { id: seen.id, at: seen.at, kind: seen.kind, from, to })
+    }
+}
+
+/// What a member is called in public.
+pub(super) fn label(name: Option<Name>, address: &str) -> String {
+    name.map_or_else(|| address.chars().take(LABEL_LENGTH).collect(), |name| name.to_string())
+}
+
+/// A verdict for strangers. Its texts keep their advice, and lose every word that may be a host, an address, a contact or a path.
+pub(crate) fn without_places(mut verdict: Verdict) -> Verdict {
+    let is_place = |word: &str| {
+        let inner = word.trim_end_matches(['.', ',', ':', ';', ')', '`']);
+        let is_page = inner.ends_with(".md") && inner.starts_with("docs/");
+        !is_page && (inner.len() > WORD_MAX || inner.contains(['.', ':', '@', '/']))
+    };
+    // Who asks to join is no member, and has not agreed to be shown.
+    verdict.reasons.retain(|reason| reason.code != "applicants");
+    for reason in &mut verdict.reasons {
+        let words = reason.text.split(' ').map(|word| if is_place(word) { "…" } else { word });
+        reason.text = words.collect::<Vec<_>>().join(" ");
+    }
+    verdict
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn strangers_get_the_advice_without_the_places() {
+        let text = "anna at [2001:db8::1]:6969, 203.0.113.1, home.example.org: and t8vB5h6Cf3oZPxt8vB5h6Cf3oZPxt8vB5h; \
+                    tell a@b, see /var/lib, and run `hypernode check`.";
+        let mut verdict = Verdict::storage_failed("", "");
+        verdict.reasons[0].text = text.to_owned();
+        let shown = without_places(verdict).reasons.remove(0).text;
+        assert_eq!(shown, "anna at … … … and … tell … see … and run `hypernode check`.");
+    }
+}
