@@ -1,0 +1,75 @@
+# Alerts for the nodes of one network, scraped as the job "hypernode". See docs/operate/monitoring.md.
+groups:
+  - name: hypernode
+    rules:
+      - alert: HypernodeDown
+        expr: up{job="hypernode"} == 0
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} does not answer"
+          description: >-
+            Check the machine's power and network, then run `systemctl status hypernode` on it.
+            If the node runs, check `http` in its configuration.
+
+      - alert: HypernodeNotHealthy
+        # A node that starts or catches up is not healthy either, and needs some minutes.
+        expr: hypernode_healthy == 0
+        for: 10m
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} has not been healthy for 10 minutes"
+          description: Run `hypernode status` on it, which says what happened and what to do.
+
+      - alert: HypernodeMemberAway
+        # Nodes wait before they call a member away, so the rule need not. New and voided members are not up either,
+        # which is why somebody must be away. One alert for each member, however many nodes miss it.
+        expr: count by (member) (hypernode_member_up == 0 and on (instance) hypernode_members{state="away"} > 0)
+        labels: {severity: warning}
+        annotations:
+          summary: "The member {{ $labels.member }} is away"
+          description: >-
+            Tell its owner. `hypernode members` shows since when.
+            Seals stop when more than a third of the voters' weight is away.
+
+      - alert: HypernodeSealsLate
+        expr: hypernode_seal_age_rounds >= 2 and hypernode_sync_behind == 0
+        for: 5m
+        labels: {severity: critical}
+        annotations:
+          summary: "The newest seal at {{ $labels.instance }} is {{ $value }} rounds old"
+          description: No new record becomes final. Run `hypernode status` to see which voters are missing, and tell their owners.
+
+      - alert: HypernodeSlotsMissed
+        # A restart can cost a slot or two, which does no harm.
+        expr: round(increase(hypernode_slots_missed_total[1h])) >= 3
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has missed {{ $value }} slots in the last hour"
+          description: Run `hypernode duties` on it for the reason, and look that up in docs/operate/status.md.
+
+      - alert: HypernodeDiskNearlyFull
+        # 1 GiB, below which `hypernode check` warns too.
+        expr: hypernode_disk_free_bytes < 2 ^ 30
+        for: 10m
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left"
+          description: The node stops working on a full disk. Free some space, or move the database as in docs/operate/storage.md.
+
+      - alert: HypernodeClockWrong
+        expr: hypernode_clock_trusted == 0 or abs(hypernode_clock_offset_seconds) > 2
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "The clock of {{ $labels.instance }} is not trusted, or more than 2 seconds from those of its peers"
+          description: With a wrong clock a node signs late or not at all. Run `sudo timedatectl set-ntp true` on it, then `hypernode check`.
+
+      - alert: HypernodeUpdateNeeded
+        expr: hypernode_update_needed == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "{{ $labels.instance }} needs a newer version"
+          description: >-
+            The members are deciding, or have decided, on a parameter that this version does not know.
+            Once it applies, the node signs nothing. Update it as in docs/operate/updates.md.
