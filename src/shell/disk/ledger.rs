@@ -8,7 +8,7 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use rusqlite::{Connection, ErrorCode, Statement, params, params_from_iter};
+use rusqlite::{Connection, ErrorCode, Rows, Statement, params, params_from_iter};
 
 use access::Access;
 use gather::{BLOCK_ROWS_MAX, Gather, Raw, SUM_SENDERS};
@@ -354,31 +354,52 @@ fn of_heights(
     to: u64,
     last_row: i64,
 ) -> Result<Vec<PowBlock>, LedgerFault> {
-    let rest = "WHERE (block_height BETWEEN ?1 AND ?2 OR block_height BETWEEN -?2 AND -?1) \
-                AND rowid <= ?3 ORDER BY abs(block_height), rowid";
-    let mut statement = prepare(connection, rest)?;
+    // Two questions that the index answers in order. One for both signs would have SQLite sort all rows.
+    let mut own = prepare(
+        connection,
+        "WHERE block_height BETWEEN ?1 AND ?2 AND +rowid <= ?3 ORDER BY block_height",
+    )?;
+    let mut mirrors = prepare(
+        connection,
+        "WHERE block_height BETWEEN -?2 AND -max(?1, 1) AND +rowid <= ?3 ORDER BY block_height DESC",
+    )?;
     let bounds = params![bound(from), bound(to), last_row];
-    let mut rows = statement.query(bounds).map_err(|error| fault(&error))?;
-    let mut gather = Gather::default();
-    let (mut blocks, mut count) = (Vec::new(), 0);
-    while let Some(row) = rows.next().map_err(|error| fault(&error))? {
-        let Some(raw) = Raw::read(row).map_err(|error| fault(&error))? else { continue };
-        if gather.height() != Some(raw.height.unsigned_abs()) {
-            blocks.extend(gather.finish());
-            if count >= SLICE_ROWS {
-                break;
+    let [own, mirrors] = [&mut own, &mut mirrors]
+        .map(|statement| statement.query(bounds).map_err(|error| fault(&error)));
+    let mut sides = [own?, mirrors?];
+    let mut heads = [next_raw(&mut sides[0])?, next_raw(&mut sides[1])?];
+    let (mut gather, mut blocks, mut count) = (Gather::default(), Vec::new(), 0);
+    while let Some(height) = heads
+        .iter()
+        .flatten()
+        .map(|raw| raw.height.unsigned_abs())
+        .min()
+        .filter(|_| count < SLICE_ROWS)
+    {
+        for (head, side) in heads.iter_mut().zip(&mut sides) {
+            while let Some(raw) = head.take_if(|raw| raw.height.unsigned_abs() == height) {
+                gather.push(raw)?;
+                (*head, count) = (next_raw(side)?, count + 1);
             }
         }
-        gather.push(raw)?;
-        count += 1;
+        blocks.extend(gather.finish());
     }
-    blocks.extend(gather.finish());
     for block in &mut blocks {
         block.last_row = last_row;
         // Rows before that one may be of later blocks: a start must not go on from it in the order of the file.
         block.id = hash("ledger-block-by-height", &[&block.id.0]);
     }
     Ok(blocks)
+}
+
+/// The next row that belongs to a block.
+fn next_raw(rows: &mut Rows<'_>) -> Result<Option<Raw>, LedgerFault> {
+    while let Some(row) = rows.next().map_err(|error| fault(&error))? {
+        if let Some(raw) = Raw::read(row).map_err(|error| fault(&error))? {
+            return Ok(Some(raw));
+        }
+    }
+    Ok(None)
 }
 
 /// Whether an index begins with the height.

@@ -135,6 +135,7 @@ impl Gather {
         let height = self.height()?;
         let next = Vec::with_capacity(self.rows.len());
         let mut rows = std::mem::replace(&mut self.rows, next);
+        rows.sort_unstable_by_key(|raw| raw.row);
         let last_row = rows.last().map_or(0, |raw| raw.row);
         let mut bytes = Vec::with_capacity(rows.len() * ROW_ID_BYTES);
         bytes.extend(height.to_be_bytes());
