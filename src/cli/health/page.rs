@@ -36,7 +36,7 @@ pub struct Page {
     #[argh(switch)]
     pub read_only: bool,
 
-    /// where the browser finds the page, such as https://node.example.org behind a proxy
+    /// where the browser finds the page, such as https://node.example.org behind a proxy; that name must be in http_names
     #[argh(option)]
     pub url: Option<String>,
 
@@ -57,6 +57,11 @@ impl Page {
     /// Makes a token, and prints the link with it.
     pub fn run(self, out: &mut Output) -> Outcome {
         let keeper = Keeper::choose(self.api.as_deref(), self.config.as_deref())?;
+        let is_url =
+            |url: &str| ["http://", "https://"].iter().any(|it| url.trim().starts_with(it));
+        if !self.url.as_deref().is_none_or(is_url) {
+            return Err(Failure::usage("--url begins with https:// or http://"));
+        }
         let known = keeper.list()?;
         let at = known.http.ok_or_else(|| {
             Failure::new(
@@ -86,6 +91,9 @@ impl Page {
         if at.ip.is_loopback() && self.url.is_none() {
             note("the link works on this machine only; for a phone, set http = \"home:8080\"");
         }
+        if at.ip.is_unspecified() && report.link.starts_with("http://127.") {
+            note("this machine has no route: for a phone, give its address with --url");
+        }
         note(format_args!("keep it secret; `hypernode token revoke {}` ends it", report.name));
         let code = QrCode::encode_text(&report.link, QrCodeEcc::Low).ok();
         code.iter().flat_map(rows).try_for_each(|row| out.line(row))?;
@@ -94,8 +102,7 @@ impl Page {
 
     fn site(&self, at: Endpoint) -> String {
         match self.url.as_deref().map(|url| url.trim().trim_end_matches('/')) {
-            Some(url) if url.contains("://") => url.to_owned(),
-            Some(host) => format!("http://{host}"),
+            Some(url) => url.to_owned(),
             None => {
                 // Not all phones find NAME.local, and all find an address.
                 let own = || {

@@ -1,5 +1,6 @@
 //! Asking a running node, over its Unix socket or its HTTP port: which one, and what its answers mean for a command.
 
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 
 use hypernode_core::contract::status::Status;
@@ -124,7 +125,7 @@ impl Api {
     /// Refuses a node on another machine, for a command that changes the node's files.
     pub(crate) fn require_local(&self) -> Result<(), Failure> {
         self.remote.as_ref().map_or(Ok(()), |_| {
-            Err(Failure::usage("this command changes files of the node")
+            Err(Failure::usage("this command works on the files of the node")
                 .action("give it on the node's machine, without --api http://…"))
         })
     }
@@ -170,6 +171,17 @@ impl Api {
                 let message = format!("{} is no socket", self.socket.display());
                 Failure::new(Exit::Usage, "no_socket", message).action(
                     "--api takes the socket of a node, api.sock; its configuration goes to --config",
+                )
+            }
+            ClientError::NotRunning
+                if self.socket.to_str().is_some_and(|it| it.parse::<SocketAddr>().is_ok()) =>
+            {
+                Failure::new(Exit::Unreachable, "not_running", message)
+                    .action("for a TCP port, write --api http://HOST:PORT")
+            }
+            ClientError::Malformed if self.remote.is_some() => {
+                Failure::new(Exit::Unreachable, "unreachable", message).action(
+                    "name the port that `http` has in its configuration, not that of `listen`",
                 )
             }
             ClientError::NotRunning if self.remote.is_some() => {

@@ -102,7 +102,7 @@ impl RunError {
                 file_permissions::action(error, "check that its directory is there")
             }
             RunError::Listen { .. } => {
-                "check the address and port in the configuration, and what else uses them"
+                "check the address and port of listen and of http in the configuration, and what else uses them"
             }
             RunError::Tie(_) => "start the node by itself",
             RunError::Stopped(StopReason::KeyElsewhere) => {

@@ -240,8 +240,8 @@ pub async fn serve<S>(stream: S, context: &ApiContext, may_send: impl Fn(usize) 
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
-    let service = Rc::new(Service::new(context.clone(), None));
-    exchange::run(stream, &service, (&Door::Socket, &Rc::new(Place::default())), may_send).await;
+    let service = Service::new(context.clone(), None);
+    exchange::run(stream, &service, (&Door::Socket, &Place::default()), may_send).await;
 }
 
 #[cfg(test)]

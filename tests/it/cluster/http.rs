@@ -246,7 +246,11 @@ fn records_are_found_in_parts_without_a_gap_or_a_repeat() {
     assert_eq!(read.output().unwrap().status.code(), Some(77));
     assert!(text(&read.env("HYPERNODE_TOKEN", token).output().unwrap()).ends_with("a/y  10\n"));
 
-    // A client that loses its stream after each event.
+    stream_goes_on_after_each_event(&port);
+    follower_is_not_sent_beyond_an_unsealed_block(&port);
+}
+
+fn stream_goes_on_after_each_event(port: &Port) {
     let (mut last_id, mut got) = (String::new(), Vec::new());
     for _ in 0..8 {
         let mut stream = port
@@ -264,6 +268,22 @@ fn records_are_found_in_parts_without_a_gap_or_a_repeat() {
     text(&port.net.on("anna", &["token", "revoke", "reader"]));
     port.write("b", 13, "");
     assert_eq!(event(&mut stream), None, "the stream ends with its token");
+}
+
+fn follower_is_not_sent_beyond_an_unsealed_block(port: &Port) {
+    let found = |query: &str| port.ask(&format!("GET /v1/records?{query}"), "").1;
+    wait_for("two unsealed records in one block", || {
+        let number = [14, 15].map(|content| port.write("c", content, ""))[1]["number"].clone();
+        let newest = wait_for("their block", || {
+            Some(found("last=1")).filter(|it| it["records"][0]["number"] == number)
+        });
+        let record = &newest["records"][0];
+        assert!(
+            record["sealed"] == true || newest["follow_from"].as_u64() <= record["height"].as_u64(),
+            "{newest}"
+        );
+        (record["sealed"] == false && newest["skip"] == 1).then_some(())
+    });
 }
 
 #[test]

@@ -56,7 +56,7 @@ impl Door {
             return Err(forbidden(
                 "foreign_client",
                 "this node answers its home network only",
-                "ask from there",
+                "connect to the same wifi or router as the node",
             ));
         }
         // Browsers always send `Host`; the health checks of some proxies do not.

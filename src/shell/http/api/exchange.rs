@@ -5,8 +5,8 @@ use std::convert::Infallible;
 use std::rc::Rc;
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Either, Full, LengthLimitError, Limited, StreamBody};
-use hyper::body::{Body, Bytes, Frame, Incoming};
+use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
+use hyper::body::{Body, Bytes, Incoming};
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
@@ -14,8 +14,7 @@ use hyper::{Method, Request, Response, StatusCode};
 use hypernode_core::types::clock::Monotonic;
 use smol::Timer;
 use smol::future::FutureExt;
-use smol::io::{AsyncRead, AsyncWrite};
-use smol::stream::{BoxedLocal, StreamExt};
+use smol::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use smol_hyper::rt::{FuturesIo, SmolTimer};
 
 use super::access::{Access, Client, Door};
@@ -44,8 +43,6 @@ const HEADERS: [(&str, &str); 5] = [
     ("cross-origin-resource-policy", "same-origin"),
     ("referrer-policy", "same-origin"),
 ];
-
-type ReplyBody = Either<Full<Bytes>, StreamBody<BoxedLocal<Result<Frame<Bytes>, Infallible>>>>;
 
 /// What a connection holds.
 #[derive(Default)]
@@ -84,42 +81,65 @@ impl Place {
 
 /// Answers the one request of a client, and ends its stream. `may_send` is asked whether there is room for an answer of so many bytes.
 pub async fn run<S>(
-    stream: S,
-    service: &Rc<Service>,
-    (door, place): (&Door, &Rc<Place>),
+    mut stream: S,
+    service: &Service,
+    (door, place): (&Door, &Place),
     may_send: impl Fn(usize) -> bool,
 ) where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     place.keep_for(service, CONNECTION_MS);
+    let serving = async {
+        // In a box, so that its memory is free while a stream runs.
+        if let Some(records) =
+            Box::pin(converse(&mut stream, service, (door, place), may_send)).await
+        {
+            send_events(stream, service, place, records).await;
+        }
+    };
+    let late = async {
+        while let left @ 1.. = place.deadline.get().since(service.context.clock.now().mono) {
+            Timer::after(Duration::from_millis(left.min(CONNECTION_MS))).await;
+        }
+    };
+    serving.or(late).await;
+}
+
+/// Lets hyper read the request and answer it. If it is for a stream of records, nothing is answered yet.
+async fn converse<S>(
+    stream: S,
+    service: &Service,
+    client: (&Door, &Place),
+    may_send: impl Fn(usize) -> bool,
+) -> Option<RecordStream>
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    let (hand_over, handed) = smol::channel::bounded(1);
     let answering = service_fn(|request| async {
-        let response = match answer(service, (door, place), request).await {
+        Ok::<_, Infallible>(match answer(service, client, request).await {
             Ok(Reply::Whole(_, _, bytes)) if !may_send(bytes.len()) => refusal(&busy()),
-            Ok(Reply::Whole(status, kind, bytes)) => {
-                response(status, kind, Either::Left(Full::new(bytes)))
+            Ok(Reply::Whole(status, kind, bytes)) => response(status, kind, bytes),
+            Ok(Reply::Stream(records)) => {
+                hand_over.try_send(records).unwrap_or_default();
+                smol::future::pending().await
             }
-            Ok(Reply::Stream(records)) => events(records, Rc::clone(service), Rc::clone(place)),
             Err(error) => refusal(&error),
-        };
-        Ok::<_, Infallible>(response)
+        })
     });
     let connection = http1::Builder::new()
         .timer(SmolTimer::new())
         .header_read_timeout(Duration::from_millis(CONNECTION_MS))
         .max_buf_size(HEAD_BYTES_MAX)
-        // Pieces of an answer are queued as they are, and not copied into a buffer that grows.
-        .writev(true)
         .keep_alive(false)
         .serve_connection(FuturesIo::new(stream), answering);
-    let late = async {
-        while let left @ 1.. = place.deadline.get().since(service.context.clock.now().mono) {
-            Timer::after(Duration::from_millis(left.min(CONNECTION_MS))).await;
+    let answered = async {
+        if let Err(error) = connection.await {
+            log::debug!("the API lost a connection: {error}");
         }
-        Ok(())
+        None
     };
-    if let Err(error) = connection.or(late).await {
-        log::debug!("the API lost a connection: {error}");
-    }
+    answered.or(async { handed.recv().await.ok() }).await
 }
 
 async fn answer(
@@ -162,8 +182,14 @@ fn get(service: &Service, client: Client, path: &str, query: &str) -> Result<Rep
         return whole(kind, Bytes::from_static(text.as_bytes()));
     }
     match path {
-        "/metrics" => return whole(metrics::TYPE, metrics::text(service).into()),
-        "/v1/stream" => return whole(stream::TYPE, Bytes::new()),
+        "/metrics" => {
+            return query::no_query(query)
+                .and_then(|()| whole(metrics::TYPE, metrics::text(service).into()));
+        }
+        "/v1/stream" => {
+            return RecordStream::open(service, client, query, None)
+                .and_then(|_| whole(stream::TYPE, Bytes::new()));
+        }
         "/health" if client.access == Access::None => overview::health(service, query),
         "/overview" => overview::read(service, client.access, query),
         "/overview/days" => overview::days(service, query),
@@ -198,22 +224,30 @@ fn json((status, bytes): (StatusCode, Vec<u8>)) -> Reply {
     Reply::Whole(status, JSON, bytes.into())
 }
 
-/// hyper asks for the next piece only when the client has taken the ones before. So a slow reader costs nothing but its place.
-fn events(records: RecordStream, service: Rc<Service>, place: Rc<Place>) -> Response<ReplyBody> {
-    let pieces =
-        smol::stream::unfold((records, service, place), async |(mut records, service, place)| {
-            place.keep_for(&service, stream::STALL_MS);
-            let piece = records.next(&service).await?;
-            Some((Ok(Frame::data(piece.into())), (records, service, place)))
-        });
-    let mut response = response(
-        StatusCode::OK,
-        stream::TYPE,
-        Either::Right(StreamBody::new(pieces.boxed_local())),
-    );
-    // nginx would hold the events back otherwise.
-    response.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
-    response
+/// Writes a stream, whose body ends with the connection. hyper would hold 40 KiB for each. Here the next piece is made when the
+/// kernel has taken the one before, so a slow reader costs one piece, and no work.
+async fn send_events<S>(stream: S, service: &Service, place: &Place, mut records: RecordStream)
+where
+    S: AsyncRead + AsyncWrite + Unpin,
+{
+    let (mut reader, mut writer) = smol::io::split(stream);
+    // Without the last one, nginx would hold the events back.
+    let own =
+        [("content-type", stream::TYPE), ("connection", "close"), ("x-accel-buffering", "no")];
+    let fields: Vec<String> =
+        HEADERS.iter().chain(&own).map(|(name, value)| format!("{name}: {value}\r\n")).collect();
+    let mut piece = format!("HTTP/1.1 200 OK\r\n{}\r\n", fields.concat()).into_bytes();
+    drop(fields);
+    let writing = async {
+        loop {
+            place.keep_for(service, stream::STALL_MS);
+            writer.write_all(&std::mem::take(&mut piece)).await.ok()?;
+            place.keep_for(service, stream::STALL_MS);
+            piece = records.next(service).await?;
+        }
+    };
+    // A client has nothing more to say, so whatever comes is its end.
+    writing.or(async { reader.read(&mut [0]).await.ok() }).await;
 }
 
 fn busy() -> ApiError {
@@ -225,9 +259,8 @@ fn busy() -> ApiError {
 }
 
 /// The answer that tells of an error.
-pub fn refusal(error: &ApiError) -> Response<ReplyBody> {
-    let mut response =
-        response(error.status, JSON, Either::Left(Full::new(error.to_json().into())));
+pub fn refusal(error: &ApiError) -> Response<Full<Bytes>> {
+    let mut response = response(error.status, JSON, error.to_json().into());
     let headers = response.headers_mut();
     if let Some(seconds) = error.retry_after {
         headers.insert(RETRY_AFTER, seconds.into());
@@ -242,8 +275,8 @@ pub fn refusal(error: &ApiError) -> Response<ReplyBody> {
     response
 }
 
-fn response(status: StatusCode, kind: &'static str, body: ReplyBody) -> Response<ReplyBody> {
-    let mut response = Response::new(body);
+fn response(status: StatusCode, kind: &'static str, body: Bytes) -> Response<Full<Bytes>> {
+    let mut response = Response::new(Full::new(body));
     *response.status_mut() = status;
     let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));

@@ -18,6 +18,14 @@ pub fn read(context: &ApiContext, query: &str) -> Answered {
     let node = engine.node().map_err(failed)?;
     let (network, state) = (engine.network(), node.sealed_state());
     let round = |name: &str| query.get(name).copied().map(Round);
+    for (round, time) in [("from", "since"), ("to", "until")] {
+        if query.contains_key(round) && query.contains_key(time) {
+            return Err(ApiError::bad(
+                "bad_query",
+                format!("{round} and {time} exclude each other"),
+            ));
+        }
+    }
     let begun =
         |name: &str| query.get(name).map(|seconds| first_round_from(&network.clock, *seconds));
     let from = round("from").or(begun("since"));

@@ -145,10 +145,16 @@ impl Metrics {
             (label("state", name), members.iter().filter(|it| it.state == state).count())
         });
         self.family("members", "Members by their state.", counts);
-        let named = members.iter().filter_map(|it| {
+        let known =
+            members.iter().filter(|it| matches!(it.state, MemberState::Up | MemberState::Away));
+        let named = known.filter_map(|it| {
             Some((label("member", it.name?), u8::from(it.state == MemberState::Up)))
         });
-        self.family("member_up", "Whether a member with a name is there.", named.take(MEMBERS_MAX));
+        self.family(
+            "member_up",
+            "Whether a member with a name is there, once it was heard.",
+            named.take(MEMBERS_MAX),
+        );
         self.one("join_requests", "Who wants to become a member.", document.requests.len());
         self.one(
             "open_decisions",

@@ -120,15 +120,13 @@ fn refusal(context: &ApiContext, why: WriteRefusal) -> ApiError {
 pub fn list(context: &ApiContext, query: &str) -> Answered {
     let known = ["from", "before", "last", "limit", "skip"];
     let numbers = query::numbers_beside(query, &known, &["topic", "prefix", "sender"])?;
-    for (one, other) in [("from", "before"), ("last", "limit")] {
-        if numbers.contains_key(one) && numbers.contains_key(other) {
-            return Err(ApiError::bad(
-                "bad_query",
-                format!("{one} and {other} exclude each other"),
-            ));
-        }
+    if numbers.contains_key("last") && numbers.contains_key("limit") {
+        return Err(ApiError::bad("bad_query", "last and limit exclude each other"));
     }
     let [from, before] = ["from", "before"].map(|name| numbers.get(name).copied().map(Height));
+    if numbers.get("skip").is_some_and(|skip| *skip > 0) && from.or(before).is_none() {
+        return Err(ApiError::bad("bad_query", "skip needs from or before"));
+    }
     let size = |number: u64| usize::try_from(number).unwrap_or(usize::MAX);
     let counted = ["last", "limit"].into_iter().find(|name| numbers.contains_key(name));
     let count = counted.map(|name| query::count(&numbers, name, 1, COUNT_MAX)).transpose()?;

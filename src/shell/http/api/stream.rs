@@ -27,8 +27,8 @@ use crate::shell::http::document::{Document, RecordDocument, RecordSearch};
 pub const TYPE: &str = "text/event-stream";
 /// A client that takes nothing for so long is cut off. It loses nothing: it can go on from its last id.
 pub const STALL_MS: u64 = 60_000;
-/// The memory of all streams: for each what hyper reads and queues, and the cache with a block of 4 MiB.
-pub const MEMORY_BYTES: usize = LONG_MAX * 40 * 1024 + block_cache::BYTES_MAX + (4 << 20);
+/// The memory of all streams: for each one piece, or the request of a writer that waits; and the cache with a block of 4 MiB.
+pub const MEMORY_BYTES: usize = LONG_MAX * 32 * 1024 + block_cache::BYTES_MAX + (4 << 20);
 /// A piece ends after the event that makes it so long, or after so many blocks.
 const PIECE_BYTES: usize = 4 * 1024;
 const PIECE_BLOCKS: usize = 16;
@@ -40,7 +40,8 @@ pub struct RecordStream {
     client: Client,
     filter: Filter,
     at: Position,
-    has_begun: bool,
+    /// What is sent first.
+    opening: Option<String>,
 }
 
 /// A place in the chain: so many records of this block, of whatever topic, are behind it.
@@ -65,7 +66,8 @@ impl RecordStream {
         let filter = records::filter(node, engine.network(), query)?;
         let last_id =
             last_id.filter(|id| !id.is_empty()).map(|id| String::from_utf8_lossy(id).into_owned());
-        let at = match last_id.or(query::text(query, "after")?) {
+        let last_id = last_id.or(query::text(query, "after")?);
+        let at = match last_id {
             Some(id) => Position::parse(&id).ok_or_else(|| {
                 ApiError::bad("bad_event_id", "the id of an event is two numbers, such as 4711-2")
             })?,
@@ -74,14 +76,15 @@ impl RecordStream {
                 Position { height: from.unwrap_or(node.sealed_height().next()), passed: 0 }
             }
         };
-        Ok(RecordStream { client, filter, at, has_begun: false })
+        // So that a client that loses the connection before its first record knows where to go on. It has no data, since many clients
+        // take all data for a record.
+        Ok(RecordStream { client, filter, at, opening: Some(format!("retry: 2000\nid: {at}\n\n")) })
     }
 
     /// The next bytes to send. Nothing when the token is revoked or the storage fails.
     pub async fn next(&mut self, service: &Service) -> Option<Vec<u8>> {
-        if !std::mem::replace(&mut self.has_begun, true) {
-            // So that a client that loses the connection before its first record knows where to go on.
-            return Some(format!("retry: 2000\nid: {}\n\n", self.at).into_bytes());
+        if let Some(opening) = self.opening.take() {
+            return Some(opening.into_bytes());
         }
         let mut quiet = Timer::after(QUIET);
         loop {

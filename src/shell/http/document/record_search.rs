@@ -103,6 +103,8 @@ impl<'a> RecordSearch<'a> {
         records.reverse();
         let mut page =
             self.page(records, Searched { from, to: Height(limit.0 - 1), next: None }, skip);
+        // Unsealed records may be older than the ones that were wanted.
+        page.document.follow_from = page.document.follow_from.min(self.node.sealed_height().next());
         page.document.older = page.document.older.filter(|older| *older > lowest);
         page
     }
