@@ -37,7 +37,7 @@ fn main() -> Result<()> {
     // In memory, since each block is flushed.
     let dir = tempfile::tempdir_in("/dev/shm")?;
     let (submissions, _unread) = smol::channel::bounded(1);
-    let engine = Rc::new(RefCell::new(open(dir.path())?));
+    let engine = Rc::new(RefCell::new(open(dir.path(), 0)?));
     let context = ApiContext {
         engine,
         clock: Rc::new(SystemClock::start()),
@@ -60,6 +60,10 @@ fn main() -> Result<()> {
             long.as_secs_f64() / short.as_secs_f64()
         );
     }
+    Rc::into_inner(context.engine).ok_or("it is still in use")?.into_inner().close()?;
+    let begun = Instant::now();
+    open(dir.path(), ms)?;
+    println!("\nopening the node on {} sealed blocks: {:.1?}", SIZES[1], begun.elapsed());
     Ok(())
 }
 
@@ -67,7 +71,7 @@ fn at(ms: u64) -> Now {
     Now { wall: Timestamp::from_secs(ORIGIN).plus(ms), mono: Monotonic(ms), synchronised: true }
 }
 
-fn open(dir: &Path) -> Result<Engine> {
+fn open(dir: &Path, ms: u64) -> Result<Engine> {
     let key = SecretKey::from_seed([1; 32]);
     let network = Rc::new(Network::parse(&format!(
         "name = \"bench\"\norigin = {ORIGIN}\nslot_seconds = 1\nslots = 20\nseal_slots = 1\nsource = \"members\"\n\
@@ -87,7 +91,7 @@ fn open(dir: &Path) -> Result<Engine> {
         contact: None,
         is_metered: false,
     };
-    Ok(Engine::open(parts, at(0))?)
+    Ok(Engine::open(parts, at(ms))?)
 }
 
 /// Lets the node run until it has sealed so many blocks.
