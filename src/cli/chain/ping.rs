@@ -48,7 +48,7 @@ pub struct Ping {
     #[argh(switch)]
     pub json: bool,
 
-    /// HOST:PORT of the node; the port is 6969 by default
+    /// HOST:PORT of the node
     #[argh(positional)]
     pub node: String,
 }
@@ -92,9 +92,9 @@ impl Ping {
             (Some(network), None) => choice::load(network)?,
             (None, config) => Layers::read(config.as_deref())?.network()?,
         };
-        let host = HostPort::typed(&self.node).map_err(|error| {
+        let host = self.node.parse::<HostPort>().map_err(|error| {
             Failure::new(Exit::Usage, "endpoint", format!("{} is no HOST:PORT", self.node))
-                .action(error)
+                .action(error.to_string())
         })?;
         let ping = async |visitor: &mut Visitor<'_>| {
             let said = converse(visitor, count).await?;

@@ -244,7 +244,10 @@ fn member(
         let away = presence.away(key).map(|away| away.since);
         away.or(Some(last).filter(|_| is_silent && !is_seen))
     });
-    let is_voter = |key: PublicKey| state.voters.iter().any(|voter| voter.public_key == key);
+    // A voter that was not heard for long keeps its vote while the others could not do without it.
+    let is_it = |key: &PublicKey| {
+        heard.map_or_else(|| network.address_of(key) == hn.address, |it| it.public_key == *key)
+    };
     let address = hn.address.to_string();
     MemberDocument {
         name: hn.name,
@@ -253,10 +256,10 @@ fn member(
         public_key: heard.map(|heard| heard.public_key),
         ips: node.ips_of(hn),
         weight: hn.weight,
-        votes: heard.is_some_and(|heard| is_voter(heard.public_key)),
+        votes: state.voters.iter().any(|voter| is_it(&voter.public_key)),
         state: match heard {
             _ if state.is_void(&hn.address) => MemberState::Void,
-            // A listed checkpoint forgets when those were heard who are gone.
+            // The state forgets when those were heard who are long away, or gone by a listed checkpoint.
             None if state.figures.of(&hn.address).is_some_and(|it| it.rounds > 0) => {
                 MemberState::Away
             }
