@@ -11,12 +11,12 @@ use std::pin::Pin;
 use std::rc::Rc;
 use std::task::{Context, Poll};
 
-use hypernode::shell::http::api::{ApiContext, Submission, serve};
-use hypernode::shell::host::clock::SystemClock;
-use hypernode::shell::net::connection_limits::Refused;
-use hypernode::shell::engine::{Engine, Parts};
 use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode::shell::disk::store::Store;
+use hypernode::shell::engine::{Engine, Parts};
+use hypernode::shell::host::clock::SystemClock;
+use hypernode::shell::http::api::{ApiContext, Submission, serve};
+use hypernode::shell::net::connection_limits::Refused;
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::types::clock::Timestamp;
@@ -152,9 +152,11 @@ impl Bench {
         while let Ok(Submission { request, answer }) = self.submitted.recv().await {
             let said = match request {
                 Request::Submit(tx) => Answer::Submitted(Ok(tx.id())),
-                Request::Vote { .. } => Answer::Voted(Ok(())),
+                Request::Vote { .. } | Request::Invitation(_) | Request::ForgeAlone => {
+                    Answer::Voted(Ok(()))
+                }
                 Request::Write(_) => Answer::Written(Ok(1)),
-                Request::Watch(_) => Answer::Watched(Vec::new()),
+                Request::Watch(_) | Request::Sending(_) => Answer::Watched(Vec::new()),
             };
             // The client may have gone.
             let _ = answer.send(said).await;
