@@ -240,7 +240,11 @@ fn member(
     let since = heard.and_then(|heard| {
         let (last, key) = (end_of(heard.last_round), &heard.public_key);
         let is_silent = heard.last_round.0 + UP_ROUNDS <= state.round.0;
-        let is_seen = presence.seen_at(key).is_some_and(|at| at > last);
+        // A sign of life counts as long as a block would, or while the connection lasts.
+        let is_connected = versions.contains_key(&hn.address.to_string());
+        let lately = end_of(Round(state.round.0.saturating_sub(UP_ROUNDS - 1)));
+        let is_seen =
+            presence.seen_at(key).is_some_and(|at| at > last && (is_connected || at > lately));
         let away = presence.away(key).map(|away| away.since);
         away.or(Some(last).filter(|_| is_silent && !is_seen))
     });
