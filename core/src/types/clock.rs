@@ -126,6 +126,11 @@ impl Clock {
         Some((Round(round), Slot(u32::try_from(slot).expect("below the slots of a round"))))
     }
 
+    /// The first round that begins at this time or later.
+    pub fn first_round_from(&self, time: Timestamp) -> Round {
+        Round(time.since(self.origin).div_ceil(self.round_ms()))
+    }
+
     /// Whether blocks are forged in this slot of a round.
     pub fn is_forging(&self, slot: Slot) -> bool {
         slot.0 < self.slots

@@ -3,7 +3,7 @@
 use std::time::{Duration, UNIX_EPOCH};
 
 use hypernode_core::rules::registry::Registry;
-use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
+use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::pow::PowAddress;
 
 use super::super::document::{FiguresDocument, PeriodDocument};
@@ -26,8 +26,11 @@ pub fn read(context: &ApiContext, query: &str) -> Answered {
             ));
         }
     }
-    let begun =
-        |name: &str| query.get(name).map(|seconds| first_round_from(&network.clock, *seconds));
+    let begun = |name: &str| {
+        query
+            .get(name)
+            .map(|seconds| network.clock.first_round_from(Timestamp(seconds.saturating_mul(1000))))
+    };
     let from = round("from").or(begun("since"));
     let to = match (round("to"), begun("until")) {
         (None, Some(next)) if next <= from.unwrap_or_default().max(network.first_round) => {
@@ -74,9 +77,4 @@ pub fn spell(ledger: &Registry, shown: &mut String) {
     if let Some(address) = PowAddress::from_shown(shown) {
         *shown = ledger.text_of(&address);
     }
-}
-
-/// The first round that begins at a Unix time or later.
-fn first_round_from(clock: &Clock, seconds: u64) -> Round {
-    Round(Timestamp(seconds.saturating_mul(1000)).since(clock.origin).div_ceil(clock.round_ms()))
 }

@@ -61,9 +61,7 @@ impl DaysDocument {
         let first_day = (now.0 / DAY_MS + 1).saturating_sub(DAYS);
         let days: Vec<Timestamp> =
             (first_day..first_day + DAYS).map(|day| Timestamp(day * DAY_MS)).collect();
-        let first_of = |time: Timestamp| {
-            Round(time.since(network.clock.origin).div_ceil(network.clock.round_ms()))
-        };
+        let first_of = |time: Timestamp| network.clock.first_round_from(time);
         let figures = |from: Timestamp, until: Timestamp| {
             let (from, next) = (first_of(from), first_of(until).min(state.round.next()));
             (from < next)
