@@ -1,7 +1,7 @@
 //! Blocks and the messages in them. It owns the tree of blocks with its best chain, the sealed
 //! history below it, the messages that wait for a block, and their gossip.
 //!
-//! May import: `types`, `rules`, `contract`, `p2p`.
+//! May import: `types`, `rules`, `contract`, `p2p`, `finality`.
 
 pub mod chain;
 pub mod history;

@@ -253,8 +253,8 @@ impl Consensus {
     }
 
     /// For people: where sealing stands.
-    pub fn status(&self, now: Now, chain: &Chain, certificates: &Certificates) -> SealStatus {
-        let certified = certificates.certified();
+    pub fn status(&self, now: Now, chain: &Chain) -> SealStatus {
+        let certified = chain.newest_certified();
         let names = Names { network: &self.network, state: Some(&chain.sealed().state) };
         let round = self.network.clock.at(now.wall).map(|(round, _)| round);
         SealStatus {
@@ -273,8 +273,7 @@ impl Consensus {
     fn reopen(&mut self, ctx: &mut EventContext, inputs: &VoterInputs, signed: &SignState) {
         let sealed = inputs.chain.sealed();
         let index = sealed.seal.index + 1;
-        let ready = sealed.seal.index == inputs.certificates.certified().index
-            && !inputs.chain.awaits_seal();
+        let ready = !inputs.chain.awaits_seal();
         // Two changes of the sign state open the same instance anew. It may have become proven or unproven, and with it we may
         // vote or only look on. Or peers have shown us votes of ours that an old copy of the sign state lacked: then we must go
         // on from the last of these, and from the lock that belongs to it.

@@ -9,5 +9,6 @@ pub(crate) mod event_context;
 pub mod ledger_news;
 pub mod limits;
 pub mod note;
+pub mod pruned;
 pub mod status;
 pub mod tables;

@@ -41,6 +41,9 @@ pub mod monitor;
 /// What members write.
 pub mod records;
 
+/// How much of the past a node holds.
+pub mod retention;
+
 /// The node that joins the machines.
 pub mod node;
 

@@ -7,7 +7,7 @@
 //!
 //! 1. The clocks are compared. If the event is only a wake and nothing is due, that is all. If a new round has begun,
 //!    `begin_round` prepares for it.
-//! 2. The event goes to its machine. If it is a message of a peer, `received` says which one that is.
+//! 2. The event goes to its machine. If it is a message of a peer, `node/routing.rs` says which one that is.
 //! 3. `settle` lets every machine do what has become possible, so that no machine has to wake another. It runs after each event
 //!    but a ping or pong that has changed nothing: most events are such.
 //! 4. The effects of all that are returned in order, and [`Node::next_wake`] says when to call again at the latest.
@@ -15,7 +15,7 @@
 //! Where several machines work together, the methods are in `node/`: blocks, seals, votes, messages and so on.
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `finality`, `membership`, `fetch`,
-//! `consensus`, `validator`, `monitor`, `records`.
+//! `consensus`, `validator`, `monitor`, `records`, `retention`.
 
 mod blocks;
 mod certificates;
@@ -30,6 +30,8 @@ mod member_tests;
 mod messages;
 mod report;
 mod requests;
+mod retention;
+mod routing;
 mod setup;
 pub mod supervisor;
 #[cfg(test)]
@@ -45,7 +47,7 @@ use crate::blocks::chain::Chain;
 use crate::blocks::mempool::Mempool;
 use crate::blocks::relay::Relay;
 use crate::consensus::Consensus;
-use crate::contract::event::{Effect, Event, Outbox, PeerId};
+use crate::contract::event::{Effect, Event, Outbox};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::note::ClockDistrust;
 use crate::contract::tables::{Overlay, Reader};
@@ -72,7 +74,7 @@ use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Round, Timestamp};
 use crate::types::hash::TxId;
 use crate::types::key::{SecretKey, Verifier};
-use crate::types::message::{ByeReason, Message};
+use crate::types::message::Message;
 use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 use crate::types::rng::Rng;
@@ -84,6 +86,7 @@ use crate::validator::timekeeper::Timekeeper;
 
 use blocks::Announced;
 use report::Progress;
+use retention::Past;
 pub use setup::{OpenError, Setup};
 
 /// The wall clock is compared with the monotonic one at least this often, to notice when somebody has set it (§3).
@@ -116,6 +119,7 @@ pub struct Node {
     ballot: BallotKeeper,
     own_records: OwnRecords,
     record_index: RecordIndex,
+    past: Past,
     presence: Presence,
     watchers: Watchers,
     member_tests: MemberTests,
@@ -187,6 +191,7 @@ impl Node {
             ballot: BallotKeeper::open(key.public(), db),
             own_records: OwnRecords::open(db),
             record_index: RecordIndex::open(db),
+            past: Past::open(&network, &verifier, db),
             was_member: past::was_member(db, &network, chain.sealed().seal.index, &own),
             has_caught_up: false,
             forges_alone_after: None,
@@ -258,108 +263,13 @@ impl Node {
         self.next_wake
     }
 
-    /// Hands an event to the machine that it is for.
-    fn route(&mut self, ctx: &mut EventContext, event: Event) {
-        match event {
-            Event::Wake => {}
-            Event::Connected { peer, endpoint, dialled, channel } => {
-                self.peers.connected(ctx, peer, endpoint, dialled, channel);
-            }
-            Event::DialFailed { endpoint, why } => self.peers.dial_failed(ctx, endpoint, why),
-            Event::Discovery(discovery) => self.discovered(ctx.now, &discovery),
-            Event::Received { peer, message, bytes } => {
-                if self.peers.spend(ctx, peer, &message, bytes) {
-                    self.received(ctx, peer, &message, bytes);
-                }
-            }
-            Event::Disconnected { peer, fault } => {
-                self.peers.disconnected(ctx, peer, fault);
-            }
-            Event::Ledger(news) => self.receive_ledger_news(ctx, &news),
-            Event::LedgerSummary(bytes) => self.ledger.resume(&bytes),
-            Event::Request { id, request } => {
-                let answer = self.answer_client(ctx, request);
-                ctx.out.reply(id, answer);
-            }
-        }
-    }
-
-    /// Hands a message of a peer to the machine that it is for.
-    fn received(&mut self, ctx: &mut EventContext, from: PeerId, message: &Message, bytes: u32) {
-        if !self.scan_message(ctx, from, message) {
-            return;
-        }
-        match message {
-            Message::Hello(hello) => {
-                if self.peers.hello(ctx, from, hello, &self.chain.sealed().state) {
-                    self.greet(ctx, from);
-                }
-            }
-            Message::Ping { nonce } => self.peers.ping(ctx, from, *nonce),
-            Message::Pong { nonce, clock } => self.peers.pong(ctx.now, from, *nonce, clock.0),
-            Message::Tip(tip) => {
-                if let Some(peer) = self.peers.peer_mut(from) {
-                    peer.tip = Some(*tip);
-                }
-                self.sync.tip_moved(from);
-                self.certificates.tip_moved();
-            }
-            Message::Have(ids) => self.announced(ctx, from, ids),
-            Message::Want(_) => self.wanted(ctx, from, message),
-            Message::Messages(list) => self.delivered(ctx, from, list, bytes),
-            Message::NewBlock { header, ids } => self.new_block(ctx, from, header, ids),
-            Message::Find { .. }
-            | Message::WantHeaders { .. }
-            | Message::WantAncestors { .. }
-            | Message::WantBodies { .. }
-            | Message::WantSeals { .. }
-            | Message::WantState { .. }
-            | Message::WantVotes { .. } => self.take_request(from, message),
-            Message::Bodies { request, bodies } => {
-                let (peers, chain) = (&mut self.peers, &mut self.chain);
-                match self.sync.bodies(ctx, (from, *request), bodies, peers, chain) {
-                    Ok(asked) => self.peers.answered(from, asked, bytes),
-                    Err(_) => self.peers.ban(ctx, from, ByeReason::Invalid),
-                }
-            }
-            Message::Intersect { request, point } => {
-                let wrong = self.sync.intersect(ctx, from, *request, *point, &self.chain);
-                if let Some(reason) = wrong {
-                    self.peers.ban(ctx, from, reason);
-                }
-            }
-            Message::Headers { request, headers } => {
-                match self.sync.headers(ctx, (from, *request), headers, &mut self.chain) {
-                    Ok(asked) => self.peers.answered(from, asked, bytes),
-                    Err(reason) => self.peers.ban(ctx, from, reason),
-                }
-            }
-            Message::Gone { request } => self.sync.gone(ctx.now, (from, *request), &mut self.peers),
-            // The peer is about to close the connection. `Disconnected` follows when it has.
-            Message::Bye(reason) => self.peers.bye(from, *reason),
-            Message::Proposal(_) | Message::Vote(_) | Message::Votes(_) | Message::Prepared(_) => {
-                self.receive_votes(ctx.now.mono, from, message);
-            }
-            Message::Seals { request, seals } => self.sealed(ctx, from, *request, seals, bytes),
-            Message::Addresses(message) => self.receive_addresses(ctx, from, message),
-            Message::Join(request) => self.join(ctx, from, request),
-            // Only the command `join` asks for these.
-            Message::Recoveries(_) => {}
-            Message::Revoked(list) => self.receive_revocations(ctx, from, list),
-            Message::Sending(sending) => self.receive_sending(from, *sending),
-            Message::Watch(message) => self.receive_watch(ctx, from, message),
-            Message::Test(message) => self.receive_test(ctx, from, message),
-            // Nodes ask for neither: states are for later, and only commands ask to join.
-            Message::State { .. } | Message::Joined { .. } => {}
-        }
-    }
-
     /// Lets every machine do what has become possible. The chain comes first, since the others depend on it.
     fn settle(&mut self, ctx: &mut EventContext) {
         let blamed = self.sync.check_headers(ctx, &mut self.peers, &mut self.chain);
         if let Some((peer, reason)) = blamed {
             self.peers.ban(ctx, peer, reason);
         }
+        self.settle_jump(ctx);
         self.settle_certificates(ctx);
         self.chain.readmit_early(ctx.now.wall, &ctx.db);
         if self.timekeeper.distrust().is_none() && !self.peers.is_clock_behind(ctx.now) {
@@ -373,6 +283,8 @@ impl Node {
         self.send_ballot(ctx);
         self.send_records(ctx);
         self.settle_votes(ctx);
+        self.settle_past(ctx);
+        self.record_index.set_waiting(self.past.backfill.lacks_records());
         self.record_index.tick(&mut ctx.db, self.chain.sealed(), ctx.now.mono);
         self.answer_request(ctx);
         self.announce_tip(ctx);
@@ -387,6 +299,9 @@ impl Node {
             self.relay.disconnected(ctx.now.mono, peer);
             self.consensus.disconnected(peer);
             self.requests.disconnected(peer);
+            if let Some(older) = &mut self.past.older_seals {
+                older.disconnected(peer);
+            }
             let owes = self.sync.disconnected(peer) | self.certificates.disconnected(peer);
             self.peers.left(&closed, owes);
         }
@@ -395,7 +310,10 @@ impl Node {
     }
 
     fn plan_wake(&mut self, now: Now) {
-        let mut due = self.peers.due().min(self.sync.due()).min(self.certificates.due());
+        let walks_at =
+            self.past.jump.holds_walk_until(now, &self.chain).unwrap_or(self.certificates.due());
+        let mut due = self.peers.due().min(self.sync.due()).min(walks_at);
+        due = self.past.due(now.mono).map_or(due, |at| due.min(at.max(now.mono)));
         due = due.min(self.consensus.due());
         due = self.relay.due().map_or(due, |at| due.min(at));
         due = self.addresses_due().map_or(due, |at| due.min(at));

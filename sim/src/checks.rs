@@ -100,6 +100,9 @@ pub struct Checks {
     /// Blocks that honest hosts refused, by code, and slots in which they saw two blocks.
     pub refused: BTreeMap<&'static str, u64>,
     pub two_blocks: u64,
+    /// How often hosts have jumped, and pruned.
+    pub jumps: u64,
+    pub prunings: u64,
     byzantine_votes: ByzantineVotes,
     /// Keys of messages that honest hosts held when the network healed, with how many did.
     pub due: BTreeMap<TxKey, u32>,
@@ -138,6 +141,8 @@ impl Checks {
             reports: Vec::new(),
             refused: BTreeMap::new(),
             two_blocks: 0,
+            jumps: 0,
+            prunings: 0,
             byzantine_votes: ByzantineVotes::default(),
             due: BTreeMap::new(),
             promised: Vec::new(),
@@ -247,19 +252,7 @@ impl Checks {
     pub fn note(&mut self, time: u64, index: usize, hosts: &[Host], note: &Note) {
         match note {
             Note::BlockRefused { point, why } => {
-                *self.refused.entry(why.code()).or_default() += 1;
-                let forger = self.signed.iter().find(|(_, hash)| **hash == point.hash);
-                // Where agreement is broken, each side refuses what the other builds.
-                let whole = self.seals.conflicts().next().is_none();
-                let conflicting = matches!(why, Refusal::ConflictsWithSeal | Refusal::Seal);
-                let parted = conflicting && self.oracle.is_parted();
-                // Who had not heard of the seal yet made a block that conflicts with it, or in the round that the seal closed.
-                let closed = matches!(why, Refusal::ConflictsWithSeal | Refusal::RoundSealed);
-                let closed = closed && self.held[index].conflicts_with_seal(point, &self.oracle);
-                if forger.is_some() && hosts[index].honest && whole && !parted && !closed {
-                    let what = format!("refuses block {} of an honest HN: {why}", point.hash);
-                    self.violation(time, Some(index), what);
-                }
+                self.block_refused(time, index, hosts, (point, why))
             }
             Note::Forged { point, round, slot, .. } => {
                 self.forged.insert(point.hash, time);
@@ -286,6 +279,11 @@ impl Checks {
             Note::SealConflict { ruling: Ruling::Halts, .. } => {
                 self.seals.noticed.insert(index);
             }
+            Note::Jumped { point, .. } => {
+                self.jumps += 1;
+                self.stored(index, &hosts[index], point);
+            }
+            Note::Pruned { .. } => self.prunings += 1,
             Note::BlockStored { .. }
             | Note::TipChanged { .. }
             | Note::SignatureRefused { .. }
@@ -305,7 +303,31 @@ impl Checks {
             | Note::SyncStarted { .. }
             | Note::LedgerState { .. }
             | Note::LedgerRolledBack { .. }
+            | Note::JumpDisputed { .. }
+            | Note::RecordsFetched { .. }
             | Note::SyncFinished => {}
+        }
+    }
+
+    fn block_refused(
+        &mut self,
+        time: u64,
+        index: usize,
+        hosts: &[Host],
+        (point, why): (&Point, &Refusal),
+    ) {
+        *self.refused.entry(why.code()).or_default() += 1;
+        let forger = self.signed.iter().find(|(_, hash)| **hash == point.hash);
+        // Where agreement is broken, each side refuses what the other builds.
+        let whole = self.seals.conflicts().next().is_none();
+        let conflicting = matches!(why, Refusal::ConflictsWithSeal | Refusal::Seal);
+        let parted = conflicting && self.oracle.is_parted();
+        // Who had not heard of the seal yet made a block that conflicts with it, or in the round that the seal closed.
+        let closed = matches!(why, Refusal::ConflictsWithSeal | Refusal::RoundSealed);
+        let closed = closed && self.held[index].conflicts_with_seal(point, &self.oracle);
+        if forger.is_some() && hosts[index].honest && whole && !parted && !closed {
+            let what = format!("refuses block {} of an honest HN: {why}", point.hash);
+            self.violation(time, Some(index), what);
         }
     }
 

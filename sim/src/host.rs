@@ -4,9 +4,11 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::Effect;
 use hypernode_core::contract::note::Note;
+use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables::{self, Table};
 use hypernode_core::node::Node;
 use hypernode_core::node::supervisor::Supervisor;
+use hypernode_core::retention::policy::Retention;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::HostPort;
@@ -48,6 +50,8 @@ pub struct Host {
     pub drops_after_bodies: bool,
     /// Its owner pays for traffic.
     pub is_metered: bool,
+    /// For how long it keeps blocks.
+    pub retention: Retention,
     /// Registered, and never breaks the protocol on purpose.
     pub honest: bool,
     /// The process, while it runs. Its node may have failed.
@@ -112,6 +116,7 @@ impl Host {
             script: None,
             drops_after_bodies: false,
             is_metered: false,
+            retention: Retention::default(),
             honest: true,
             supervisor: None,
             life: 0,
@@ -162,7 +167,7 @@ impl Host {
         listed.filter(|listed| listed.voters.is_some()).map(|listed| &listed.checkpoint)
     }
 
-    /// Whether its network file lists a checkpoint after a seal: until it is there, the blocks below it decide over seals.
+    /// Whether its network file lists a checkpoint after a seal: until it is there, certificates may be discarded.
     pub fn has_trusted_checkpoint_after(&self, adopted: u64) -> bool {
         let network = self.network.as_deref();
         let last = network.and_then(|network| network.checkpoints.last());
@@ -185,7 +190,9 @@ impl Host {
         let mut below = self.listings().filter(|listed| listed.index <= index);
         below.any(|listed| {
             let held = tables::seal(&self.disk, listed.index);
-            held.is_some_and(|held| held.checkpoint() == listed)
+            held.map_or(Floor::of(&self.disk).seal > listed.index, |held| {
+                held.checkpoint() == listed
+            })
         })
     }
 

@@ -15,6 +15,7 @@ mod network;
 mod oracle;
 mod participants;
 mod prebuilt_chain;
+mod pruning;
 mod queue;
 mod report;
 mod script;

@@ -11,6 +11,7 @@ use hypernode_core::types::rng::Rng;
 use super::checks::{ByzantineVotes, Violation};
 use super::faults::{Fault, FaultKind, FaultScope, Mix, draw, may_break};
 use super::participants::{Participants, Shape};
+use super::pruning::{self, PRUNING_ROUNDS};
 use super::traffic::Traffic;
 use super::world::{Task, World};
 
@@ -72,6 +73,9 @@ pub struct Report {
     pub conflicts: u64,
     /// Honest HNs that halted.
     pub halted: u64,
+    /// How often hosts have pruned, and jumped to the newest seal.
+    pub prunings: u64,
+    pub jumps: u64,
     pub traffic: Traffic,
 }
 
@@ -151,7 +155,11 @@ impl fmt::Display for Fault {
 /// Runs a network.
 pub fn run(options: &Options) -> Report {
     let scope = fault_scope(options);
-    let plan = draw(&options.faults, &scope, &mut options.rng().fork("plan"));
+    let mut plan = draw(&options.faults, &scope, &mut options.rng().fork("plan"));
+    if options.rounds >= PRUNING_ROUNDS && matches!(options.faults, Mix::Default | Mix::Percent(_))
+    {
+        plan.push(pruning::long_absence(&scope, &mut options.rng().fork("absence")));
+    }
     run_plan(options, plan)
 }
 
@@ -218,6 +226,9 @@ pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
     let participants = Rc::new(Participants::new(&shape, &mut rng.fork("cast")));
     let start = Timestamp(participants.network.clock.origin.0 - LEAD_MS);
     let mut world = World::new(participants, plan.clone(), start, rng.fork("world"));
+    if options.rounds >= PRUNING_ROUNDS {
+        pruning::draw_settings(&mut world, &mut options.rng().fork("keep"));
+    }
     let mut starts = rng.fork("starts");
     for host in 0..world.hosts.len() {
         world.start_at(host, starts.below(START_MS));
@@ -339,6 +350,8 @@ fn report(options: &Options, plan: Vec<Fault>, world: &World) -> Report {
         conflicts: world.checks.seals.conflicts().count() as u64,
         halted: world.checks.seals.halted.iter().filter(|host| world.hosts[**host].honest).count()
             as u64,
+        prunings: world.checks.prunings,
+        jumps: world.checks.jumps,
         traffic: Traffic::sum(&world.traffic),
     }
 }

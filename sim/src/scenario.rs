@@ -7,6 +7,7 @@ pub(super) mod honest_network;
 pub mod membership;
 mod runner;
 mod sealing;
+mod stored;
 
 // The paths of release 0.1.0, for programs that were written against it. Our own code uses the
 // folders.
@@ -49,6 +50,7 @@ pub use membership::outdated::{Outdated, outdated};
 pub use membership::registry::{LateRegistry, late_registry};
 pub use membership::vanish::{Vanished, vanish};
 pub use sealing::{Sealing, Trial, sealing};
+pub use stored::stored;
 
 /// How a newcomer caught up.
 #[derive(Debug)]

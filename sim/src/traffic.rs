@@ -94,6 +94,9 @@ impl Traffic {
             | Message::Sending(_)
             | Message::Revoked(_)
             | Message::Recoveries(_)
+            | Message::Floor(_)
+            | Message::Past { .. }
+            | Message::WantPast { .. }
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => 0,

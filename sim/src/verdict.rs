@@ -6,6 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use hypernode_core::consensus::instance::timeout_ms;
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::ClockDistrust;
+use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables::{self, Reader, StoredSeal, Table};
 use hypernode_core::monitor::health::{Reason, judge};
 use hypernode_core::node::{Node, Setup};
@@ -275,6 +276,9 @@ impl World {
                 }
                 Ok(_) if said.point != self.checks.tips[index] => {
                     Some("says another tip than it has".to_owned())
+                }
+                Ok(_) if Floor::of(&host.disk) != Floor::default() => {
+                    self.check_pruned(index, &self.checks.oracle.chain(&said.point.hash)).err()
                 }
                 Ok(_) => replay(
                     host,

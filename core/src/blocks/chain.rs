@@ -15,7 +15,7 @@
 //!    then `adopt.rs`).
 //!
 //! Beside that: `path.rs` compares chains and finds ways between blocks; `sealed.rs` computes the state that a seal of a block
-//! would have; `trusted_checkpoint.rs` catches up to a checkpoint that the network file lists; `early.rs` takes back blocks
+//! would have; `listed.rs` forgets certificates that lose against the network file; `early.rs` takes back blocks
 //! from the future; `surplus.rs` limits the blocks of one slot; `load.rs` reads all of it at start.
 
 mod adopt;
@@ -23,6 +23,7 @@ mod advance;
 mod conflicts;
 mod early;
 mod finality;
+mod listed;
 mod load;
 mod path;
 mod sealed;
@@ -30,17 +31,16 @@ mod surplus;
 #[cfg(test)]
 mod tests;
 mod tree;
-mod trusted_checkpoint;
 
 use std::cell::RefCell;
 use std::collections::{BTreeSet, VecDeque};
 use std::rc::Rc;
 
 use crate::contract::tables::{self, Overlay, Reader, Table};
+use crate::finality::newest::NewestSeals;
 use crate::rules::chain::ChainWeight;
 use crate::rules::plan::Plans;
 use crate::rules::refusal::Refusal;
-use crate::rules::sealed::Anchor;
 use crate::rules::state::ChainState;
 use crate::rules::validity::{FUTURE_MS, Parent, Rules, check_size};
 use crate::types::block::BlockBody;
@@ -57,14 +57,13 @@ use crate::types::tx::Tx;
 use early::Early;
 pub use finality::Breach;
 use finality::Finality;
+pub use listed::Discarded;
 pub use path::previous_of;
 use sealed::CachedBuilder;
 use surplus::FirstHeaders;
 pub use surplus::Unvouched;
 use tree::Tree;
 pub use tree::{Entry, INCOMPLETE_BYTES, INCOMPLETE_MAX};
-pub use trusted_checkpoint::Discarded;
-use trusted_checkpoint::UnconfirmedCertificates;
 
 /// Invalid blocks that are remembered, so that the same one is not fetched twice in a round.
 const INVALID_MAX: usize = 1024;
@@ -130,12 +129,10 @@ pub struct Chain {
     target: Option<Point>,
     /// The last blocks whose messages were not valid, and why.
     invalid: VecDeque<(BlockHash, Refusal)>,
-    /// The seals that are certified and not adopted yet.
+    /// Which seals are certified and adopted.
+    seals: NewestSeals,
+    /// What they still require of the tree.
     finality: Finality,
-    /// Which certificates below the trusted checkpoint the blocks have confirmed so far.
-    unconfirmed: UnconfirmedCertificates,
-    /// The newest adopted seal, and the state after it.
-    sealed: Rc<Anchor>,
     /// Builds the state that the next seal would have. It has taken in the blocks about which somebody has asked.
     cached_builder: RefCell<CachedBuilder>,
     /// Evidence of jurors that forged two blocks for one slot. It waits here until the node takes it.
@@ -220,8 +217,7 @@ impl Chain {
     /// Whether `advance` has something to do.
     pub fn has_work(&self) -> bool {
         let has_breach = self.finality.breach.is_some();
-        let steps = self.target.is_some() && !self.unconfirmed.wanting;
-        self.finality.has_work() || !has_breach && (steps || self.is_adoption_due())
+        self.is_rolling_back() || !has_breach && (self.target.is_some() || self.is_adoption_due())
     }
 
     /// The header that promises the best chain, better than ours, and still waits for bodies.

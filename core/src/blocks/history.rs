@@ -3,11 +3,15 @@
 //! Each checkpoint has the root of a Merkle tree whose leaves are the hashes of all blocks up to its own. To show that block 7 is among
 //! a million others, one needs the roots of the parts beside it. To hash a million blocks for that would hold up the node for seconds.
 //! So the roots of all full parts are stored as soon as their last block has joined the best chain: one for each block on average.
+//!
+//! Where blocks are pruned, a part stays if it is beside the way from a kept block to the root. A single block is then a part of level 0.
 
+use crate::contract::pruned;
 use crate::contract::tables::{self, Overlay, Reader, Table};
 use crate::types::clock::Height;
 use crate::types::hash::Hash;
-use crate::types::merkle::{Inclusion, join, left_part};
+use crate::types::merkle::{GrowingTree, Inclusion, join, left_part};
+use crate::types::point::Point;
 
 /// Stores the roots of all parts that end with this block. It has just joined the best chain.
 pub fn add(db: &mut Overlay, height: Height) {
@@ -30,15 +34,64 @@ pub fn inclusion(db: &dyn Reader, height: Height, size: u64) -> Option<Inclusion
     Inclusion::find(height.0.checked_sub(1)?, size, |from, size| part(db, from, size))
 }
 
+/// Stores the hash of a block that is being deleted.
+pub(crate) fn keep_leaf(db: &mut Overlay, block: &Point) {
+    store_node(db, block.height, 0, &block.hash.0);
+}
+
+/// Deletes the halves of each part that ends at this height and has no block any more.
+pub(crate) fn prune(db: &mut Overlay, height: Height) {
+    for level in 1..=height.0.trailing_zeros().min(u64::BITS - 1) {
+        let (from, half) = (Height(height.0 - (1 << level)).next(), 1 << (level - 1));
+        if pruned::block_from(db, from).is_some_and(|block| block.height <= height) {
+            return;
+        }
+        db.delete(Table::History, key(height.0 - half, level - 1));
+        db.delete(Table::History, key(height.0, level - 1));
+    }
+}
+
+/// Stores the full parts of a verified path. The others are made of the peaks.
+pub(crate) fn store_path(db: &mut Overlay, path: &Inclusion) {
+    store_parts(db, path.parts().into_iter().filter(|(_, size, _)| size.is_power_of_two()));
+}
+
+/// Stores the largest full parts of a tree, with which it can grow on.
+pub(crate) fn store_peaks(db: &mut Overlay, tree: &GrowingTree) {
+    store_parts(db, tree.peaks());
+}
+
+fn store_parts(db: &mut Overlay, parts: impl Iterator<Item = (u64, u64, Hash)>) {
+    for (last, size, root) in parts {
+        let key = key(last, size.trailing_zeros());
+        if db.get(Table::History, &key).is_none_or(|stored| stored != root.0) {
+            db.put(Table::History, key, &root);
+        }
+    }
+}
+
+/// Stores the root over the 2^level blocks that end at a height.
+pub(crate) fn store_node(db: &mut Overlay, last: Height, level: u8, root: &Hash) {
+    db.put(Table::History, key(last.0, u32::from(level)), root);
+}
+
+/// The stored parts that end at a height or above, as `store_node` takes them.
+pub(crate) fn nodes(db: &dyn Reader, from: Height) -> impl Iterator<Item = (Height, u8, Hash)> {
+    tables::entries(db, Table::History, tables::height_key(from)).filter_map(|(key, value)| {
+        let (last, [level]) = key.split_first_chunk()? else { return None };
+        Some((Height(u64::from_be_bytes(*last)), *level, tables::parse(&value)?))
+    })
+}
+
 /// The root over the `size` blocks above the height `from`.
 fn part(db: &dyn Reader, from: u64, size: u64) -> Option<Hash> {
-    if size == 1 {
-        return tables::main_hash(db, Height(from + 1)).map(|hash| hash.0);
+    if let Some(hash) = (size == 1).then(|| tables::main_hash(db, Height(from + 1))).flatten() {
+        return Some(hash.0);
     }
     let is_full = size.is_power_of_two();
     let stored = is_full.then(|| db.get(Table::History, &key(from + size, size.trailing_zeros())));
     let stored = stored.flatten().and_then(|value| tables::parse(&value));
-    stored.or_else(|| halves(db, from, size))
+    stored.or_else(|| (size > 1).then(|| halves(db, from, size))?)
 }
 
 fn halves(db: &dyn Reader, from: u64, size: u64) -> Option<Hash> {

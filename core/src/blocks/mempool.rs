@@ -102,6 +102,11 @@ impl Mempool {
         mempool
     }
 
+    /// Forgets all messages but those of these blocks, the last ones of another chain.
+    pub(crate) fn restart(&mut self, recent: &[BlockBody]) {
+        *self = Mempool::after(recent, self.limits);
+    }
+
     /// A message by its id, in the chain or not.
     pub fn get(&self, id: &TxId) -> Option<&Rc<Tx>> {
         self.held.get(id).map(|held| &held.tx)

@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::rules::refusal::Refusal;
-use crate::types::clock::{Round, Slot, Timestamp};
+use crate::types::clock::{Height, Round, Slot, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::evidence::Offence;
 use crate::types::hash::TxId;
@@ -80,6 +80,14 @@ pub enum Note {
     LedgerState { height: u64, readable: bool },
     /// The PoW ledger has taken so many blocks back and goes on with others. It is at `height` now.
     LedgerRolledBack { height: u64, blocks: u32 },
+    /// We have gone from the seal of the index `from` to this one, without the blocks between.
+    Jumped { from: u64, seal: SealRef, point: Point },
+    /// We do not jump to this seal, because a peer has proven another one that does not lead to it.
+    JumpDisputed { seal: SealRef },
+    /// All records from before a jump are here.
+    RecordsFetched { count: u64 },
+    /// Blocks without records are deleted below this height.
+    Pruned { below: Height },
 }
 
 /// A signature with our key that this node did not make.

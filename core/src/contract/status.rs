@@ -19,8 +19,10 @@ use crate::types::seal::Step;
 use crate::types::sign::{BlockRecord, UnprovenReason, VoteRecord};
 
 mod owner;
+mod storage;
 
 pub use owner::{AlertStatus, Standing};
+pub use storage::{DiskLimit, DiskStatus, Fetching, JumpState, KeptStatus};
 
 /// The state of a node at a moment. In JSON, what is not known is null.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -60,6 +62,12 @@ pub struct Status {
     /// Null on a network that has no PoW ledger: there, the network file lists the masternodes.
     pub ledger: Option<LedgerStatus>,
     pub sync: SyncStatus,
+    /// Null if the node is of a version that does not tell it.
+    #[serde(default)]
+    pub kept: Option<KeptStatus>,
+    /// The core has no disk: the program that runs it fills this in.
+    #[serde(default)]
+    pub disk: Option<DiskStatus>,
     pub peers: PeerCounts,
     /// The endpoints that this node tells other members: at most one for IPv4 and one for IPv6. Empty on loopback, and for an observer.
     #[serde(default)]

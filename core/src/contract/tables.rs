@@ -7,6 +7,8 @@
 //! [`Overlay`], which shows reads the database as it will be. At the end of the event the driver writes all of it as one
 //! [`Batch`], or nothing.
 
+mod extra;
+
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -26,6 +28,8 @@ use crate::types::header::SignedHeader;
 use crate::types::point::{Point, SealRef};
 use crate::types::seal::Seal;
 use crate::types::tx::Tx;
+
+pub(crate) use extra::Extra;
 
 /// The longest value that is read: a sealed state. A body is far shorter.
 const VALUE_MAX: usize = STATE_BYTES_MAX;
@@ -49,7 +53,7 @@ pub enum Table {
     Pool,
     /// round ‖ slot → [`DutyRecord`], our own slots.
     Duties,
-    /// index → [`StoredSeal`], without gaps from 1 on, for ever.
+    /// index → [`StoredSeal`], without gaps from the floor on (`pruned.rs`).
     Seals,
     /// index → [`SealedState`](crate::rules::sealed::SealedState), from the anchor of the last sealed round on.
     States,
@@ -73,37 +77,10 @@ pub enum Table {
     OwnRecords,
     /// public key → [`Watched`](crate::monitor::watchers::Watched), a member whose owner wants to be told; with our own key what we ask of others.
     Watched,
-    /// round → [`Figures`](crate::rules::figures::Figures), the reading of the seal of this round, for ever.
+    /// round → [`Figures`](crate::rules::figures::Figures), the reading of the seal of this round.
     Figures,
     /// height of the last block ‖ level → root over the 2^level blocks that end with it (`history.rs`).
     History,
-}
-
-/// Further rows in [`Table::OwnRecords`], by the first byte of their keys. The value of each is one number. They have no tables of their
-/// own, because every version that reads format 4 must accept the database.
-#[derive(Debug, Clone, Copy)]
-#[repr(u8)]
-pub(crate) enum Extra {
-    /// Nothing → the height up to which `RecordBlock` is complete.
-    Indexed = b'd',
-    /// One-time key of an invitation that this node has made → until when it can be used.
-    Invitation = b'i',
-    /// A topic or a sender ‖ 0 ‖ height of a sealed block with such a record → that of the one before, or 0.
-    Term = b'k',
-    /// Height of a sealed block with records → that of the one before, or 0. These are the last rows of the table.
-    RecordBlock = b'r',
-}
-
-impl Extra {
-    /// The key of a row.
-    pub(crate) fn key(self, rest: &[u8]) -> Vec<u8> {
-        [&[self as u8], rest].concat()
-    }
-
-    /// The rest of a key, if it is of this kind.
-    pub(crate) fn rest(self, key: &[u8]) -> Option<&[u8]> {
-        key.strip_prefix(&[self as u8])
-    }
 }
 
 impl Table {
@@ -390,7 +367,17 @@ impl<'a> Overlay<'a> {
 
     /// Writes a value.
     pub fn put<T: Serialize>(&mut self, table: Table, key: Vec<u8>, value: &T) {
-        self.batch.0.insert((table, key), Some(codec::encode(value)));
+        self.put_bytes(table, key, codec::encode(value));
+    }
+
+    /// Writes a value that is encoded already.
+    pub(crate) fn put_bytes(&mut self, table: Table, key: Vec<u8>, value: Vec<u8>) {
+        self.batch.0.insert((table, key), Some(value));
+    }
+
+    /// How many rows were written or deleted.
+    pub fn written(&self) -> usize {
+        self.batch.0.len()
     }
 
     /// Deletes a key.
@@ -476,6 +463,11 @@ impl Reader for Overlay<'_> {
         // deleted that one, at the start of the table: there is no way to ask for the entry before it.
         if self.batch.0.is_empty() {
             return self.reader.last(table);
+        }
+        let written =
+            self.batch.0.range((table, from.clone())..).take_while(|((of, _), _)| *of == table);
+        if let Some(((_, key), Some(value))) = written.filter(|(_, value)| value.is_some()).last() {
+            return Some((key.clone(), value.clone()));
         }
         if self.get(table, &from).is_none() {
             from = Vec::new();

@@ -5,6 +5,7 @@ mod queue;
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
+use crate::contract::pruned::Floor;
 use crate::contract::tables::{self, Reader, StoredSeal, Table};
 use crate::types::block::BODY_BYTES_MAX;
 use crate::types::codec;
@@ -24,10 +25,13 @@ const SEALS_HEAD: usize = 10;
 pub fn seals(ctx: &mut EventContext, peer: PeerId, request: u32, after: u64) {
     let mut seals: Vec<Seal> = Vec::new();
     let mut bytes = SEALS_HEAD;
-    while seals.len() < SEALS_MAX {
+    // Below the floor are single seals, of which we cannot tell which lists they must bring.
+    let is_kept = after.saturating_add(1) >= Floor::of(&ctx.db).seal;
+    while is_kept && seals.len() < SEALS_MAX {
         let next = after.checked_add(1 + seals.len() as u64);
         let stored = next.and_then(|index| tables::seal(&ctx.db, index));
-        let Some(stored) = stored.filter(StoredSeal::is_certified) else { break };
+        let Some(mut stored) = stored.filter(StoredSeal::is_certified) else { break };
+        drop_unchanged(&ctx.db, &mut stored.seal);
         bytes += codec::encode(&stored.seal).len();
         if bytes > SEALS_BYTES_MAX {
             break;
@@ -35,6 +39,16 @@ pub fn seals(ctx: &mut EventContext, peer: PeerId, request: u32, after: u64) {
         seals.push(stored.seal);
     }
     ctx.out.send(peer, Message::Seals { request, seals });
+}
+
+/// The first seal after a jump is stored with both lists. Peers take only those that have changed.
+fn drop_unchanged(db: &dyn Reader, seal: &mut Seal) {
+    let checkpoint = seal.certificate.checkpoint;
+    let has_both = seal.registry.is_some() && seal.voters.is_some();
+    if let Some(before) = has_both.then(|| tables::seal(db, checkpoint.index - 1)).flatten() {
+        seal.registry.take_if(|_| before.checkpoint().registry == checkpoint.registry);
+        seal.voters.take_if(|_| before.checkpoint().voters == checkpoint.voters);
+    }
 }
 
 /// A part of the state at a seal: its canonical bytes, as they are stored.

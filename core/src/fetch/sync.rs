@@ -33,6 +33,7 @@ use crate::blocks::relay::Relay;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
+use crate::contract::pruned::Floor;
 use crate::contract::status::SyncStatus;
 use crate::p2p::peers::{Lottery, Peers, answer_ms};
 use crate::rules::chain::ChainWeight;
@@ -137,6 +138,17 @@ impl Sync {
             reached: VecDeque::new(),
             ticked_at: Monotonic(0),
             due: Monotonic(0),
+        }
+    }
+
+    /// Nothing asked any more, since the chain is another one. Late answers are not taken for those to new requests.
+    pub fn after(before: &Sync) -> Sync {
+        let (answer_ms, next_request) = (before.answer_ms, before.next_request);
+        Sync {
+            answer_ms,
+            next_request,
+            lottery: Lottery::new(answer_ms),
+            ..Sync::new(0, before.asked_max)
         }
     }
 
@@ -256,7 +268,11 @@ impl Sync {
         }
         // We compare with our own chain, and not with the target: the bodies of that one may never come.
         let theirs = ChainWeight::new(tip.weight, &tip.point);
-        if theirs < inputs.chain.tip().chain_weight() || inputs.chain.knows(&tip.point, &ctx.db) {
+        let is_lighter = theirs < inputs.chain.tip().chain_weight();
+        // After a jump our weights are only as true as the peers that told them, so a tip that seems lighter is looked at, too.
+        let is_unsealed = tip.point.height > inputs.chain.sealed().checkpoint.height;
+        let may_be_better = !is_lighter || is_unsealed && Floor::of(&ctx.db).is_weight_borrowed;
+        if !may_be_better || inputs.chain.knows(&tip.point, &ctx.db) {
             self.unknown_since.remove(&peer);
             return false;
         }

@@ -7,14 +7,15 @@
 //!
 //! The next seal comes from the agreement in which this node takes part (`add`), from a peer (`fetch.rs`), or from the
 //! network file (`listed.rs`). It is stored, and stays: another checkpoint that is certified for the same index is a
-//! [`Conflict`], and never takes its place. There is one exception. Seals below a listed checkpoint are forgotten when
-//! blocks show that they are false (`discard`, called for `chain/trusted_checkpoint.rs`).
+//! [`Conflict`], and never takes its place. There is one exception. Seals that are not adopted are forgotten when
+//! they lose against a listed checkpoint (`discard`, called for `chain/listed.rs`).
 //!
 //! Not here: what a seal means for the blocks, which is `chain/finality.rs`; and how voters come to agree, which is
 //! `consensus.rs`.
 
 mod fetch;
 mod listed;
+mod older;
 #[cfg(test)]
 mod tests;
 
@@ -73,11 +74,11 @@ pub struct Conflict {
     pub ruling: Ruling,
 }
 
-/// The newest seal that we hold, and who has to sign the next one.
+/// Verifies seals one after another: the last one, and who has to sign the next.
 pub(crate) struct Certificates {
     network: Rc<Network>,
     verifier: Verifier,
-    certified: Checkpoint,
+    last: Checkpoint,
     /// Whether we hold its certificate. A listed one may come without, and genesis needs none.
     is_certified: bool,
     /// The newest seal that brought a registry, and the newest that brought voters: 0 for genesis.
@@ -88,6 +89,8 @@ pub(crate) struct Certificates {
     fetch: Fetch,
     /// Whether `contradiction` has compared what we hold now with the network file.
     is_compared: bool,
+    /// The last seal to fetch, if these are the older ones (`older.rs`).
+    end: Option<u64>,
 }
 
 /// How a seal relates to those that we hold, if its signatures are good.
@@ -118,14 +121,17 @@ impl Certificates {
     }
 
     fn load(&mut self, db: &dyn Reader) -> Result<(), &'static str> {
-        let Some(stored) = tables::last_seal(db)? else { return Ok(()) };
+        tables::last_seal(db)?.map_or(Ok(()), |stored| self.load_at(db, &stored))
+    }
+
+    fn load_at(&mut self, db: &dyn Reader, stored: &StoredSeal) -> Result<(), &'static str> {
         let voters = voters_after(db, &self.network, stored.checkpoint().index)
             .ok_or("the voters of the last seal")?;
         let electorate = Rc::new(Electorate::new(&voters));
         if electorate.digest() != stored.checkpoint().voters {
             return Err("the voters of the last seal");
         }
-        self.move_to(&stored, electorate);
+        self.move_to(stored, electorate);
         Ok(())
     }
 
@@ -142,24 +148,25 @@ impl Certificates {
         let state = Anchor::genesis(&network).state;
         let point = genesis(&network);
         Certificates {
-            certified: state.checkpoint(0, point.height, point.hash),
+            last: state.checkpoint(0, point.height, point.hash),
             is_certified: true,
             registry_at: 0,
             voters_at: 0,
             electorate: Rc::new(Electorate::new(&state.voters)),
             fetch,
             is_compared: false,
+            end: None,
             network,
             verifier,
         }
     }
 
-    /// The newest seal that we hold, certified or listed; genesis at first.
-    pub fn certified(&self) -> &Checkpoint {
-        &self.certified
+    /// The last seal that was stored, certified or listed; genesis at first.
+    pub fn last(&self) -> &Checkpoint {
+        &self.last
     }
 
-    /// The voters on the next seal, that of index `certified().index + 1`.
+    /// The voters on the next seal, that of index `last().index + 1`.
     pub fn electorate(&self) -> &Rc<Electorate> {
         &self.electorate
     }
@@ -193,11 +200,11 @@ impl Certificates {
     /// Checks everything of a seal but its signatures, and says how it relates to those that we hold.
     fn classify(&self, seal: &Seal, db: &dyn Reader) -> Result<SealClass, SealError> {
         let checkpoint = &seal.certificate.checkpoint;
-        let next = self.certified.index + 1;
+        let next = self.last.index + 1;
         if checkpoint.index == 0 {
             return Err(SealError::Order);
         }
-        if checkpoint.index > next {
+        if checkpoint.index > self.end.map_or(next, |end| next.min(end)) {
             return Ok(SealClass::Gap);
         }
         let (counts, electorate) = if checkpoint.index < next {
@@ -219,11 +226,14 @@ impl Certificates {
         if let Some(counts) = counts {
             return Ok(SealClass::Conflict(Box::new(counts), electorate));
         }
-        let before = &self.certified;
+        let before = &self.last;
         if before.closes(checkpoint.round) || checkpoint.height <= before.height {
             return Err(SealError::Order);
         }
         self.check_contents(seal)?;
+        if !self.fits_older(checkpoint, db) {
+            return Err(SealError::Order);
+        }
         Ok(SealClass::Next)
     }
 
@@ -238,9 +248,9 @@ impl Certificates {
             Some(voters) => voters_digest(voters) == checkpoint.voters,
             None => true,
         };
-        let its_signers = checkpoint.signers == self.certified.voters;
-        let same_registry = checkpoint.registry == self.certified.registry;
-        let same_voters = checkpoint.voters == self.certified.voters;
+        let its_signers = checkpoint.signers == self.last.voters;
+        let same_registry = checkpoint.registry == self.last.registry;
+        let same_voters = checkpoint.voters == self.last.voters;
         let fits = registry && voters && its_signers;
         if fits && same_registry == seal.registry.is_none() && same_voters == seal.voters.is_none()
         {
@@ -268,7 +278,7 @@ impl Certificates {
                 // they must not be able to stop a network: such a conflict is only recorded.
                 let ruling = match self.network.listed(held.index) {
                     Some(_) => Ruling::Listed,
-                    None if held.index == self.certified.index => Ruling::Halts,
+                    None if held.index == self.last.index => Ruling::Halts,
                     None => Ruling::Older,
                 };
                 SealVerdict::Conflict(Box::new(Conflict { held: *held, other: seal, ruling }))
@@ -284,14 +294,21 @@ impl Certificates {
             Some(voters) => Rc::new(Electorate::new(voters)),
             None => self.electorate.clone(),
         };
-        let stored = StoredSeal { seal, registry_at, voters_at };
+        // Later rows may take their lists from an older seal that is here already, so that gets only the certificate.
+        let stored = match self.end.and_then(|_| tables::seal(db, index)) {
+            Some(held) if held.is_certified() => held,
+            Some(held) => {
+                StoredSeal { seal: Seal { certificate: seal.certificate, ..held.seal }, ..held }
+            }
+            None => StoredSeal { seal, registry_at, voters_at },
+        };
         db.put(Table::Seals, tables::index_key(index), &stored);
         self.move_to(&stored, electorate);
     }
 
     fn move_to(&mut self, stored: &StoredSeal, electorate: Rc<Electorate>) {
         self.is_compared = false;
-        self.certified = *stored.checkpoint();
+        self.last = *stored.checkpoint();
         self.is_certified = stored.is_certified();
         self.registry_at = stored.registry_at;
         self.voters_at = stored.voters_at;
@@ -301,8 +318,8 @@ impl Certificates {
 
     /// The checkpoint that we hold for an index.
     fn held(&self, index: u64, db: &dyn Reader) -> Option<Checkpoint> {
-        if index == self.certified.index {
-            return Some(self.certified);
+        if index == self.last.index {
+            return Some(self.last);
         }
         tables::seal(db, index).map(|stored| *stored.checkpoint())
     }
@@ -310,7 +327,7 @@ impl Certificates {
     /// The voters on the seal of an index, up to the next one.
     fn electorate_of(&self, index: u64, db: &dyn Reader) -> Option<Rc<Electorate>> {
         match index.checked_sub(1)? {
-            before if before == self.certified.index => Some(self.electorate.clone()),
+            before if before == self.last.index => Some(self.electorate.clone()),
             before => Some(Rc::new(Electorate::new(&voters_after(db, &self.network, before)?))),
         }
     }

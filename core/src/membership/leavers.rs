@@ -3,9 +3,11 @@
 //! The seal at which a member leaves has no figures of it. The reading before that seal has all but its last rounds, and those
 //! are counted from the blocks.
 
+mod by_days;
+
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::contract::tables::{self, Reader};
+use crate::contract::tables::{self, Reader, StoredSeal, Table};
 use crate::rules::figures::{Figures, MemberFigures};
 use crate::rules::sealed::genesis_state;
 use crate::types::address::Address;
@@ -14,6 +16,8 @@ use crate::types::clock::{Height, Round};
 use crate::types::network::Network;
 use crate::types::point::Point;
 use crate::types::tx::Tx;
+
+pub use by_days::of_pruned_period;
 
 /// The members of a period.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -64,18 +68,24 @@ pub fn of_period(
         period.leavers.extend(seals.handovers(end, (&after, before))?);
         (end, after) = (begin, earlier);
     }
-    period.leavers.sort_by_key(|leaver| leaver.until);
-    // Counters go on when the reward address changes. So each part is what was added since the part before.
-    let mut paid: BTreeMap<(Address, Round), MemberFigures> = BTreeMap::new();
-    let parts = period.leavers.iter_mut().map(|leaver| &mut leaver.figures);
-    for part in parts.chain(&mut period.figures.members) {
-        if let Some(earlier) = paid.insert((part.address, part.since), *part) {
-            let [now, earlier] =
-                [*part, earlier].map(|it| Figures { rounds: 0, members: vec![it] });
-            *part = now.since(&earlier).members[0];
+    Some(period.in_parts())
+}
+
+impl Period {
+    fn in_parts(mut self) -> Period {
+        self.leavers.sort_by_key(|leaver| leaver.until);
+        // Counters go on when the reward address changes. So each part is what was added since the part before.
+        let mut paid: BTreeMap<(Address, Round), MemberFigures> = BTreeMap::new();
+        let parts = self.leavers.iter_mut().map(|leaver| &mut leaver.figures);
+        for part in parts.chain(&mut self.figures.members) {
+            if let Some(earlier) = paid.insert((part.address, part.since), *part) {
+                let [now, earlier] =
+                    [*part, earlier].map(|it| Figures { rounds: 0, members: vec![it] });
+                *part = now.since(&earlier).members[0];
+            }
         }
+        self
     }
-    Some(period)
 }
 
 /// Whether a reading goes on with the figures that a member had at an earlier seal. Who has left and come back has new ones.
@@ -174,10 +184,15 @@ impl Seals<'_> {
     }
 }
 
-/// The index of the first seal of this round or a later one.
+/// The index of the first seal of this round or a later one. Nothing if that may be pruned.
 fn index_of(db: &dyn Reader, round: Round) -> Option<u64> {
+    let from = |index: u64| {
+        let (_, value) = db.next(Table::Seals, &tables::index_key(index))?;
+        tables::parse::<StoredSeal>(&value).map(|stored| *stored.checkpoint())
+    };
     let last = tables::last_seal(db).ok()??.checkpoint().index;
-    first_index(1, last, |index| Some(checkpoint(db, index)?.round >= round))
+    let first = first_index(1, last, |index| Some(from(index)?.round >= round))?;
+    from(first).filter(|it| it.index == first || it.round == round).map(|it| it.index)
 }
 
 /// The first index from which on something holds that holds at `high`.

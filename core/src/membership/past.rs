@@ -1,7 +1,9 @@
 //! Who was a member earlier. The sealed state forgets a member that has left, but the seals keep each registry.
 
-use crate::contract::tables::{self, Reader};
+use crate::contract::pruned;
+use crate::contract::tables::{self, Extra, Reader};
 use crate::types::address::Address;
+use crate::types::checkpoint::Registered;
 use crate::types::name::Name;
 use crate::types::network::{Founder, Network};
 
@@ -10,7 +12,7 @@ const REGISTRIES_MAX: usize = 64;
 
 /// What a member was called at a seal.
 pub fn name_at(db: &dyn Reader, network: &Network, index: u64, member: &Address) -> Option<Name> {
-    match tables::registry_at(db, index) {
+    match pruned::registry_after(db, network, index) {
         Some((_, registry)) => registry.iter().find(|hn| hn.address == *member)?.name,
         None => founder(network, member)?.name,
     }
@@ -18,7 +20,10 @@ pub fn name_at(db: &dyn Reader, network: &Network, index: u64, member: &Address)
 
 /// Whether an address was registered at any time up to a seal.
 pub(crate) fn was_member(db: &dyn Reader, network: &Network, last: u64, member: &Address) -> bool {
-    founder(network, member).is_some() || was_registered(db, (0, last), member)
+    let kept = pruned::rows::<Vec<Registered>>(db, Extra::Registry, &[]).take(REGISTRIES_MAX);
+    founder(network, member).is_some()
+        || was_registered(db, (0, last), member)
+        || kept.flat_map(|(_, registry)| registry).any(|hn| hn.address == *member)
 }
 
 /// Whether an address was registered at one of the seals after `after`, up to `last`.

@@ -24,6 +24,7 @@ use crate::types::sign::UnprovenReason;
 
 mod hints;
 mod standing;
+mod storage;
 #[cfg(test)]
 mod tests;
 
@@ -134,6 +135,7 @@ pub fn judge(status: &Status) -> Verdict {
         reasons.extend(ahead.or_else(|| progress(status)));
     }
     reasons.extend(hints::hints(status));
+    reasons.extend(storage::reasons(status));
     for reason in &mut reasons {
         if status.uptime_ms < SETTLE_MS && reason.health == Health::Degraded {
             reason.health = Health::Starting;

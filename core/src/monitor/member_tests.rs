@@ -20,6 +20,7 @@ use std::collections::BTreeMap;
 
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
+use crate::contract::pruned::Floor;
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Round, Slot, Timestamp};
@@ -166,10 +167,12 @@ impl MemberTests {
             self.seed = hash("next question", &[&self.seed.0]);
             let mut rng = Rng::new(&self.seed);
             let nonce = rng.next_u64();
-            let prepared = data.choose_height(test.kind, slot.round, &mut rng).and_then(|height| {
-                let question = Question { round: slot.round, test: test.id, nonce, height };
-                Some((question, data.solve(test.kind, &question, &test.partner, &ctx.db)?))
-            });
+            let floor = Floor::of(&ctx.db).height.max(peer.floor.unwrap_or_default());
+            let prepared =
+                data.choose_height(test.kind, slot.round, floor, &mut rng).and_then(|height| {
+                    let question = Question { round: slot.round, test: test.id, nonce, height };
+                    Some((question, data.solve(test.kind, &question, &test.partner, &ctx.db)?))
+                });
             let Some((question, expected)) = prepared else {
                 test.is_skipped = true;
                 continue;
@@ -210,7 +213,8 @@ impl MemberTests {
                 .map_or(TestAnswer::Missing, TestAnswer::Solution)
         };
         // From this side, `Passed` only means that we admit no fault.
-        let has_failed = answer == TestAnswer::Missing && data.is_own_fault(test.kind, question);
+        let has_failed =
+            answer == TestAnswer::Missing && data.is_own_fault(test.kind, question, &ctx.db);
         let outcome = if has_failed { Outcome::Failed } else { Outcome::Passed };
         test.report = Some(TestReport { test: test.id, outcome, took_ms: 0 });
         ctx.out.send(from.id, Message::Test(TestMessage::Answer { nonce: question.nonce, answer }));

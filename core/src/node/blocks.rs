@@ -194,7 +194,6 @@ impl Node {
             return;
         }
         let change = self.chain.advance(&mut ctx.db, &mut ctx.budget);
-        self.drop_discarded(ctx);
         self.moved(ctx, &change);
         self.sync.wake();
     }
@@ -313,7 +312,10 @@ impl Node {
     /// Tells the other parts of the node what has joined or left the best chain.
     fn moved(&mut self, ctx: &mut EventContext, change: &Change) {
         change.undone.iter().for_each(|block| self.mempool.left(&block.body));
-        change.applied.iter().for_each(|block| self.mempool.joined(&block.body));
+        for block in &change.applied {
+            self.mempool.joined(&block.body);
+            self.past.pruner.applied(&block.body.messages);
+        }
         // Messages of undone blocks wait for a block again. They are announced anew, because peers that were never on that
         // fork may not have them.
         for id in change.undone.iter().flat_map(|block| block.body.ids()) {
@@ -334,13 +336,19 @@ impl Node {
         if let Some((first, last)) = change.sealed.first().zip(change.sealed.last()) {
             let seals = (first.index.saturating_sub(1), last.index);
             self.was_member = self.was_member || past::was_registered(&ctx.db, seals, &self.own);
-            let state = &self.chain.sealed().clone().state;
-            self.address_book.retain(ctx, state);
-            self.join_requests.retain(ctx, state, &self.network);
-            self.presence.sealed(ctx, state, &self.network);
-            self.watchers.sealed(ctx, state, &self.network);
-            self.recognise_members(ctx);
+            self.adopted(ctx);
         }
+    }
+
+    /// Tells the other parts of the node that a newer seal is adopted.
+    pub(super) fn adopted(&mut self, ctx: &mut EventContext) {
+        self.forget_sealed_records(ctx);
+        let state = &self.chain.sealed().clone().state;
+        self.address_book.retain(ctx, state);
+        self.join_requests.retain(ctx, state, &self.network);
+        self.presence.sealed(ctx, state, &self.network);
+        self.watchers.sealed(ctx, state, &self.network);
+        self.recognise_members(ctx);
     }
 
     /// Counts and reports a refused block. The sender is blamed only for what is wrong on every chain.

@@ -1,8 +1,8 @@
 //! Seals on their way through the node.
 //!
 //! `finality/certificates.rs` verifies certificates and knows nothing of blocks; `blocks/chain.rs` holds the blocks and verifies
-//! no certificate. Here the one hears of the other. A new certificate goes to the chain (`certify`). When the chain finds that
-//! certificates are false, they are forgotten and fetched anew (`drop_discarded`). And when the two cannot be brought together,
+//! no certificate. Here the one hears of the other. A new certificate goes to the chain (`certify`). When certificates
+//! lose against a listed checkpoint, they are forgotten and fetched anew (`drop_discarded`). And when the two cannot be brought together,
 //! the node halts (`look_for_halt`).
 
 use super::Node;
@@ -15,7 +15,6 @@ use crate::finality::certificates::{Checked, Conflict};
 use crate::finality::conflicting_certificates::ConflictingCertificate;
 use crate::finality::halt::HaltReason;
 use crate::types::evidence::Evidence;
-use crate::types::message::ByeReason;
 use crate::types::seal::{Quorum, Seal, Step, Vote};
 
 impl Node {
@@ -28,7 +27,11 @@ impl Node {
         seals: &[Seal],
         bytes: u32,
     ) {
-        match self.certificates.receive(ctx, &mut self.peers, (from, request), seals) {
+        let mut all = std::iter::once(&mut self.certificates).chain(&mut self.past.older_seals);
+        let taken = all.try_fold(false, |asked, it| {
+            Ok(asked | it.receive(ctx, &mut self.peers, (from, request), seals)?)
+        });
+        match taken {
             Ok(asked) => self.peers.answered(from, asked, bytes),
             Err(reason) => self.peers.ban(ctx, from, reason),
         }
@@ -45,7 +48,9 @@ impl Node {
         if let Some((peer, reason)) = blamed {
             self.peers.ban(ctx, peer, reason);
         }
-        self.certificates.tick(ctx, &mut self.peers);
+        if self.may_walk(ctx.now) {
+            self.certificates.tick(ctx, &mut self.peers);
+        }
         self.certify(ctx);
         self.look_for_halt(ctx);
     }
@@ -58,7 +63,7 @@ impl Node {
         let other = &other.certificate;
         let index = other.checkpoint.index;
         if ruling == Ruling::Halts && self.chain.is_unconfirmed(index) {
-            // Blocks on the way to the listed checkpoint will show which of the two is right (`chain/trusted_checkpoint.rs`).
+            // Only one of the two can lead to the listed checkpoint.
             ruling = Ruling::Older;
         }
         let record =
@@ -118,24 +123,19 @@ impl Node {
         self.halt(ctx, reason, &voters);
     }
 
-    /// Forgets the seals that the chain has discarded (`chain/trusted_checkpoint.rs`). If blocks contradict them, the peer that
-    /// sent them is banned.
+    /// Forgets the seals that the chain has discarded (`chain/listed.rs`).
     pub(super) fn drop_discarded(&mut self, ctx: &mut EventContext) {
-        let Some(Discarded { index, is_shown }) = self.chain.take_discarded() else { return };
+        let Some(Discarded { index, .. }) = self.chain.take_discarded() else { return };
         if let Some(stored) = tables::seal(&ctx.db, index) {
             let seal = stored.checkpoint().seal();
             ctx.out.note(Note::SealDiscarded { seal });
         }
-        if let Some(peer) =
-            self.certificates.discard(ctx, &mut self.peers, index).filter(|_| is_shown)
-        {
-            self.peers.ban(ctx, peer, ByeReason::Invalid);
-        }
+        self.certificates.discard(ctx, &mut self.peers, index);
     }
 
     /// Tells the chain of new certified seals, one after another.
     pub(super) fn certify(&mut self, ctx: &mut EventContext) {
-        for index in self.chain.certified_index() + 1..=self.certificates.certified().index {
+        for index in self.chain.certified_index() + 1..=self.certificates.last().index {
             let Some(seal) = tables::seal(&ctx.db, index) else { break };
             self.chain.certified(seal.checkpoint(), &ctx.db);
             self.scan_certificate(ctx, &seal.seal.certificate);

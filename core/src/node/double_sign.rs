@@ -117,7 +117,7 @@ impl Node {
     }
 
     fn scan_prepared(&mut self, ctx: &mut EventContext, quorum: &Quorum) -> SignatureCheck {
-        if quorum.checkpoint.index != self.certificates.certified().index + 1 {
+        if quorum.checkpoint.index != self.chain.certified_index() + 1 {
             return SignatureCheck::Skipped;
         }
         let electorate = self.certificates.electorate().clone();
@@ -126,7 +126,7 @@ impl Node {
 
     /// Looks for our votes in the database: in the certificate of the newest seal, and in the prepare quorum of the next one.
     fn scan_database(&mut self, ctx: &mut EventContext) {
-        let index = self.certificates.certified().index;
+        let index = self.chain.certified_index();
         if let Some(stored) = tables::seal(&ctx.db, index) {
             self.scan_certificate(ctx, &stored.seal.certificate);
         }

@@ -321,7 +321,7 @@ impl Fixture {
 
     /// Seals as they may follow on ours, or not at all: of our chain, or of anything.
     fn seals(&mut self) -> Vec<Seal> {
-        let held = *self.node.certificates.certified();
+        let held = *self.node.certificates.last();
         let point = self.point();
         let state = self.node.chain.state_at(&point, &self.disk);
         let mut checkpoint = match state {

@@ -25,6 +25,7 @@ impl Node {
     /// A peer has proven who it is. Tells it where our chain ends and which messages wait for a block. If it is a masternode, it
     /// also gets our votes.
     pub(super) fn greet(&mut self, ctx: &mut EventContext, peer: PeerId) {
+        ctx.out.send(peer, Message::Floor(self.past.floor.height));
         let tip = self.own_tip(ctx.now);
         ctx.out.send(peer, Message::Tip(tip));
         if self.is_masternode() {

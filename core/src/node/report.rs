@@ -93,7 +93,7 @@ impl Node {
             seal_slot: at.is_some_and(|(_, slot)| !self.network.clock.is_forging(slot)),
             juror: self.present_juror(now),
             tip: self.tip_status(),
-            seal: self.consensus.status(now, &self.chain, &self.certificates),
+            seal: self.consensus.status(now, &self.chain),
             ledger: self
                 .ledger
                 .status(at.map(|(round, _)| round), self.consensus.registry_mismatch()),
@@ -102,6 +102,8 @@ impl Node {
                 self.is_behind(now.mono),
                 now.mono.since(self.progress.moved_at),
             ),
+            kept: Some(self.kept_status()),
+            disk: None,
             peers: self.peer_counts(now.mono),
             ports: self.reachability.status(),
             wrong_name: self.reachability.wrong_name(),
@@ -279,7 +281,11 @@ impl Node {
 
     /// Whether we lack blocks that others have.
     pub(super) fn is_behind(&self, now: Monotonic) -> bool {
-        self.chain.is_behind() || self.chain.expects_bodies(now) || self.sync.is_running()
+        let is_jumping = self.past.jump.is_proven_behind();
+        is_jumping
+            || self.chain.is_behind()
+            || self.chain.expects_bodies(now)
+            || self.sync.is_running()
     }
 
     /// Keeps track of when our chain has last moved, and since when half of the others or more have been on another tip. Runs

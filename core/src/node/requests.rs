@@ -61,6 +61,9 @@ impl Node {
             Message::WantState { request, index, part } => {
                 serve::state(ctx, to, *request, *index, *part);
             }
+            Message::WantPast { request, question } => {
+                self.answer_past(ctx, to, *request, question)
+            }
             Message::WantVotes { index, view, prepares, commits } => {
                 self.consensus.serve(ctx, to, (*index, *view), (prepares, commits));
                 unread_bytes = ctx.out.bytes_after(sent_before);
@@ -95,6 +98,8 @@ impl Node {
             | Message::Sending(_)
             | Message::Revoked(_)
             | Message::Recoveries(_)
+            | Message::Floor(_)
+            | Message::Past { .. }
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => {}

@@ -67,7 +67,7 @@ impl Node {
         state: Option<Rc<SealedState>>,
     ) {
         let checkpoint = certificate.checkpoint;
-        let before = *self.certificates.certified();
+        let before = *self.chain.newest_certified();
         if before == checkpoint || self.halted().is_some() {
             return;
         }

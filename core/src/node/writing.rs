@@ -29,7 +29,9 @@ impl Node {
         if !self.may_send() && !is_catching_up {
             return Err(WriteRefusal::NoMember);
         }
-        if is_catching_up || !self.knows_own_numbers(ctx.now) {
+        // A record that has not been fetched yet may have been written for this very order.
+        let lacks_own = self.past.backfill.missing_after(&self.key.public()).is_some();
+        if is_catching_up || lacks_own || !self.knows_own_numbers(ctx.now) {
             return Err(WriteRefusal::NotReady);
         }
         let share = self.chain.sealed().state.record_share(&self.own);
@@ -104,24 +106,20 @@ impl Node {
     /// Looks for our own records in the blocks that have joined the chain.
     pub(super) fn find_own_records(&mut self, ctx: &mut EventContext, change: &Change) {
         let own = self.key.public();
-        for block in &change.applied {
-            let mut forged_at = None;
-            for tx in block.body.messages.iter().filter(|tx| tx.sender == own) {
-                if let Body::Record(record) = &tx.body {
-                    self.own_records.joined(ctx, record, block.point.height);
-                    let at = *forged_at.get_or_insert_with(|| {
-                        let stored = tables::header(&ctx.db, &block.point);
-                        stored.map_or(ctx.now.wall, |stored| stored.header.header.timestamp)
-                    });
-                    self.own_records.find(ctx, record, at);
-                }
-            }
+        let is_own = |tx: &Tx| tx.sender == own && matches!(tx.body, Body::Record(_));
+        for block in change.applied.iter().filter(|block| block.body.messages.iter().any(is_own)) {
+            let stored = tables::header(&ctx.db, &block.point);
+            let at = stored.map_or(ctx.now.wall, |stored| stored.header.header.timestamp);
+            self.own_records.look_into(ctx, &own, (block.point.height, at), &block.body.messages);
         }
-        if !change.sealed.is_empty() {
-            let (last, in_chain) =
-                (self.chain.sealed().state.last_record(&own), self.last_own_record());
-            self.own_records.sealed(ctx, last, in_chain);
-        }
+    }
+
+    /// Forgets the records that a seal covers. After a jump each waits for its block, which may have another text.
+    pub(super) fn forget_sealed_records(&mut self, ctx: &mut EventContext) {
+        let own = self.key.public();
+        let sealed = self.chain.sealed().state.last_record(&own);
+        let last = self.past.backfill.missing_after(&own).unwrap_or(sealed);
+        self.own_records.sealed(ctx, last, self.last_own_record());
     }
 
     /// The number of our last record in the chain.

@@ -7,10 +7,10 @@
 use std::collections::BTreeSet;
 
 use super::filter::{Filter, Term};
+use crate::contract::pruned;
 use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
 use crate::rules::sealed::Anchor;
 use crate::types::clock::{Height, Monotonic};
-use crate::types::point::Point;
 use crate::types::tx::Body;
 
 /// One step reads so many blocks at most, and none after it has read so many messages.
@@ -35,6 +35,7 @@ pub struct RecordIndex {
     /// How many records the blocks up to `indexed` hold, if a seal has told us.
     records: Option<u64>,
     next_step: Monotonic,
+    is_waiting: bool,
 }
 
 /// Finds the blocks that may hold the records of a filter.
@@ -56,12 +57,17 @@ impl RecordIndex {
         let stored = stored.and_then(|value| tables::parse(&value)).unwrap_or_default();
         let newest = db.last(Table::OwnRecords).and_then(|(key, _)| height_in(&key));
         let (newest, next_step) = (newest.unwrap_or_default(), Monotonic(0));
-        RecordIndex { indexed: stored, stored, newest, records: None, next_step }
+        RecordIndex { indexed: stored, stored, newest, records: None, next_step, is_waiting: false }
     }
 
     /// When the next step is to be taken, if there is one.
     pub(crate) fn due(&self, sealed: &Anchor) -> Option<Monotonic> {
-        (self.indexed != sealed.checkpoint.height).then_some(self.next_step)
+        (!self.is_waiting && self.indexed != sealed.checkpoint.height).then_some(self.next_step)
+    }
+
+    /// The index grows only at its end, so it waits while older records are being fetched.
+    pub(crate) fn set_waiting(&mut self, is_waiting: bool) {
+        self.is_waiting = is_waiting;
     }
 
     /// Takes a step towards the newest seal.
@@ -88,11 +94,15 @@ impl RecordIndex {
     }
 
     fn read_on(&mut self, db: &mut Overlay, end: Height) {
-        let (last, mut read) = (end.min(Height(self.indexed.0 + STEP_BLOCKS)), 0);
-        while self.indexed < last && read < STEP_MESSAGES {
-            let height = self.indexed.next();
-            let point = tables::main_hash(db, height).map(|hash| Point { height, hash });
-            let messages = point.and_then(|point| tables::body(db, &point)).unwrap_or_default();
+        let mut read = 0;
+        for _ in 0..STEP_BLOCKS {
+            let Some(point) =
+                pruned::block_from(db, self.indexed.next()).filter(|it| it.height <= end)
+            else {
+                self.indexed = end;
+                return;
+            };
+            let (height, messages) = (point.height, tables::body(db, &point).unwrap_or_default());
             let mut terms = BTreeSet::new();
             for tx in &messages {
                 if let Body::Record(record) = &tx.body {
@@ -105,6 +115,9 @@ impl RecordIndex {
                 self.newest = height;
             }
             (self.indexed, read) = (height, read + messages.len());
+            if read >= STEP_MESSAGES {
+                return;
+            }
         }
     }
 
@@ -120,21 +133,33 @@ impl RecordIndex {
 
     /// The lowest height from `from` on whose block may hold records.
     pub fn at_or_above(&self, db: &dyn Reader, from: Height) -> Height {
-        if from > self.indexed {
-            return from;
-        }
-        let next = db.next(Table::OwnRecords, &key_of(from)).and_then(|(key, _)| height_in(&key));
-        next.unwrap_or(self.indexed.next())
+        let next = (from <= self.indexed).then(|| db.next(Table::OwnRecords, &key_of(from)));
+        let next = next.flatten().and_then(|(key, _)| height_in(&key));
+        next.unwrap_or_else(|| self.unindexed_from(db, from))
+    }
+
+    /// The first block from a height on that is above the index. Pruned heights are skipped.
+    fn unindexed_from(&self, db: &dyn Reader, from: Height) -> Height {
+        let from = from.max(self.indexed.next());
+        pruned::block_from(db, from).map_or(from, |block| block.height)
     }
 
     /// The highest height below `limit` whose block may hold records.
     pub fn below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
+        if let Some(found) = self.unindexed_below(db, limit) {
+            return Some(found);
+        }
         let found = match self.at_or_above(db, limit) {
-            _ if limit > self.indexed.next() => Height(limit.0 - 1),
             next if next > self.indexed => self.newest,
             next => before(db, next),
         };
         (found > Height(0)).then_some(found)
+    }
+
+    /// The highest block below `limit`, if it is above the index.
+    fn unindexed_below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
+        let is_above = limit > self.indexed.next();
+        is_above.then(|| pruned::height_below(db, limit))?.filter(|it| *it > self.indexed)
     }
 }
 
@@ -146,14 +171,16 @@ impl Selection {
             return self.index.at_or_above(db, from);
         }
         let step = |at, group: &[Term]| group.iter().filter_map(|it| it.at_or_above(db, at)).min();
-        self.common(from, step).map_or(beyond, |found| found.min(beyond))
+        let found = self.common(from, step).filter(|found| *found < beyond);
+        found.unwrap_or_else(|| self.index.unindexed_from(db, beyond))
     }
 
     /// The highest height below `limit` whose block may hold such records.
     pub fn below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
-        if self.terms.is_empty() || limit > self.index.indexed.next() {
+        if self.terms.is_empty() || self.index.unindexed_below(db, limit).is_some() {
             return self.index.below(db, limit);
         }
+        let limit = limit.min(self.index.indexed.next());
         let step = |at: Height, group: &[Term]| {
             group.iter().filter_map(|it| it.below(db, at.next())).max()
         };

@@ -25,7 +25,9 @@ use crate::contract::tables::{self, Reader, Table};
 use crate::types::clock::{DAY_MS, Height, Round, Timestamp};
 use crate::types::codec;
 use crate::types::hash::{Hash, hash};
+use crate::types::key::PublicKey;
 use crate::types::record::Record;
+use crate::types::tx::{Body, Tx};
 
 /// How long the key of an order is remembered.
 const KEY_LIFETIME_MS: u64 = DAY_MS;
@@ -190,6 +192,22 @@ impl OwnRecords {
             let (topic, content) = text.unwrap_or_default();
             Record { number, topic, content }
         })
+    }
+
+    /// Looks for records of our key in a block of the best chain, of this height and time.
+    pub(crate) fn look_into(
+        &mut self,
+        ctx: &mut EventContext,
+        own: &PublicKey,
+        (height, at): (Height, Timestamp),
+        messages: &[Tx],
+    ) {
+        for message in messages.iter().filter(|message| message.sender == *own) {
+            if let Body::Record(record) = &message.body {
+                self.joined(ctx, record, height);
+                self.find(ctx, record, at);
+            }
+        }
     }
 
     /// A block of the best chain holds a record of ours.

@@ -24,8 +24,8 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use serde::Serialize;
 use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
 
 use super::quorum::{Electorate, QuorumError};
 use super::sealed::Anchor;
@@ -85,7 +85,7 @@ pub struct Root {
 }
 
 /// A seal with those who could sign it.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignedSeal {
     pub certificate: Quorum,
     /// All voters on this seal, in the order of their addresses.
@@ -136,6 +136,7 @@ pub enum ProofError {
 }
 
 /// The last seal that is believed, and who has decided on it.
+#[derive(Clone)]
 pub struct Trusted {
     pub checkpoint: Checkpoint,
     /// Where the trust starts, these are the voters on the next seal.
@@ -158,7 +159,12 @@ impl Trusted {
             let genesis = Anchor::genesis(network);
             (genesis.checkpoint, genesis.state.voters)
         });
-        Trusted { checkpoint, voters: Electorate::new(&voters) }
+        Trusted::at(checkpoint, &voters)
+    }
+
+    /// Begins with a seal that is known to be true, and its voters.
+    pub(crate) fn at(checkpoint: Checkpoint, voters: &[Voter]) -> Trusted {
+        Trusted { checkpoint, voters: Electorate::new(voters) }
     }
 
     /// Whether a later seal can be believed because of this one, if its signatures are good.
@@ -292,12 +298,33 @@ impl Proof {
 }
 
 impl SignedSeal {
-    fn check(
+    /// The index of the seal.
+    pub(crate) fn index(&self) -> u64 {
+        self.certificate.checkpoint.index
+    }
+
+    /// Whether it can be believed because of a trusted seal.
+    pub(crate) fn check(
         &self,
         before: &Trusted,
         network: &Network,
         verifier: &Verifier,
     ) -> Result<(), ProofError> {
+        let checked = self.electorate(before, network)?.check(
+            &self.certificate,
+            Step::Commit,
+            network,
+            verifier,
+        );
+        checked.map_err(|why| ProofError::Seal(self.index(), why))
+    }
+
+    /// Checks all but the signatures, and returns those who must have made them.
+    pub(crate) fn electorate(
+        &self,
+        before: &Trusted,
+        network: &Network,
+    ) -> Result<Electorate, ProofError> {
         let (checkpoint, electorate) =
             (&self.certificate.checkpoint, Electorate::new(&self.voters));
         // Or one voter could count as many.
@@ -312,8 +339,7 @@ impl SignedSeal {
         if electorate.digest() != checkpoint.signers || !before.leads_to(self) {
             return Err(ProofError::Unconnected(index));
         }
-        let checked = electorate.check(&self.certificate, Step::Commit, network, verifier);
-        checked.map_err(|why| ProofError::Seal(index, why))
+        Ok(electorate)
     }
 }
 

@@ -78,6 +78,13 @@ pub struct Undo {
     written: Option<Vec<(PublicKey, u64)>>,
 }
 
+impl Undo {
+    /// For a block that was sealed when it came. It is never taken back.
+    pub(crate) fn of_sealed(header: &Header) -> Undo {
+        ChainState::new(header.round, header.seal).nothing_to_undo()
+    }
+}
+
 impl ChainState {
     /// The state of a chain that ends in this round, whose last block names this seal, and that holds no messages.
     pub fn new(round: Round, named: SealRef) -> ChainState {
@@ -165,16 +172,7 @@ impl ChainState {
 
     /// Adds a valid block to the chain, and drops what no later block can need. The result takes the block back.
     pub fn apply(&mut self, header: &Header, messages: &[Tx]) -> Undo {
-        let mut undo = Undo {
-            round: self.round,
-            anchors: self.anchors,
-            statements: Vec::new(),
-            offences: Vec::new(),
-            commitments: Vec::new(),
-            forgers: None,
-            first: false,
-            written: None,
-        };
+        let mut undo = self.nothing_to_undo();
         if header.round > self.round {
             self.begin_round(header.round, &mut undo);
         }
@@ -233,6 +231,19 @@ impl ChainState {
         }
         self.anchors = undo.anchors;
         self.round = undo.round;
+    }
+
+    fn nothing_to_undo(&self) -> Undo {
+        Undo {
+            round: self.round,
+            anchors: self.anchors,
+            statements: Vec::new(),
+            offences: Vec::new(),
+            commitments: Vec::new(),
+            forgers: None,
+            first: false,
+            written: None,
+        }
     }
 
     /// Moves on to the round of a new block. What is over goes into `undo`.

@@ -111,6 +111,11 @@ impl Checkpoint {
         self.index > 0 && round <= self.round
     }
 
+    /// Whether this is a listed checkpoint, or a later one that its voters have decided on.
+    pub(crate) fn vouches_for(&self, listed: &Checkpoint) -> bool {
+        self == listed || self.index > listed.index && self.signers == listed.voters
+    }
+
     /// The sealed block.
     pub fn point(&self) -> Point {
         Point { height: self.height, hash: self.block }

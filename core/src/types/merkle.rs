@@ -69,6 +69,13 @@ impl GrowingTree {
         parts.reduce(|right, left| join(&left, &right)).unwrap_or_else(|| hash("node", &[]))
     }
 
+    /// Its full parts: up to which leaf each goes, how many it has, and its root.
+    pub(crate) fn peaks(&self) -> impl Iterator<Item = (u64, u64, Hash)> {
+        let sizes =
+            (0..u64::BITS).rev().map(|level| 1 << level).filter(|size| self.size & size != 0);
+        sizes.zip(&self.full).map(|(size, root)| (self.size & !(size - 1), size, *root))
+    }
+
     /// Whether it has as many parts as its size asks for. One that was decoded may not.
     pub fn is_whole(&self) -> bool {
         self.full.len() == self.size.count_ones() as usize
@@ -91,6 +98,22 @@ impl Inclusion {
         }
         path.reverse();
         (at < size).then_some(Inclusion { at, size, path })
+    }
+
+    /// The parts whose roots the path holds: up to which leaf each goes, how many it has, and its root.
+    pub(crate) fn parts(&self) -> Vec<(u64, u64, Hash)> {
+        let parts = std::cell::RefCell::new(Vec::new());
+        Inclusion::find(self.at, self.size, |from, size| {
+            parts.borrow_mut().push((from + size, size));
+            Some(Hash::default())
+        });
+        parts
+            .into_inner()
+            .into_iter()
+            .rev()
+            .zip(&self.path)
+            .map(|((end, size), root)| (end, size, *root))
+            .collect()
     }
 
     /// The way of a leaf of this list.

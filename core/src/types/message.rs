@@ -4,13 +4,14 @@
 //! and their reasons are here; how a message becomes bytes is in `message/frame.rs`.
 
 mod frame;
+pub mod past;
 
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
 use super::checkpoint::REGISTRY_MAX;
-use super::clock::{Round, Slot, Timestamp};
+use super::clock::{Height, Round, Slot, Timestamp};
 use super::hash::{Hash, TxId};
 use super::header::SignedHeader;
 use super::invitation::{JoinRequest, JoinVerdict, Revocation};
@@ -22,6 +23,8 @@ use super::seal::{Proposal, Quorum, Seal, Vote};
 use super::tx::Tx;
 use super::version;
 use super::watch::{Sending, WatchMessage};
+
+use past::{PastAnswer, PastQuestion};
 
 pub use frame::{BODIES_BYTES_MAX, FRAME_HEAD, FrameError, KIND_LATER, body_max, parse_head};
 
@@ -178,6 +181,18 @@ pub enum Message {
     /// Goes before `Joined`: the listed checkpoints that have brought new voters, as a network file has them. They have no
     /// certificate, so a newcomer cannot get past them otherwise.
     Recoveries(String),
+    /// From this height on the sender has all blocks. Sent on a new connection and when it changes. It also says that the sender
+    /// answers `WantPast`.
+    Floor(Height),
+    /// Asks about the sealed past. The answer is `Past` or `Gone`.
+    WantPast {
+        request: u32,
+        question: PastQuestion,
+    },
+    Past {
+        request: u32,
+        answer: Box<PastAnswer>,
+    },
 }
 
 /// The longest text of [`Message::Recoveries`]: about 500 voters in all. It must fit into a frame that older versions skip.
@@ -349,6 +364,9 @@ impl Message {
             Message::Sending(_) => 96,
             Message::Revoked(_) => 97,
             Message::Recoveries(_) => 98,
+            Message::Floor(_) => 99,
+            Message::WantPast { .. } => 100,
+            Message::Past { .. } => 101,
         }
     }
 
@@ -386,6 +404,9 @@ impl Message {
             | Message::Sending(_)
             | Message::Revoked(_)
             | Message::Recoveries(_)
+            | Message::Floor(_)
+            | Message::Past { .. }
+            | Message::WantPast { .. }
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => &[],

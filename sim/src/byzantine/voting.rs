@@ -105,6 +105,9 @@ impl BadVoter {
             | Message::Sending(_)
             | Message::Revoked(_)
             | Message::Recoveries(_)
+            | Message::Floor(_)
+            | Message::Past { .. }
+            | Message::WantPast { .. }
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => false,

@@ -3,6 +3,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables::{self, Batch, MainRecord, StoredSeal, Table};
 use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::rules::quorum::Electorate;
@@ -134,7 +135,7 @@ impl Checks {
         self.seals.decided.entry(id).or_insert((stored.seal.certificate.view, time));
     }
 
-    /// Only what is not adopted, and not confirmed by blocks below a listed checkpoint.
+    /// Only what is below the floor, or is not adopted and below a listed checkpoint.
     fn seal_deleted(
         &mut self,
         time: u64,
@@ -146,7 +147,8 @@ impl Checks {
         let Ok(number) = key.try_into().map(u64::from_be_bytes) else { return };
         let adopted = adopted.map_or(0, |seal| seal.index);
         self.seals.held.entry(index).or_default().remove(&number);
-        if host.honest && (number <= adopted || !host.has_trusted_checkpoint_after(adopted)) {
+        let is_kept = host.honest && number >= Floor::of(&host.disk).seal;
+        if is_kept && (number <= adopted || !host.has_trusted_checkpoint_after(adopted)) {
             self.violation(time, Some(index), format!("deletes seal {number}"));
         }
     }
@@ -201,7 +203,7 @@ impl Checks {
         }
     }
 
-    /// Nothing at or below an adopted seal leaves the best chain.
+    /// Nothing at or below an adopted seal leaves the best chain, but for pruned blocks without records.
     fn main_written(
         &mut self,
         time: u64,
@@ -217,6 +219,10 @@ impl Checks {
         };
         let record: Option<MainRecord> = value.and_then(tables::parse);
         let chained = self.oracle.down(&floor.block).find(|block| block.point.height.0 == height);
+        let is_below = height < Floor::of(&host.disk).height.0;
+        if value.is_none() && is_below && chained.is_some_and(|block| block.records.is_empty()) {
+            return;
+        }
         let same =
             chained.zip(record).is_some_and(|(block, record)| block.point.hash == record.hash);
         if !same {

@@ -134,6 +134,9 @@ impl Checks {
             | Message::Sending(_)
             | Message::Revoked(_)
             | Message::Recoveries(_)
+            | Message::Floor(_)
+            | Message::Past { .. }
+            | Message::WantPast { .. }
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => {}

@@ -130,6 +130,10 @@ impl Notes {
             | Note::SealDiscarded { .. }
             | Note::LedgerState { .. }
             | Note::LedgerRolledBack { .. }
+            | Note::Jumped { .. }
+            | Note::JumpDisputed { .. }
+            | Note::RecordsFetched { .. }
+            | Note::Pruned { .. }
             | Note::SyncFinished => {}
         }
     }

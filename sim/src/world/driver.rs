@@ -59,7 +59,8 @@ impl World {
         };
         self.trace.mark(self.now, index, "start");
         match Node::open(setup, host.clock.now(self.now), &host.disk) {
-            Ok(node) => {
+            Ok(mut node) => {
+                node.set_retention(host.retention, false);
                 match &mut host.supervisor {
                     Some(supervisor) => supervisor.run(node),
                     None => host.supervisor = Some(Supervisor::new(node)),

@@ -32,7 +32,7 @@ pub struct Sim {
     #[argh(option, from_str_fn(positive))]
     pub nodes: Option<u64>,
 
-    /// rounds of 19 + 1 slots of 180 s; 6 otherwise
+    /// rounds of 19 + 1 slots of 180 s; 6 otherwise. From 24 on, nodes prune and jump
     #[argh(option, from_str_fn(positive))]
     pub rounds: Option<u64>,
 
@@ -57,6 +57,9 @@ struct Summary<'a> {
     views: u64,
     /// Honest nodes that halted, because two checkpoints were certified for one index.
     halted: u64,
+    /// How often nodes have pruned, and jumped to the newest seal.
+    prunings: u64,
+    jumps: u64,
     trace_hash: String,
     violations: usize,
     faults: BTreeMap<&'static str, u32>,
@@ -112,6 +115,8 @@ fn summarise(report: &Report, elapsed_ms: u64, out: &mut Output) -> Result<(), F
         seals: report.seals,
         views: report.views,
         halted: report.halted,
+        prunings: report.prunings,
+        jumps: report.jumps,
         trace_hash: report.trace_hash.to_string(),
         violations: report.violations.len(),
         faults: report.faults().into_iter().map(|(kind, count)| (kind.name(), count)).collect(),
@@ -148,6 +153,10 @@ fn tell(report: &Report, elapsed_ms: u128, out: &mut Output) -> Result<(), Failu
         count(report.views, "view"),
         report.byzantine_votes.equivocations,
     ))?;
+    if report.prunings + report.jumps > 0 {
+        let (prunings, jumps) = (count(report.prunings, "time"), count(report.jumps, "jump"));
+        out.line(format_args!("nodes pruned {prunings}; {jumps} to the newest seal"))?;
+    }
     if report.conflicts > 0 {
         let broken = format!(
             "agreement broken: two checkpoints certified for {}; {} halted",

@@ -16,6 +16,7 @@ const BODIES: u8 = 10;
 const HEADERS: u8 = 14;
 const SEALS: u8 = 23;
 const STATE: u8 = 25;
+const PAST: u8 = 101;
 
 /// The large answers that a peer owes us. Shared between the side that sends and the side that reads.
 #[derive(Clone, Default)]
@@ -27,6 +28,7 @@ struct Counts {
     bodies: Cell<u32>,
     seals: Cell<u32>,
     states: Cell<u32>,
+    past: Cell<u32>,
 }
 
 /// Collects plaintext and hands out messages.
@@ -56,6 +58,7 @@ impl Owed {
             Message::WantBodies { .. } => add(&self.0.bodies),
             Message::WantSeals { .. } => add(&self.0.seals),
             Message::WantState { .. } => add(&self.0.states),
+            Message::WantPast { .. } => add(&self.0.past),
             Message::Hello(_)
             | Message::Ping { .. }
             | Message::Pong { .. }
@@ -82,6 +85,8 @@ impl Owed {
             | Message::Sending(_)
             | Message::Revoked(_)
             | Message::Recoveries(_)
+            | Message::Floor(_)
+            | Message::Past { .. }
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_) => {}
@@ -95,6 +100,7 @@ impl Owed {
             HEADERS => &self.0.headers,
             SEALS => &self.0.seals,
             STATE => &self.0.states,
+            PAST => &self.0.past,
             _ => return true,
         };
         let owed = count.get();

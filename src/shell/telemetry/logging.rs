@@ -6,9 +6,11 @@ use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use hypernode_core::contract::note::{Note, Ruling};
 use hypernode_core::rules::names::Names;
-use hypernode_core::types::clock::Monotonic;
+use hypernode_core::types::clock::{Monotonic, Round};
+use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::evidence::Offence;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::message::ByeReason;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::point::Point;
 use hypernode_core::types::sign::{ProtectionState, SignRecord};
@@ -142,6 +144,7 @@ fn others_kind(note: &Note) -> Option<&'static str> {
         Note::SyncStarted { .. } => Some("sync_started"),
         Note::SyncFinished => Some("sync_finished"),
         Note::SealDiscarded { .. } => Some("seal_discarded"),
+        Note::JumpDisputed { .. } => Some("jump_disputed"),
         Note::JoinRequested { .. } => Some("join_requested"),
         Note::BlockStored { .. }
         | Note::TipChanged { .. }
@@ -162,7 +165,10 @@ fn others_kind(note: &Note) -> Option<&'static str> {
         | Note::ClockStepped { .. }
         | Note::ClockTrust { .. }
         | Note::LedgerState { .. }
-        | Note::LedgerRolledBack { .. } => None,
+        | Note::LedgerRolledBack { .. }
+        | Note::Jumped { .. }
+        | Note::RecordsFetched { .. }
+        | Note::Pruned { .. } => None,
     }
 }
 
@@ -195,12 +201,7 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         Note::SealConflict { index, ruling } => (Level::Error, conflict_line(*index, *ruling)),
         Note::SealDiscarded { seal } => (Level::Warn, discarded_line(seal.index)),
         Note::Sealed { seal, point, round, delay_ms } => {
-            let line = format!("seal {} of round {round}: block {}", seal.index, name(point));
-            match delay_ms {
-                Some(ms) => (Level::Info, format!("{line}, {ms} ms after its last slot")),
-                // A newcomer fetches all there are.
-                None => (Level::Debug, line),
-            }
+            sealed_line((seal.index, *round), point, *delay_ms)
         }
         Note::SignState { protection, record } => sign_state_line(*protection, record.as_ref()),
         Note::KeyElsewhere { signature } => {
@@ -221,12 +222,7 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
             (Level::Debug, format!("connection {}{} closed: {reason}", peer.0, whose(*key)))
         }
         Note::PeerBanned { key, endpoint, reason, for_ms } => {
-            let fate = match key {
-                Some(_) => format!("banned for {} s", for_ms.div_ceil(1000)),
-                // Who it is was not known yet.
-                None => "dropped".to_owned(),
-            };
-            (Level::Warn, format!("{endpoint}{} {fate}: {reason}", whose(*key)))
+            banned_line((*key, endpoint), reason, *for_ms)
         }
         Note::ClockStepped { ms } => (Level::Warn, format!("the clock was set by {ms} ms")),
         Note::ClockTrust { distrust: None } => {
@@ -239,7 +235,50 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         Note::SyncFinished => (Level::Info, "no blocks are being fetched any more".to_owned()),
         Note::LedgerState { height, readable } => ledger_line(*height, *readable),
         Note::LedgerRolledBack { height, blocks } => rolled_back_line(*height, *blocks),
+        Note::Jumped { from, seal, point } => jumped_line(*from, seal.index, point),
+        Note::JumpDisputed { seal } => disputed_line(seal.index),
+        Note::RecordsFetched { count } => {
+            (Level::Info, format!("all {count} older records are here"))
+        }
+        Note::Pruned { below } => {
+            (Level::Info, format!("pruned the blocks without records below height {below}"))
+        }
     }
+}
+
+fn sealed_line(
+    (index, round): (u64, Round),
+    point: &Point,
+    delay_ms: Option<u64>,
+) -> (Level, String) {
+    let line = format!("seal {index} of round {round}: block {}", name(point));
+    match delay_ms {
+        Some(ms) => (Level::Info, format!("{line}, {ms} ms after its last slot")),
+        // A newcomer fetches all there are.
+        None => (Level::Debug, line),
+    }
+}
+
+fn banned_line(
+    (key, endpoint): (Option<PublicKey>, &Endpoint),
+    reason: &ByeReason,
+    for_ms: u64,
+) -> (Level, String) {
+    let fate = match key {
+        Some(_) => format!("banned for {} s", for_ms.div_ceil(1000)),
+        // Who it is was not known yet.
+        None => "dropped".to_owned(),
+    };
+    (Level::Warn, format!("{endpoint}{} {fate}: {reason}", whose(key)))
+}
+
+fn jumped_line(from: u64, index: u64, point: &Point) -> (Level, String) {
+    (Level::Info, format!("jumped from seal {from} to seal {index}, block {}", name(point)))
+}
+
+fn disputed_line(index: u64) -> (Level, String) {
+    let why = "peers prove seals that do not follow from each other";
+    (Level::Warn, format!("no jump to seal {index}: {why}; see `hypernode status`"))
 }
 
 fn halted_line(index: u64) -> String {

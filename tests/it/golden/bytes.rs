@@ -20,6 +20,7 @@ use hypernode_core::types::key::{PublicKey, Purpose};
 use hypernode_core::types::member_test::{
     Outcome, Question, TestAnswer, TestId, TestMessage, TestReport, TestRole,
 };
+use hypernode_core::types::message::past::{PastAnswer, PastQuestion};
 use hypernode_core::types::message::{ByeReason, Hello, KIND_LATER, Message, Tip, body_max};
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Network;
@@ -88,9 +89,32 @@ fn messages(sample: &Sample) -> Vec<(&'static str, Message)> {
         ("want_headers", Message::WantHeaders { request, above: sample.genesis().point }),
         ("headers", Message::Headers { request, headers }),
         ("gone", Message::Gone { request: u32::MAX }),
+        ("floor", Message::Floor(Height(300))),
+        ("want_link", want_past(PastQuestion::Link { from: 300 })),
+        ("want_base", want_past(PastQuestion::Base)),
+        (
+            "want_old_blocks",
+            want_past(PastQuestion::Blocks {
+                from: Height(1),
+                until: Height(300),
+                size: 400,
+                all: false,
+            }),
+        ),
+        (
+            "no_old_blocks",
+            Message::Past {
+                request,
+                answer: Box::new(PastAnswer::Blocks { blocks: Vec::new(), next: Height(301) }),
+            },
+        ),
         ("bye", Message::Bye(ByeReason::Stopping)),
         ("bye_last_reason", Message::Bye(ByeReason::Probe)),
     ]
+}
+
+fn want_past(question: PastQuestion) -> Message {
+    Message::WantPast { request: 7, question }
 }
 
 fn checkpoint(block: &Block) -> Checkpoint {
@@ -238,7 +262,8 @@ fn frames_of_every_kind_of_message() {
         kinds.insert(message.kind());
         made.insert(name.to_owned(), json!(hex::encode(&frame)));
     }
-    let known: BTreeSet<u8> = (0..KIND_LATER).filter(|kind| body_max(*kind).is_ok()).collect();
+    let known: BTreeSet<u8> =
+        (0..KIND_LATER).filter(|kind| body_max(*kind).is_ok()).chain(99..=101).collect();
     assert_eq!(kinds, known, "a kind without golden bytes");
     compare("frames.json", &Value::Object(made));
 }

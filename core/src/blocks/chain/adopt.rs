@@ -8,7 +8,7 @@
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use super::{Chain, Change};
+use super::{Breach, Chain, Change};
 use crate::contract::tables::{self, Overlay, Reader, StoredHeader, Table};
 use crate::rules::sealed::Anchor;
 use crate::rules::state::ChainState;
@@ -26,26 +26,21 @@ impl Chain {
             || finality.breach.is_some()
             || self.is_rolling_back()
             || self.needs_update();
-        let due = |next: &Checkpoint| next.height <= height && self.may_be_adopted(next.index);
-        !held_up && finality.next.as_ref().is_some_and(due)
+        !held_up && self.seals.next().is_some_and(|next| next.height <= height)
     }
 
     /// Adopts the next seal. False when nothing more can be done in this event: the state takes more events to compute, cannot
     /// be computed, or is not the one that was signed.
     pub(super) fn adopt(&mut self, db: &mut Overlay, change: &mut Change) -> bool {
-        let Some(seal) = self.finality.next else { return false };
-        // The best chain has gone back to the block of every certified seal, so this one is on it. The exception are seals
-        // below a listed checkpoint that nothing has confirmed yet (`docs/protocol/12-sync.md`).
+        let Some(seal) = self.seals.next().copied() else { return false };
+        // The best chain has gone back to the block of every certified seal, so this one is on it.
         let is_followed = self.is_main(&seal.point(), db) && !self.main_leaves(&seal, db);
         let stored = tables::seal(db, seal.index).filter(|_| is_followed);
         let Some(stored) = stored else {
-            match self.is_unconfirmed(seal.index) {
-                true => self.discard(true),
-                false => self.finality.stuck = true,
-            }
+            self.finality.stuck = true;
             return false;
         };
-        let before = self.sealed.clone();
+        let before = self.sealed().clone();
         // A seal brings its registry if that is new. On a ledger network we take it as it is, and elsewhere it must follow from the
         // blocks.
         let renewed = stored.seal.registry.as_deref();
@@ -63,7 +58,7 @@ impl Chain {
         }
         let ours = state.checkpoint(seal.index, seal.height, seal.block);
         if ours != seal {
-            self.differ(&seal, ours);
+            self.finality.record_breach(Breach::State { index: seal.index, ours: ours.state });
             return false;
         }
         self.set_sealed(Anchor::new(seal, state), db);
@@ -78,7 +73,7 @@ impl Chain {
         db.put(Table::States, tables::index_key(seal.index), &anchor.state);
         db.put(Table::Figures, seal.round.0.to_be_bytes().to_vec(), &anchor.state.figures);
         self.plans.add(anchor.clone());
-        self.sealed = anchor;
+        self.seals.adopt(anchor, db);
         self.first_headers.forget_before(seal.round);
         if let Some(block) = self.tip_at(&seal.point(), db) {
             // No later block may name an older seal than this one does. The oldest state still needed is that of the seal on
@@ -86,12 +81,11 @@ impl Chain {
             self.forget_states(block.anchor.index, db);
             if block.point == self.tip.point {
                 let (named, present) = (block.seal, block.anchor);
-                self.state = ChainState::from_sealed(&self.sealed.state, named, present);
+                self.state = ChainState::from_sealed(&self.sealed().state, named, present);
                 self.tip = block;
             }
         }
-        let next = self.seal_after(seal.index, db);
-        self.finality.adopted(&seal, next);
+        self.finality.show(&seal);
     }
 
     fn forget_states(&mut self, below: u64, db: &mut Overlay) {
@@ -106,7 +100,7 @@ impl Chain {
     /// no later seal is certified, also those above that do not descend from its block. Otherwise the adoption of the later
     /// seals deletes them. `from` is the height of the seal before, below which this has been done already.
     fn sweep(&mut self, from: Height, db: &mut Overlay) {
-        let seal = self.sealed.checkpoint;
+        let seal = self.sealed().checkpoint;
         let up_to = if self.awaits_seal() { seal.height } else { Height(u64::MAX) };
         let mut level = Level { height: from, below: BTreeSet::new(), here: BTreeSet::new() };
         let mut key = tables::height_key(from.next());

@@ -91,11 +91,6 @@ impl Chain {
                 self.reject(point, None, db, change);
                 return Some(reorg);
             };
-            let named = &header.header.seal;
-            if self.trusted_checkpoint().is_some() && named.index > self.sealed.checkpoint.index {
-                self.check_unconfirmed(named, db);
-                return None;
-            }
             // What a certified seal proves by its hash is not looked at again (§12).
             let proven = self.tree.get(&point.hash).is_some_and(|entry| entry.proven);
             let verdict = match proven {
@@ -169,7 +164,7 @@ impl Chain {
     /// Undoes the last block of the best chain. Nothing when that is sealed, or a record of it cannot be read.
     fn undo_one(&mut self, db: &mut Overlay) -> Option<Moved> {
         let point = self.tip.point;
-        if point == self.sealed.checkpoint.point() {
+        if point == self.sealed().checkpoint.point() {
             // What is sealed stays, whatever made us come here.
             return None;
         }
@@ -231,8 +226,7 @@ impl Chain {
 
     /// Makes a full block the target if its chain is better than the present target's, or than ours when there is none.
     pub(super) fn consider(&mut self, point: Point, db: &dyn Reader) {
-        let entry = self.tree.get(&point.hash).filter(|entry| self.is_on_trusted_path(entry));
-        let Some(entry) = entry else { return };
+        let Some(entry) = self.tree.get(&point.hash) else { return };
         let candidate = entry.as_tip();
         let other = match &self.target {
             Some(target) => self.tip_at(target, db).unwrap_or(self.tip),

@@ -26,7 +26,7 @@ impl Chain {
     pub(super) fn enforce(&mut self, seal: &Checkpoint, db: &dyn Reader) {
         let path = self.path_to(&seal.point(), db);
         let is_followed = path.as_ref().is_some_and(|path| path.fork == seal.point());
-        if is_followed && self.is_trusted_path_known() {
+        if is_followed {
             // The sealed block is on the best chain. Whatever was to be taken back below it, stays: it may have been early.
             self.finality.rollback.take_if(|to| to.height < seal.height);
         }

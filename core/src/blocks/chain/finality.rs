@@ -18,9 +18,7 @@
 //! Its messages return to the mempool.
 //!
 //! Blocks that left the tree stay in the database until the seal is adopted. A seal is *shown* when its block is here.
-//!
-//! Not here: certificates below a checkpoint that the network file lists. They count only when blocks confirm them
-//! (`trusted_checkpoint.rs`).
+//! Which seals are certified and adopted is in `finality/newest.rs`.
 
 #[cfg(test)]
 mod tests;
@@ -28,11 +26,11 @@ mod tests;
 use std::rc::Rc;
 
 use super::path::previous_of;
-use super::{Chain, ChainTip, HeaderVerdict};
-use crate::contract::tables::{self, Reader, StoredSeal};
+use super::{Chain, ChainTip, Discarded, HeaderVerdict};
+use crate::contract::tables::{self, Reader};
 use crate::rules::refusal::Refusal;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::{Height, Monotonic};
+use crate::types::clock::Monotonic;
 use crate::types::hash::Hash;
 use crate::types::header::{Header, SignedHeader};
 use crate::types::point::{Point, SealRef};
@@ -46,12 +44,8 @@ pub enum Breach {
     State { index: u64, ours: Hash },
 }
 
-/// The certified seals above the newest adopted one, and what they still require to be done.
+/// What the certified seals above the newest adopted one still require of the tree.
 pub struct Finality {
-    /// The newest certified seal that the chain has been told of.
-    certified: Checkpoint,
-    /// The seal after the newest adopted one, if it is certified: the next to be adopted.
-    pub next: Option<Checkpoint>,
     /// The newest certified seal whose block has been here, and with it all headers below. At least the newest adopted one.
     /// The block may have been dropped since: `Chain::shown` looks.
     pub shown: Checkpoint,
@@ -61,39 +55,19 @@ pub struct Finality {
     /// Whether the records for the next adoption could not be read. Then nothing more is adopted before a restart.
     pub stuck: bool,
     pub breach: Option<Breach>,
+    /// The seals that were discarded last, until the node has taken that (`listed.rs`).
+    pub discarded: Option<Discarded>,
 }
 
 impl Finality {
     /// Nothing is certified beyond the seal adopted.
     pub fn new(adopted: Checkpoint) -> Finality {
-        Finality {
-            certified: adopted,
-            next: None,
-            shown: adopted,
-            rollback: None,
-            stuck: false,
-            breach: None,
-        }
+        Finality { shown: adopted, rollback: None, stuck: false, breach: None, discarded: None }
     }
 
     /// Remembers a breach. The first one stays, because later ones may only be its consequences.
     pub fn record_breach(&mut self, breach: Breach) {
         self.breach.get_or_insert(breach);
-    }
-
-    pub fn has_work(&self) -> bool {
-        self.rollback.is_some()
-    }
-
-    /// A seal is adopted; `next` is the one after it, if certified.
-    pub fn adopted(&mut self, seal: &Checkpoint, next: Option<Checkpoint>) {
-        self.next = next;
-        self.show(seal);
-    }
-
-    /// Forgets all certified seals above the adopted one.
-    pub fn forget_certified(&mut self, adopted: &Checkpoint) {
-        (self.certified, self.next) = (*adopted, None);
     }
 
     /// The block of this seal is here.
@@ -112,28 +86,30 @@ impl Finality {
 }
 
 impl Chain {
+    /// The newest certified seal that this chain has been told of.
+    pub(crate) fn newest_certified(&self) -> &Checkpoint {
+        self.seals.certified()
+    }
+
     /// Index of the newest certified seal that this chain has been told of.
     pub fn certified_index(&self) -> u64 {
-        self.finality.certified.index
+        self.seals.certified().index
     }
 
     /// Index and identity of the newest certified seal that this chain has been told of.
     pub fn certified_seal(&self) -> SealRef {
-        self.finality.certified.seal()
+        self.seals.certified().seal()
     }
 
     /// The newest seal that the best chain has to go through: certified, or listed in the network file.
     pub fn awaited_seal(&self) -> &Checkpoint {
-        let certified = &self.finality.certified;
-        self.trusted_checkpoint()
-            .filter(|trusted| trusted.index > certified.index)
-            .unwrap_or(certified)
+        self.seals.awaited()
     }
 
     /// Whether a certified or listed seal is not adopted yet. Until it is, this node does not forge, and it cannot check
     /// headers that name the seal.
     pub fn awaits_seal(&self) -> bool {
-        self.sealed.checkpoint.index < self.awaited_seal().index
+        self.sealed().checkpoint.index < self.awaited_seal().index
     }
 
     /// Whether the best chain is being rolled back. Until that is done, our tip may not go through the newest certified
@@ -150,17 +126,7 @@ impl Chain {
     /// Takes in a certified seal. From now on the best chain has to go through its block. Seals come in the order of their
     /// indices, without gaps; `advance` does the rollback and the adoption that follow.
     pub fn certified(&mut self, seal: &Checkpoint, db: &dyn Reader) {
-        if seal.index != self.finality.certified.index + 1 {
-            return;
-        }
-        self.finality.certified = *seal;
-        // Perhaps this is the certificate that we wait for: the next block is looked at again.
-        self.unconfirmed.wanting = false;
-        if self.finality.next.is_none() {
-            self.finality.next = Some(*seal);
-        }
-        if self.is_unconfirmed(seal.index) {
-            // It binds nobody before blocks have confirmed it (`trusted_checkpoint.rs`).
+        if !self.seals.certify(seal) {
             return;
         }
         if let Some(why) = self.why_invalid(&seal.block) {
@@ -170,17 +136,14 @@ impl Chain {
     }
 
     /// Which headers sync has to fetch next: from the block of the first checkpoint, which is here, up to that of the
-    /// second, which is not. The second is the next certified seal, or the trusted checkpoint. Nothing when no
+    /// second, which is not. The second is the next certified seal. Nothing when no
     /// certified block is missing, or this version could not adopt it.
     pub fn unproven(&self, db: &dyn Reader) -> Option<(Checkpoint, Checkpoint)> {
         if self.needs_update() {
             return None;
         }
         let shown = self.shown(db);
-        match self.trusted_checkpoint().filter(|trusted| trusted.index > shown.index) {
-            Some(trusted) => Some((shown, *trusted)),
-            None => Some((shown, self.seal_after(shown.index, db)?)),
-        }
+        Some((shown, self.seal_after(shown.index, db)?))
     }
 
     /// The newest certified seal whose block is here, and with it all headers below.
@@ -188,17 +151,13 @@ impl Chain {
         match self.knows(&self.finality.shown.point(), db) {
             true => self.finality.shown,
             // Its block was dropped since. The block of the adopted seal is always here: we look again from there on.
-            false => self.sealed.checkpoint,
+            false => self.sealed().checkpoint,
         }
     }
 
     /// The certified seal after an index, if there is one.
     pub fn seal_after(&self, index: u64, db: &dyn Reader) -> Option<Checkpoint> {
-        let after = index + 1;
-        if after > self.finality.certified.index {
-            return None;
-        }
-        tables::seal(db, after).map(|stored: StoredSeal| *stored.checkpoint())
+        self.seals.after(index, db)
     }
 
     /// Takes in headers that sync has found to be proven: each is the parent of the next, and the last is a certified block
@@ -221,10 +180,6 @@ impl Chain {
             let Some(parent) = self.parent_of(&header.header, db) else { return };
             self.insert(point, Rc::new(header), &parent, true, now, db);
         }
-        if !self.is_trusted_path_known() {
-            self.follow_trusted_checkpoint(db);
-            return;
-        }
         while let Some(seal) = self.seal_after(self.finality.shown.index, db) {
             if !self.knows(&seal.point(), db) {
                 break;
@@ -238,7 +193,9 @@ impl Chain {
 
     /// Called for each new header while a certified seal is not adopted: the header may be the sealed block that we lack.
     pub(super) fn show(&mut self, point: &Point, db: &dyn Reader) {
-        if let Some(seal) = self.seal_at(point.height, db).filter(|it| it.block == point.hash) {
+        if let Some(seal) =
+            self.seals.at_height(point.height, db).filter(|it| it.block == point.hash)
+        {
             self.enforce(&seal, db);
         }
     }
@@ -255,22 +212,16 @@ impl Chain {
         let conflicting = Some(HeaderVerdict::Refused(Refusal::ConflictsWithSeal));
         let listed = self.network.checkpoints.iter().map(|listed| &listed.checkpoint);
         let unlisted = |it: &Checkpoint| it.height == point.height && it.block != point.hash;
-        if point.height <= self.sealed.checkpoint.height || listed.into_iter().any(unlisted) {
-            return conflicting;
-        }
-        if !self.is_trusted_path_known() {
-            return Some(HeaderVerdict::Orphan);
-        }
-        if self.trusted_checkpoint().is_some_and(|trusted| point.height < trusted.height) {
+        if point.height <= self.sealed().checkpoint.height || listed.into_iter().any(unlisted) {
             return conflicting;
         }
         if !self.awaits_seal() {
             return None;
         }
-        if self.seal_at(point.height, db).is_some_and(|seal| seal.block != point.hash) {
+        if self.seals.at_height(point.height, db).is_some_and(|seal| seal.block != point.hash) {
             return conflicting;
         }
-        let below = self.seal_at(parent.height, db);
+        let below = self.seals.at_height(parent.height, db);
         if below.is_some_and(|seal| seal.point() == *parent && header.round <= seal.round) {
             return Some(HeaderVerdict::Refused(Refusal::RoundSealed));
         }
@@ -300,7 +251,7 @@ impl Chain {
 
     /// At start: takes in the seals that are certified and not adopted, as if they came now.
     pub(super) fn load_finality(&mut self, db: &dyn Reader) -> Result<(), &'static str> {
-        let adopted = self.sealed.checkpoint;
+        let adopted = self.sealed().checkpoint;
         if !self.is_main(&adopted.point(), db) {
             return Err("the newest sealed block is not on the best chain");
         }
@@ -310,7 +261,6 @@ impl Chain {
             let seal = tables::seal(db, index).ok_or("a record of table seals")?;
             self.certified(seal.checkpoint(), db);
         }
-        self.seek_trusted_checkpoint(db);
         Ok(())
     }
 
@@ -327,24 +277,5 @@ impl Chain {
         if at == *point {
             self.finality.record_breach(Breach::Refused { index: shown.index, why });
         }
-    }
-
-    /// The seal whose block has this height, among those that are certified and not adopted. Without those that blocks still
-    /// have to confirm (`trusted_checkpoint.rs`).
-    fn seal_at(&self, height: Height, db: &dyn Reader) -> Option<Checkpoint> {
-        let unconfirmed = self.trusted_checkpoint().map_or(0, |trusted| trusted.index - 1);
-        let mut low = self.sealed.checkpoint.index.max(unconfirmed);
-        let mut high = (self.finality.certified.index + 1).max(low + 1);
-        // Heights ascend with the index.
-        while high - low > 1 {
-            let middle = low + (high - low) / 2;
-            let seal = self.seal_after(middle - 1, db)?;
-            match seal.height.cmp(&height) {
-                std::cmp::Ordering::Less => low = middle,
-                std::cmp::Ordering::Equal => return Some(seal),
-                std::cmp::Ordering::Greater => high = middle,
-            }
-        }
-        None
     }
 }

@@ -20,9 +20,10 @@ use super::path::previous_of;
 use super::sealed::CachedBuilder;
 use super::surplus::FirstHeaders;
 use super::tree::Tree;
-use super::trusted_checkpoint::UnconfirmedCertificates;
 use super::{Chain, ChainTip, Entry};
+use crate::contract::pruned::Floor;
 use crate::contract::tables::{self, Reader, StoredSeal, Table};
+use crate::finality::newest::NewestSeals;
 use crate::rules::plan::Plans;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::rules::state::ChainState;
@@ -56,7 +57,7 @@ impl Chain {
             tip: genesis,
             state: ChainState::genesis(&anchor),
             cached_builder: RefCell::new(CachedBuilder::new(anchor.clone())),
-            sealed: anchor,
+            seals: NewestSeals::new(anchor, &network),
             network,
             plans,
             verifier,
@@ -73,7 +74,6 @@ impl Chain {
             orphan_bodies: BTreeSet::new(),
             early: None,
             finality: Finality::new(genesis_seal),
-            unconfirmed: UnconfirmedCertificates::default(),
         };
         let recent = chain.load(db)?;
         Ok((chain, recent))
@@ -86,7 +86,7 @@ impl Chain {
         let lowest_recent = recent.last().map_or(Height(1), |(point, _)| point.height);
         self.load_tree(lowest_recent.min(self.lowest_rival(&self.tip, db)), db);
         self.trim();
-        for (point, stored) in tables::headers(db, self.sealed.checkpoint.height.next()) {
+        for (point, stored) in tables::headers(db, self.sealed().checkpoint.height.next()) {
             self.first_headers.note(&stored.header.header, point.hash);
         }
         self.load_finality(db)?;
@@ -98,7 +98,7 @@ impl Chain {
     /// at least as high. A heavier one may be far lower: blocks whose slots have not begun are taken back and kept (`early.rs`),
     /// and the chain grows on without them.
     pub(super) fn lowest_rival(&self, tip: &ChainTip, db: &dyn Reader) -> Height {
-        let unsealed = self.sealed.checkpoint.height.next();
+        let unsealed = self.sealed().checkpoint.height.next();
         let height = tip.point.height.max(unsealed);
         let mut lower =
             tables::headers(db, unsealed).take_while(|(point, _)| point.height < height);
@@ -110,7 +110,7 @@ impl Chain {
     /// Bodies without a header in the database. They came before the bodies below them, so their headers were in memory
     /// only. They are deleted, unless the same block comes again before that.
     fn find_orphan_bodies(&self, db: &dyn Reader) -> BTreeSet<Point> {
-        let from = tables::height_key(self.sealed.checkpoint.height);
+        let from = tables::height_key(self.sealed().checkpoint.height);
         let keys = tables::entries(db, Table::Bodies, from).map(|(key, _)| key);
         let orphans = keys.filter(|key| db.get(Table::Headers, key).is_none());
         orphans.filter_map(|key| tables::parse_point_key(&key)).collect()
@@ -143,20 +143,21 @@ impl Chain {
             if state.digest() != checkpoint.state {
                 return Err("the state of a seal");
             }
-            self.sealed = Rc::new(Anchor::new(checkpoint, state));
-            self.plans.add(self.sealed.clone());
+            let anchor = Rc::new(Anchor::new(checkpoint, state));
+            self.plans.add(anchor.clone());
+            self.seals = NewestSeals::new(anchor, &self.network);
         }
         Ok(())
     }
 
     /// Computes the state at the end of the best chain: that of the newest adopted seal, and all blocks since.
     fn load_state(&mut self, last: Round, db: &dyn Reader) -> Result<(), &'static str> {
-        let checkpoint = self.sealed.checkpoint;
+        let checkpoint = self.sealed().checkpoint;
         if checkpoint.index > 0 {
             let sealed = self.tip_at(&checkpoint.point(), db).ok_or("a sealed block")?;
-            self.state = ChainState::from_sealed(&self.sealed.state, sealed.seal, sealed.anchor);
+            self.state = ChainState::from_sealed(&self.sealed().state, sealed.seal, sealed.anchor);
         }
-        let mut cached = CachedBuilder::new(self.sealed.clone());
+        let mut cached = CachedBuilder::new(self.sealed().clone());
         let mut listed = self.network.checkpoints.iter().map(|listed| &listed.checkpoint);
         let listed = listed.find(|listed| listed.index > checkpoint.index).copied();
         let mut height = checkpoint.height;
@@ -189,7 +190,8 @@ impl Chain {
     ) -> Result<Vec<(Point, BlockBody)>, &'static str> {
         let mut recent = Vec::new();
         let mut point = tip;
-        while point != self.tree.genesis().point {
+        let floor = Floor::of(db);
+        while point != self.tree.genesis().point && !floor.is_above(point.height) {
             let (signed, body) = self
                 .read_block(&point, db)
                 .map(|(signed, messages)| (signed, BlockBody::from(messages)))
@@ -238,7 +240,10 @@ impl Chain {
         if parent.height < from {
             // The parent is below what we read, so it is looked up. Otherwise a fork that begins there would be forgotten,
             // and we may have been on the way to it.
-            return parent == self.tree.genesis().point || tables::header(db, &parent).is_some();
+            let is_below_floor = || Floor::of(db).height == header.height;
+            return parent == self.tree.genesis().point
+                || tables::header(db, &parent).is_some()
+                || is_below_floor();
         }
         self.tree.get(&parent.hash).is_some_and(|entry| entry.full)
     }

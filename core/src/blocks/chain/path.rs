@@ -194,7 +194,7 @@ impl Chain {
         let mut headers = Vec::new();
         let mut at = Some(*to);
         while let Some(point) = at.filter(|_| headers.len() < most) {
-            if point.height <= self.sealed.checkpoint.height {
+            if point.height <= self.sealed().checkpoint.height {
                 break;
             }
             let Some(header) = self.header_at(&point, db) else { break };
@@ -235,7 +235,7 @@ impl Chain {
         let mut blocks = Vec::new();
         let mut fork = *point;
         while !self.is_main(&fork, db) {
-            if fork.height <= self.sealed.checkpoint.height {
+            if fork.height <= self.sealed().checkpoint.height {
                 return None;
             }
             blocks.push(fork);

@@ -67,13 +67,18 @@ impl CachedBuilder {
 impl Chain {
     /// The newest adopted seal, with its state.
     pub fn sealed(&self) -> &Rc<Anchor> {
-        &self.sealed
+        self.seals.adopted()
+    }
+
+    /// The index of the oldest seal whose state is in use: the anchor of the sealed round.
+    pub(crate) fn oldest_state(&self, db: &dyn Reader) -> u64 {
+        self.tip_at(&self.sealed().checkpoint.point(), db).map_or(0, |block| block.anchor.index)
     }
 
     /// Whether the newest adopted seal brings a parameter that this version does not know. Then it cannot compute the state of the next
     /// seal: it adopts none, and votes on none. An updated program goes on from here.
     pub fn needs_update(&self) -> bool {
-        self.sealed.state.unknown_parameter(&self.network).is_some()
+        self.sealed().state.unknown_parameter(&self.network).is_some()
     }
 
     /// The anchor of a round on the best chain. For a round after the last block this may still change: the next block may
@@ -82,7 +87,7 @@ impl Chain {
         let seal = self.state.anchor_of(round);
         // States are kept from the anchor of the last sealed round on. Nobody needs the plan of an older round, so any will
         // do.
-        self.plans.anchor(&seal).unwrap_or_else(|| self.sealed.clone())
+        self.plans.anchor(&seal).unwrap_or_else(|| self.sealed().clone())
     }
 
     /// The plan of a round on the best chain. For a round to come it may still change, like its anchor.
@@ -138,7 +143,7 @@ impl Chain {
     ) -> Option<Listed> {
         let point = self.last_before(round.next(), db)?.point;
         let Point { height, hash } = point;
-        let blocks = height.0.checked_sub(self.sealed.checkpoint.height.0)?;
+        let blocks = height.0.checked_sub(self.sealed().checkpoint.height.0)?;
         let questions = blocks.div_ceil(BLOCKS_READ_MAX as u64);
         let mut state = (0..questions).find_map(|_| self.state_at(&point, db))?;
         let seen = state.heard.iter().filter(|hn| stays(hn));
@@ -150,11 +155,11 @@ impl Chain {
         if voters.is_empty() {
             return None;
         }
-        let mut parameters = self.sealed.state.parameters;
+        let mut parameters = self.sealed().state.parameters;
         settings.iter().for_each(|(parameter, value)| parameters.set(*parameter, *value));
         let parameters = (!settings.is_empty()).then_some(parameters);
-        state.bring((&voters, parameters), &self.sealed.state, &self.network);
-        let checkpoint = state.checkpoint(self.sealed.seal.index + 1, height, hash);
+        state.bring((&voters, parameters), &self.sealed().state, &self.network);
+        let checkpoint = state.checkpoint(self.sealed().seal.index + 1, height, hash);
         Some(Listed { checkpoint, voters: Some(voters), parameters })
     }
 
@@ -165,7 +170,7 @@ impl Chain {
         renewed: Option<&[Registered]>,
         db: &dyn Reader,
     ) -> Option<SealedState> {
-        if point.height <= self.sealed.checkpoint.height {
+        if point.height <= self.sealed().checkpoint.height {
             return None;
         }
         let path = self.path_to(point, db)?;
@@ -173,11 +178,11 @@ impl Chain {
             path.holds(block) || block.height <= path.fork.height && self.is_main(block, db)
         };
         let mut cached = self.cached_builder.borrow_mut();
-        let goes_on = cached.builder.before().seal == self.sealed.seal
+        let goes_on = cached.builder.before().seal == self.sealed().seal
             && cached.end.height <= point.height
             && on_way(&cached.end);
         if !goes_on {
-            *cached = CachedBuilder::new(self.sealed.clone());
+            *cached = CachedBuilder::new(self.sealed().clone());
         }
         for _ in 0..BLOCKS_READ_MAX {
             if cached.end == *point {

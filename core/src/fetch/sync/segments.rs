@@ -18,6 +18,7 @@ use super::{Sync, SyncInputs, WINDOW_MAX};
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
+use crate::contract::pruned;
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::header::SignedHeader;
@@ -54,7 +55,8 @@ impl Sync {
         }
         let holds = |peer: &&Peer| {
             let shown = peer.tip.is_some_and(|tip| leads_to(&tip, &next, inputs.chain));
-            shown && !self.passed_over.contains_key(&peer.id)
+            let is_pruned = peer.floor.is_some_and(|floor| pruned::is_above(floor, above.height));
+            shown && !is_pruned && !self.passed_over.contains_key(&peer.id)
         };
         let holders: Vec<PeerId> = peers.ready().filter(holds).map(|peer| peer.id).collect();
         let Some(peer) = self.lottery.draw(ctx.now.mono, &holders, peers) else { return };
@@ -151,7 +153,7 @@ impl Sync {
 /// show the seal, because perhaps nobody has a certificate for it.
 fn leads_to(tip: &Tip, next: &Checkpoint, chain: &Chain) -> bool {
     tip.point.height >= next.height
-        && (tip.seal.index >= next.index || !chain.is_trusted_path_known())
+        && (tip.seal.index >= next.index || chain.network().listed(next.index).is_some())
 }
 
 /// The points of these headers, if each is the parent of the next and the first is a child of `above`. Otherwise nothing.

@@ -206,6 +206,9 @@ impl Fixture {
             | Message::Sending(_)
             | Message::Revoked(_)
             | Message::Recoveries(_)
+            | Message::Floor(_)
+            | Message::Past { .. }
+            | Message::WantPast { .. }
             | Message::Watch(_)
             | Message::Test(_)
             | Message::Bye(_)
@@ -297,6 +300,9 @@ fn answer(builder: &ChainBuilder, nature: &Nature, message: &Message) -> Option<
         | Message::Sending(_)
         | Message::Revoked(_)
         | Message::Recoveries(_)
+        | Message::Floor(_)
+        | Message::Past { .. }
+        | Message::WantPast { .. }
         | Message::Watch(_)
         | Message::Test(_)
         | Message::Tip(_)

@@ -19,6 +19,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use super::{Certificates, Conflict, SealClass, SealVerdict};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::pruned;
 use crate::contract::tables::{self, Table};
 use crate::p2p::peers::{Lottery, Peers, answer_ms};
 use crate::types::clock::Monotonic;
@@ -28,9 +29,6 @@ use crate::types::seal::{Seal, Step};
 
 /// Seals checked in one event, however few signatures they have: each costs a hash over the registry and voters it brings.
 const SEALS_CHECKED_MAX: usize = 16;
-
-/// Entries of `Fetch::sources`.
-const SOURCES_MAX: usize = 64;
 
 /// The open question, the page that is being checked, and what we know of peers from earlier ones.
 pub struct Fetch {
@@ -46,9 +44,8 @@ pub struct Fetch {
     asked_for_listed: BTreeSet<PeerId>,
     /// How many of our own seals a question to this peer asks for again; 1 for all others.
     overlaps: BTreeMap<PeerId, u64>,
-    /// Who sent our seals: from this index on, up to the next entry, they came from this peer. If they turn out to be false,
-    /// it is to blame.
-    sources: BTreeMap<u64, PeerId>,
+    /// Who sent our last seal. If that is discarded, others are asked first.
+    source: Option<PeerId>,
     /// When `tick` has something to do next.
     due: Monotonic,
 }
@@ -100,9 +97,14 @@ impl Fetch {
             passed_over: BTreeMap::new(),
             asked_for_listed: BTreeSet::new(),
             overlaps: BTreeMap::new(),
-            sources: BTreeMap::new(),
+            source: None,
             due: Monotonic(0),
         }
+    }
+
+    /// The same, with requests numbered from here on.
+    pub fn numbered_from(self, next_request: u32) -> Fetch {
+        Fetch { next_request, ..self }
     }
 
     pub fn wake(&mut self) {
@@ -128,16 +130,6 @@ impl Fetch {
     fn rest(&mut self, peer: PeerId, now: Monotonic) {
         self.passed_over.insert(peer, now.plus(2 * self.answer_ms));
         self.wake();
-    }
-
-    /// Remembers that this peer has sent the seal of this index.
-    fn came_from(&mut self, peer: PeerId, index: u64) {
-        if self.sources.last_key_value().is_none_or(|(_, last)| *last != peer) {
-            self.sources.insert(index, peer);
-        }
-        while self.sources.len() > SOURCES_MAX {
-            self.sources.pop_first();
-        }
     }
 }
 
@@ -196,11 +188,12 @@ impl Certificates {
 
     /// Asks a peer that shows a newer seal, or another one for the index of ours. False when there is no such peer.
     fn ask(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> bool {
-        let (fetch, ours) = (&mut self.fetch, self.certified.seal());
+        let (fetch, ours, height) = (&mut self.fetch, self.last.seal(), self.last.height);
         let useful = peers.ready().filter_map(|peer| {
             let seal = peer.tip?.seal;
             let differs = seal.index == ours.index && seal.index > 0 && seal != ours;
-            let of_use = seal.index > ours.index || differs;
+            let is_pruned = peer.floor.is_some_and(|floor| pruned::is_above(floor, height));
+            let of_use = seal.index > ours.index && !is_pruned || differs;
             let willing = of_use && !fetch.passed_over.contains_key(&peer.id);
             willing.then_some(peer.id)
         });
@@ -210,7 +203,7 @@ impl Certificates {
         let overlap = fetch.overlaps.get(&peer).copied().unwrap_or(1);
         // If our newest seal is a listed one without a certificate, peers do not have one either, and cannot send it again.
         let overlap = if self.is_certified { overlap } else { 0 };
-        let after = self.certified.index.saturating_sub(overlap);
+        let after = self.last.index.saturating_sub(overlap);
         fetch.send(ctx, peer, after, Some(promised));
         true
     }
@@ -218,7 +211,7 @@ impl Certificates {
     /// Asks each member once for the certificate of a listed checkpoint that we have taken without one.
     fn ask_for_listed(&mut self, ctx: &mut EventContext, peers: &Peers) {
         for peer in peers.ready().filter(|peer| peer.masternode) {
-            let is_up_to_date = peer.tip.is_some_and(|tip| tip.seal.index >= self.certified.index);
+            let is_up_to_date = peer.tip.is_some_and(|tip| tip.seal.index >= self.last.index);
             if is_up_to_date && self.fetch.asked_for_listed.insert(peer.id) {
                 if let Some(index) = self.lacking_certificate(&ctx.db) {
                     return self.fetch.send(ctx, peer.id, index - 1, None);
@@ -262,18 +255,18 @@ impl Certificates {
     }
 
     /// Forgets the seals from an index on, because they are not those of the chain that the network file lists
-    /// (`chain/trusted_checkpoint.rs`). Returns who sent the first of them, if that is remembered: others are asked first now.
+    /// (`chain/listed.rs`). Returns who sent the last of them: others are asked first now.
     pub fn discard(
         &mut self,
         ctx: &mut EventContext,
         peers: &mut Peers,
         index: u64,
     ) -> Option<PeerId> {
-        for index in index..=self.certified.index {
+        for index in index..=self.last.index {
             ctx.db.delete(Table::Seals, tables::index_key(index));
         }
-        let source = self.fetch.sources.range(..=index).next_back().map(|(_, peer)| *peer);
-        self.fetch.sources.split_off(&index);
+        let source = self.fetch.source.take();
+        self.fetch.passed_over.clear();
         (self.fetch.page, self.fetch.request) = (None, None);
         if let Some(peer) = source {
             self.fetch.pass_over(peers, peer, ctx.now.mono);
@@ -329,10 +322,9 @@ impl Certificates {
                     break;
                 }
             }
-            let index = seal.certificate.checkpoint.index;
             match self.take(&mut ctx.db, class, seal) {
                 SealVerdict::Added => {
-                    self.fetch.came_from(page.from, index);
+                    self.fetch.source = Some(page.from);
                     (page.new, page.common) = (true, true);
                     self.fetch.page = Some(page);
                 }

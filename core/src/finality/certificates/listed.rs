@@ -22,7 +22,7 @@ impl Certificates {
         if std::mem::replace(&mut self.is_compared, true) {
             return None;
         }
-        let last = self.certified;
+        let last = self.last;
         self.network.checkpoints.iter().map(|listed| listed.checkpoint).find_map(|listed| {
             let held = if listed.index <= last.index { self.held(listed.index, db)? } else { last };
             let same = held.index == listed.index && held == listed;
@@ -44,18 +44,18 @@ impl Certificates {
     /// The listed checkpoint for the next index, if it can be taken without a certificate. The file may hold its voters but
     /// never its registry, so the registry must be the present one, and so must the voters if the file does not hold them.
     pub(super) fn listed_next(&self) -> Option<&Listed> {
-        let listed = self.network.listed(self.certified.index + 1)?;
+        let listed = self.network.listed(self.last.index + 1)?;
         let Checkpoint { registry, voters, round, height, .. } = listed.checkpoint;
-        let has_voters = listed.voters.is_some() || voters == self.certified.voters;
-        let later = !self.certified.closes(round) && height > self.certified.height;
-        (later && has_voters && registry == self.certified.registry).then_some(listed)
+        let has_voters = listed.voters.is_some() || voters == self.last.voters;
+        let later = !self.last.closes(round) && height > self.last.height;
+        (later && has_voters && registry == self.last.registry).then_some(listed)
     }
 
     /// Takes the listed checkpoint as the next seal, with an empty certificate.
     pub(super) fn take_listed(&mut self, db: &mut Overlay) {
         let Some(listed) = self.listed_next() else { return };
         let checkpoint = listed.checkpoint;
-        let changed = checkpoint.voters != self.certified.voters;
+        let changed = checkpoint.voters != self.last.voters;
         let voters = listed.voters.clone().filter(|_| changed);
         let certificate = Quorum::new(checkpoint, 0, &[]);
         self.store(db, Seal { certificate, registry: None, voters });
@@ -75,7 +75,7 @@ impl Certificates {
         let Some(mut stored) = tables::seal(db, index) else { return };
         stored.seal.certificate = certificate;
         db.put(Table::Seals, tables::index_key(index), &stored);
-        self.is_certified |= index == self.certified.index;
+        self.is_certified |= index == self.last.index;
     }
 }
 

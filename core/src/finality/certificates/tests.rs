@@ -229,7 +229,7 @@ fn next_seal_with_valid_contents_and_certificate_is_added() {
     assert_eq!(test.add(&bad), refused(SealError::Contents), "what did not change is not brought");
     assert_eq!(test.add(fourth), SealVerdict::Added);
     let again = open(&test.builder, &test.disk).expect("whole");
-    assert_eq!(again.certified(), test.certificates.certified());
+    assert_eq!(again.last(), test.certificates.last());
     assert_eq!(again.electorate(), test.certificates.electorate());
 }
 
@@ -293,7 +293,7 @@ fn newcomer_fetches_all_seals_page_by_page() {
             test.later(1);
         }
     }
-    assert_eq!(test.certificates.certified(), &line.last);
+    assert_eq!(test.certificates.last(), &line.last);
     assert_eq!(test.certificates.electorate().digest(), line.electorate.digest());
     assert_eq!(pages, 4, "64 in each, one of them the last of the page before");
     assert!(test.disk.entries == server.disk.entries, "the same records");
@@ -310,12 +310,12 @@ fn late_peer_is_passed_over_and_another_one_is_asked() {
     assert_eq!(second, PeerId(3));
     // An answer that comes too late is ignored, and the peer is not blamed.
     assert_eq!(test.answer(first, number - 1, &line.seals), (0, Checked::default()));
-    assert_eq!(test.certificates.certified().index, 0);
+    assert_eq!(test.certificates.last().index, 0);
     test.event(|test, ctx| test.peers.disconnected(ctx, second, Fault::None));
     let (third, number, after) = test.later(2 * ANSWER_MS).expect("the first one again");
     assert_eq!((third, after), (PeerId(2), 0));
     assert_eq!(test.answer(third, number, &line.seals).1, Checked::default());
-    assert_eq!(test.certificates.certified().index, 2);
+    assert_eq!(test.certificates.last().index, 2);
 }
 
 #[test]
@@ -345,7 +345,7 @@ fn peer_is_blamed_for_wrong_certificate_only_after_a_common_seal() {
     assert_eq!(after, 1, "our last one too");
     let (_, checked) = test.answer(peer, number, &forged[1..]);
     assert_eq!(checked.blamed, Some((peer, ByeReason::Invalid)));
-    assert_eq!(test.certificates.certified().index, 2);
+    assert_eq!(test.certificates.last().index, 2);
     // A peer with other voters from the first seal on: nothing shows who is right, so it is not blamed.
     let mut other = Line::new(&test.builder);
     let changed = voters(&test.builder.network, &[30, 31, 32, 33]);
@@ -355,7 +355,7 @@ fn peer_is_blamed_for_wrong_certificate_only_after_a_common_seal() {
     let (_, checked) = test.answer(peer, number, &other.seals[1..]);
     assert_eq!(checked, Checked::default());
     assert_eq!(test.later(1), None, "it is passed over");
-    assert_eq!(test.certificates.certified().index, 2);
+    assert_eq!(test.certificates.last().index, 2);
 }
 
 #[test]
@@ -386,7 +386,7 @@ fn halves_with_different_voters_find_their_last_common_seal() {
     }
     let conflict = found.expect("both are well certified");
     assert_eq!((conflict.ruling, &conflict.other), (Ruling::Older, &other.seals[1]));
-    assert_eq!(test.certificates.certified(), &line.last);
+    assert_eq!(test.certificates.last(), &line.last);
 }
 
 #[test]

@@ -6,6 +6,7 @@
 //! Both sides compute the answer with the same function, each from its own data. The tester compares the two.
 
 use crate::blocks::chain::Chain;
+use crate::contract::pruned::Floor;
 use crate::contract::tables::{self, Reader, Table};
 use crate::membership::ledger::LedgerFollower;
 use crate::types::address::Address;
@@ -27,15 +28,27 @@ pub struct LocalData<'a> {
 }
 
 impl LocalData<'_> {
-    /// Chooses the height for a question. Nothing if we have no block to ask about.
-    pub fn choose_height(&self, kind: TestKind, round: Round, rng: &mut Rng) -> Option<u64> {
+    /// Chooses the height for a question. `floor` is the height from which both sides have all blocks. Nothing if there is no
+    /// block to ask about.
+    pub fn choose_height(
+        &self,
+        kind: TestKind,
+        round: Round,
+        floor: Height,
+        rng: &mut Rng,
+    ) -> Option<u64> {
         match kind {
             TestKind::Ping | TestKind::Bandwidth => Some(0),
             // The newest block may still be on its way to the other member.
-            TestKind::Tip => self.chain.tip().point.height.0.checked_sub(1),
+            TestKind::Tip => {
+                self.chain.tip().point.height.0.checked_sub(1).filter(|it| *it >= floor.0)
+            }
             TestKind::ChainSample => {
                 let sealed = self.sealed_height();
-                (sealed > 0).then(|| 1 + rng.below(sealed))
+                // The lowest blocks of a node that prunes may be gone when the question arrives.
+                let lowest =
+                    if floor > Height(1) { floor.0.midpoint(sealed.max(floor.0)) } else { 1 };
+                (sealed >= lowest).then(|| lowest + rng.below(sealed + 1 - lowest))
             }
             TestKind::LedgerSample => {
                 let cutoff = self.ledger.height_of(round).filter(|height| *height > 0)?;
@@ -72,9 +85,11 @@ impl LocalData<'_> {
 
     /// Whether it is our own fault that we cannot answer. We do not admit more than this, because a hostile tester can ask for a block
     /// that does not exist.
-    pub fn is_own_fault(&self, kind: TestKind, question: &Question) -> bool {
+    pub fn is_own_fault(&self, kind: TestKind, question: &Question, db: &dyn Reader) -> bool {
         match kind {
-            TestKind::ChainSample => (1..=self.sealed_height()).contains(&question.height),
+            TestKind::ChainSample => {
+                (Floor::of(db).height.0.max(1)..=self.sealed_height()).contains(&question.height)
+            }
             TestKind::LedgerSample => self.ledger.height_of(question.round).is_none(),
             TestKind::Ping | TestKind::Tip | TestKind::Bandwidth => false,
         }

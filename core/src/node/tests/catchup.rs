@@ -70,7 +70,7 @@ impl Server {
         let best = self.single_node.chain.tip();
         let (round, slot) = best.at.unwrap_or_default();
         let (point, weight) = (best.point, best.weight);
-        let seal = self.single_node.certificates.certified().seal();
+        let seal = self.single_node.certificates.last().seal();
         self.tip.unwrap_or(Tip { point, round, slot, weight, seal, forger: None })
     }
 

@@ -7,7 +7,7 @@ use crate::contract::event::PeerId;
 use crate::contract::status::PeerStatus;
 use crate::rules::names::Names;
 use crate::types::address::Address;
-use crate::types::clock::{Monotonic, Now};
+use crate::types::clock::{Height, Monotonic, Now};
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::key::PublicKey;
@@ -46,6 +46,8 @@ pub struct Peer {
     /// From which address it sees us come.
     pub sees_us_at: Option<IpAddr>,
     pub tip: Option<Tip>,
+    /// From this height on it has all blocks. Nothing if its program does not say so: that cannot jump, nor help others to.
+    pub(crate) floor: Option<Height>,
     /// Its wall clock less our monotonic one. Our wall clock is left out, so that we see at once when that is set.
     clock: Option<i128>,
     /// Wants not answered yet.
@@ -89,6 +91,7 @@ impl Peer {
             on_dial_list: false,
             sees_us_at: None,
             tip: None,
+            floor: None,
             clock: None,
             unanswered: 0,
             early_blocks: 0,

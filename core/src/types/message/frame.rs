@@ -5,6 +5,7 @@
 
 use std::fmt;
 
+use super::past::{BASE_SEALS_MAX, OLD_BLOCKS_MAX, PastAnswer};
 use super::{
     BLOCK_IDS_MAX, BODIES_MAX, HEADERS_MAX, IDS_MAX, LOCATOR_MAX, Message, QUORUM_BYTES_MAX,
     RECOVERIES_BYTES_MAX, REVOCATIONS_MAX, SEALS_BYTES_MAX, SEALS_MAX, STATE_PART_BYTES, VOTES_MAX,
@@ -58,7 +59,7 @@ pub fn body_max(kind: u8) -> Result<usize, FrameError> {
         14 => Ok(HEADERS_BYTES_MAX),
         17 | 21 => Ok(QUORUM_BYTES_MAX),
         23 | 25 => Ok(SEALS_BYTES_MAX),
-        10 => Ok(BODIES_BYTES_MAX),
+        10 | 101 => Ok(BODIES_BYTES_MAX),
         KIND_LATER.. => Ok(CONTROL_MAX),
         _ => Err(FrameError::Kind(kind)),
     }
@@ -77,7 +78,7 @@ pub fn parse_head(head: [u8; FRAME_HEAD]) -> Result<(u8, usize), FrameError> {
 impl Message {
     /// Whether frames of this kind are skipped unread.
     pub fn is_skipped(kind: u8) -> bool {
-        kind >= KIND_LATER && !matches!(kind, 96..=98)
+        kind >= KIND_LATER && !matches!(kind, 96..=101)
     }
 
     /// The whole frame.
@@ -132,6 +133,11 @@ impl Message {
             Message::Sending(sending) => codec::encode_after(&head, sending),
             Message::Revoked(list) => codec::encode_after(&head, list),
             Message::Recoveries(text) => codec::encode_after(&head, text),
+            Message::Floor(height) => codec::encode_after(&head, height),
+            Message::WantPast { request, question } => {
+                codec::encode_after(&head, &(request, question))
+            }
+            Message::Past { request, answer } => codec::encode_after(&head, &(request, answer)),
         };
         let length = u32::try_from(frame.len() - FRAME_HEAD).expect("limits are far below 4 GiB");
         frame[1..FRAME_HEAD].copy_from_slice(&length.to_be_bytes());
@@ -232,6 +238,11 @@ impl Message {
             96 => Message::Sending(codec::decode(body, max)?),
             97 => Message::Revoked(codec::decode(body, max)?),
             98 => Message::Recoveries(codec::decode(body, max)?),
+            99 => Message::Floor(codec::decode(body, max)?),
+            100 => codec::decode(body, max)
+                .map(|(request, question)| Message::WantPast { request, question })?,
+            101 => codec::decode(body, max)
+                .map(|(request, answer)| Message::Past { request, answer })?,
             _ => return Ok(None),
         }))
     }
@@ -266,7 +277,18 @@ impl Message {
             }
             Message::Recoveries(text) => text.len() <= RECOVERIES_BYTES_MAX,
             Message::Revoked(list) => list.len() <= REVOCATIONS_MAX,
+            Message::Past { answer, .. } => match &**answer {
+                PastAnswer::Link { certificate, voters, .. } => {
+                    fits(certificate) && voters.len() <= REGISTRY_MAX
+                }
+                PastAnswer::Base(base) => {
+                    base.certificates.len() <= BASE_SEALS_MAX && base.certificates.iter().all(fits)
+                }
+                PastAnswer::Blocks { blocks, .. } => blocks.len() <= OLD_BLOCKS_MAX,
+            },
             Message::Hello(_)
+            | Message::Floor(_)
+            | Message::WantPast { .. }
             | Message::Sending(_)
             | Message::Test(_)
             | Message::Ping { .. }

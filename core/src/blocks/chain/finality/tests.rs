@@ -243,7 +243,7 @@ fn seal_of_another_state_or_of_an_invalid_block_is_a_breach() {
     state.beacon = Hash([9; 32]);
     let theirs = state.checkpoint(4, point.height, point.hash);
     let seal = one.builder.seal(
-        one.certificates.certified(),
+        one.certificates.last(),
         one.certificates.electorate(),
         theirs,
         (&[], &[]),
@@ -280,11 +280,10 @@ fn seal_of_another_state_or_of_an_invalid_block_is_a_breach() {
         round: Round(4),
         height: point.height,
         block: point.hash,
-        ..*other.certificates.certified()
+        ..*other.certificates.last()
     };
     let electorate = other.certificates.electorate().clone();
-    let seal =
-        other.builder.seal(other.certificates.certified(), &electorate, checkpoint, (&[], &[]));
+    let seal = other.builder.seal(other.certificates.last(), &electorate, checkpoint, (&[], &[]));
     assert_eq!(other.certify(&seal), SealVerdict::Added);
     let why = Refusal::DuplicateKey;
     assert_eq!(other.chain.breach(), Some(&Breach::Refused { index, why }));
@@ -424,11 +423,9 @@ fn block_that_conflicts_with_a_listed_checkpoint_is_refused() {
     let mut new = SingleNode::on(Rc::new(listing), before.disk.clone()).expect("whole");
     let mut other = before;
     let conflicting = other.round(4, &[0, 2], &[1]);
-    assert_eq!(
-        new.take(&conflicting[0]),
-        HeaderVerdict::Orphan,
-        "whether it leads there nobody knows"
-    );
+    assert_eq!(new.take(&conflicting[0]), HeaderVerdict::Added, "it may still lead there");
+    assert_eq!(new.take(&conflicting[1]), HeaderVerdict::Refused(Refusal::ConflictsWithSeal));
+    new.take_listed();
     new.prove(&listed);
     assert_eq!(new.take(&conflicting[0]), HeaderVerdict::Refused(Refusal::ConflictsWithSeal));
     // A certificate for another block of this index does not count here.

@@ -31,7 +31,7 @@ fn listed_checkpoint_replaces_the_voters_and_outranks_their_certificate() {
     for seal in &line.seals {
         assert_eq!(test.add(seal), SealVerdict::Added);
     }
-    assert_eq!(test.certificates.certified(), &listed, "it is next, so it is in force");
+    assert_eq!(test.certificates.last(), &listed, "it is next, so it is in force");
     assert_eq!(test.certificates.electorate().voters().len(), 3);
     // If the old voters certify something else for its index, that is only recorded.
     let mut old = Line { seals: Vec::new(), last: line.last, electorate: line.electorate };
@@ -53,7 +53,7 @@ fn listed_checkpoint_replaces_the_voters_and_outranks_their_certificate() {
     assert_eq!(test.answer(peer, number, &new.seals).1, Checked::default());
     let mut again = open(&test.builder, &test.disk).expect("whole");
     assert_eq!(again.contradiction(&test.disk), None);
-    assert_eq!(again.certified(), &new.last);
+    assert_eq!(again.last(), &new.last);
 }
 
 #[test]
@@ -65,7 +65,7 @@ fn certificate_of_a_listed_checkpoint_is_fetched_afterwards_and_served_to_newcom
     network.checkpoints = vec![Listed::new(line.last)];
     let mut test = Fixture::new(Rc::new(network));
     test.later(0);
-    assert_eq!(test.certificates.certified(), &line.last, "there was nobody to ask");
+    assert_eq!(test.certificates.last(), &line.last, "there was nobody to ask");
     let mut forged = line.seals.clone();
     forged[0].certificate.view += 1;
     for (member, answer, served) in [(2, &[][..], 0), (3, &forged, 0), (4, &line.seals, 1)] {
@@ -91,7 +91,7 @@ fn seal_that_contradicts_a_listed_checkpoint_is_found_before_and_after_it_is_sto
     assert_eq!(test.add(&line.seals[0]), SealVerdict::Added);
     let wide = Checkpoint { round: listed.round, height: listed.height, ..line.next("b") };
     let wide = Checkpoint { index: 2, ..wide };
-    let last = *test.certificates.certified();
+    let last = *test.certificates.last();
     let seal = test.builder.seal(&last, test.certificates.electorate(), wide, (&[], &[]));
     let SealVerdict::Conflict(conflict) = test.add(&seal) else { panic!("a conflict") };
     assert_eq!((conflict.ruling, conflict.held), (Ruling::Listed, listed));

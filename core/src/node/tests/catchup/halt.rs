@@ -76,12 +76,7 @@ fn two_on_one_chain() -> (SingleNode, SingleNode) {
 /// The seal that all voters make of whatever checkpoint.
 fn sealed(single_node: &SingleNode, checkpoint: Checkpoint) -> Seal {
     let electorate = single_node.certificates.electorate();
-    single_node.builder.seal(
-        single_node.certificates.certified(),
-        electorate,
-        checkpoint,
-        (&[], &[]),
-    )
+    single_node.builder.seal(single_node.certificates.last(), electorate, checkpoint, (&[], &[]))
 }
 
 /// The network with a checkpoint listed.
@@ -94,7 +89,7 @@ fn listing(checkpoint: Checkpoint) -> Rc<Network> {
 #[test]
 fn second_certificate_for_the_newest_seal_halts_the_node() {
     let (mut one, mut other, blocks) = parted();
-    let theirs = *one.certificates.certified();
+    let theirs = *one.certificates.last();
     let ours = other.seal();
     // The other half has gone on.
     one.round(100_000, &[0], &ALL);
@@ -166,7 +161,7 @@ fn sealed_block_that_our_rules_refuse_halts_the_node() {
         round: Round(7),
         height: point.height,
         block: point.hash,
-        ..*one.certificates.certified()
+        ..*one.certificates.last()
     };
     let seal = sealed(&one, checkpoint);
 
@@ -190,7 +185,7 @@ fn sealed_block_that_our_rules_refuse_halts_the_node() {
 #[test]
 fn listed_checkpoint_that_contradicts_our_seal_halts_the_node() {
     let (one, mut other, _) = parted();
-    let (held, listed) = (other.seal(), *one.certificates.certified());
+    let (held, listed) = (other.seal(), *one.certificates.last());
     let mut world = World::on(listing(listed), other.disk);
     let reason = world.halts("listed_checkpoint", 6);
     assert_eq!(reason, HaltReason::Listed { held: Box::new(held.certificate), listed });
@@ -199,7 +194,7 @@ fn listed_checkpoint_that_contradicts_our_seal_halts_the_node() {
 #[test]
 fn seal_whose_block_is_lost_gives_way_to_a_listed_checkpoint() {
     let (one, mut other, _) = parted();
-    let listed = *one.certificates.certified();
+    let listed = *one.certificates.last();
     other.seal();
     // An older database, into which somebody has sent the certificate of the lost block.
     let mut disk = single_node(5, 0).disk;
@@ -214,7 +209,7 @@ fn seal_whose_block_is_lost_gives_way_to_a_listed_checkpoint() {
 #[test]
 fn certificate_that_contradicts_a_listed_checkpoint_halts_nobody() {
     let (one, mut other, _) = parted();
-    let (theirs, listed) = (other.seal(), *one.certificates.certified());
+    let (theirs, listed) = (other.seal(), *one.certificates.last());
     let mut world = World::on(listing(listed), single_node(4, 0).disk);
     world.join(2, Server::honest(other));
     world.run(60_000, |_| false);
@@ -224,7 +219,7 @@ fn certificate_that_contradicts_a_listed_checkpoint_halts_nobody() {
 #[test]
 fn second_certificate_for_an_older_seal_halts_nobody() {
     let (mut one, mut other, _) = parted();
-    let (held, theirs) = (*one.certificates.certified(), other.seal());
+    let (held, theirs) = (*one.certificates.last(), other.seal());
     one.round(100_001, &[0], &ALL);
     one.seal();
     let mut world = World::new(one.disk);

@@ -68,7 +68,7 @@ fn peer_that_shows_seals_and_blocks_that_it_lacks_does_not_stop_sync() {
     assert_eq!(world.blamed(), [], "perhaps its newest seals are listed ones");
     world.join(2, honest);
     assert!(world.run(60_000, |world| world.is_at(&goal)));
-    assert_eq!(world.node.certificates.certified().index, 4);
+    assert_eq!(world.node.certificates.last().index, 4);
     // Whether it is asked for the blocks of the fourth is a matter of lot.
     let lies = [(PeerId(1), ByeReason::Promise)];
     assert!(world.blamed().iter().all(|blamed| lies.contains(blamed)), "{:?}", world.blamed());

@@ -1,0 +1,236 @@
+//! The rows of a database that lacks old blocks, because it was pruned or began at a later seal (`docs/protocol/13-storage.md`).
+//!
+//! From the [`Floor`] on, all blocks and seals are there. Below it are the blocks with records, and what their proofs need.
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::status::Fetching;
+use super::tables::{self, Extra, Overlay, Reader, StoredHeader, Table};
+use crate::rules::proof::SignedSeal;
+use crate::rules::sealed::Anchor;
+use crate::types::checkpoint::{Checkpoint, Registered};
+use crate::types::clock::{DAY_MS, Height, Round};
+use crate::types::hash::Hash;
+use crate::types::key::PublicKey;
+use crate::types::network::Network;
+use crate::types::point::Point;
+
+/// From where on a database has everything.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Floor {
+    pub height: Height,
+    /// The index of a seal.
+    pub seal: u64,
+    /// Whether the weight of the chain was taken from peers, and may differ from theirs.
+    pub(crate) is_weight_borrowed: bool,
+}
+
+/// How far pruning has come.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Swept {
+    /// The next block to look at.
+    pub height: Height,
+    /// The last seal that was looked at, and the last one that was kept as a link.
+    pub seal: u64,
+    pub link: u64,
+}
+
+/// The records that are missing after a jump.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Gap {
+    /// The blocks that are still to be asked for.
+    pub from: Height,
+    pub until: Height,
+    /// By public key.
+    pub writers: Vec<Fetched>,
+}
+
+/// How many records of one writer are here.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Fetched {
+    pub writer: PublicKey,
+    /// The numbers from 1 to `have` are here, and the sealed state counts up to `all`.
+    pub have: u64,
+    pub all: u64,
+    /// The next one is in a block above this height.
+    pub above: Height,
+}
+
+/// Up to where an archive node has fetched all blocks and seals below its floor.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Filled {
+    pub height: Height,
+    pub seal: u64,
+}
+
+impl Gap {
+    /// How many of the records are here.
+    pub(crate) fn progress(&self) -> Fetching {
+        Fetching {
+            have: self.writers.iter().map(|it| it.have).sum(),
+            all: self.writers.iter().map(|it| it.all).sum(),
+        }
+    }
+}
+
+impl Floor {
+    /// The floor of a database. It is 0 if nothing is missing.
+    pub fn of(db: &dyn Reader) -> Floor {
+        get(db, Extra::Floor, &[]).unwrap_or_default()
+    }
+
+    /// Whether the block of a height may be missing.
+    pub fn is_above(&self, height: Height) -> bool {
+        is_above(self.height, height)
+    }
+}
+
+/// Whether a node with this floor may lack the block of a height, or the one after genesis.
+pub(crate) fn is_above(floor: Height, height: Height) -> bool {
+    floor > height.max(Height(1))
+}
+
+/// Reads a row.
+pub(crate) fn get<T>(db: &dyn Reader, kind: Extra, key: &[u8]) -> Option<T>
+where
+    T: Serialize + DeserializeOwned,
+{
+    tables::parse(&db.get(Table::OwnRecords, &kind.key(key))?)
+}
+
+/// Writes a row.
+pub(crate) fn put<T: Serialize>(db: &mut Overlay, kind: Extra, key: &[u8], value: &T) {
+    db.put(Table::OwnRecords, kind.key(key), value);
+}
+
+/// The rows of a kind from a key on, with the rest of their keys.
+pub(crate) fn rows<'a, T: Serialize + DeserializeOwned>(
+    db: &'a dyn Reader,
+    kind: Extra,
+    from: &[u8],
+) -> impl Iterator<Item = (Vec<u8>, T)> + use<'a, T> {
+    let all = tables::entries(db, Table::OwnRecords, kind.key(from));
+    all.map_while(move |(key, value)| Some((kind.rest(&key)?.to_vec(), tables::parse(&value)?)))
+}
+
+/// Whether the value of a row in `Table::OwnRecords` can be read as what its key says.
+pub fn is_readable(key: &[u8], value: &[u8]) -> bool {
+    fn is<T: Serialize + DeserializeOwned>(value: &[u8]) -> bool {
+        tables::parse::<T>(value).is_some()
+    }
+    let of = |kind: Extra| kind.rest(key).is_some();
+    match () {
+        () if of(Extra::Day) => is::<Hash>(value),
+        () if of(Extra::Filled) => is::<Filled>(value),
+        () if of(Extra::Floor) => is::<Floor>(value),
+        () if of(Extra::Gap) => is::<Gap>(value),
+        () if of(Extra::Link) => is::<SignedSeal>(value),
+        () if of(Extra::Registry) => is::<Vec<Registered>>(value),
+        () if of(Extra::Named) => is::<Checkpoint>(value),
+        () if of(Extra::Swept) => is::<Swept>(value),
+        () => is::<Height>(value),
+    }
+}
+
+/// The floor that a row of `Table::OwnRecords` holds, if it is that row.
+pub fn floor_in(key: &[u8], value: &[u8]) -> Option<Floor> {
+    Extra::Floor.rest(key).and_then(|_| tables::parse(value))
+}
+
+/// While older records are being fetched: up to which height some may be missing, and how many of those are here.
+pub fn missing_records(db: &dyn Reader) -> Option<(Height, Fetching)> {
+    get::<Gap>(db, Extra::Gap, &[]).map(|gap| (gap.until, gap.progress()))
+}
+
+/// The lowest block of the best chain from a height on that is here.
+pub fn block_from(db: &dyn Reader, from: Height) -> Option<Point> {
+    let (key, value) = db.next(Table::Main, &tables::height_key(from))?;
+    let height = Height(u64::from_be_bytes(key.try_into().ok()?));
+    Some(Point { height, hash: crate::types::codec::decode_start(&value).ok()? })
+}
+
+/// The highest height below `limit` whose block is here.
+pub fn height_below(db: &dyn Reader, limit: Height) -> Option<Height> {
+    let first =
+        |from: u64| block_from(db, Height(from)).map(|it| it.height).filter(|it| *it < limit);
+    if let Some(found) = first(limit.0.checked_sub(1)?) {
+        return Some(found);
+    }
+    // A database is read upwards only.
+    let (mut found, mut high) = (first(0)?, limit.0 - 1);
+    while found.0 + 1 < high {
+        let middle = found.0.midpoint(high);
+        match first(middle) {
+            Some(higher) => found = higher,
+            None => high = middle,
+        }
+    }
+    Some(found)
+}
+
+/// The header of the best chain at a height.
+pub(crate) fn header_at(db: &dyn Reader, height: Height) -> Option<StoredHeader> {
+    tables::header(db, &Point { height, hash: tables::main_hash(db, height)? })
+}
+
+/// A seal and the registry after it. Below the floor, only of seals that a block with records names.
+pub(crate) fn registry_after(
+    db: &dyn Reader,
+    network: &Network,
+    index: u64,
+) -> Option<(Checkpoint, Vec<Registered>)> {
+    let genesis = || Anchor::genesis(network);
+    if index == 0 {
+        let genesis = genesis();
+        return Some((genesis.checkpoint, genesis.state.registry));
+    }
+    let whole = tables::seal(db, index).and_then(|stored| {
+        let registry = match stored.registry_at {
+            0 => genesis().state.registry,
+            at => tables::seal(db, at)?.seal.registry?,
+        };
+        Some((*stored.checkpoint(), registry))
+    });
+    whole.or_else(|| {
+        let checkpoint: Checkpoint = get(db, Extra::Named, &index.to_be_bytes())?;
+        Some((checkpoint, get(db, Extra::Registry, &checkpoint.registry.0)?))
+    })
+}
+
+/// Keeps a registry by its digest, unless it is kept already.
+pub(crate) fn keep_registry(db: &mut Overlay, digest: &Hash, registry: &[Registered]) {
+    if db.get(Table::OwnRecords, &Extra::Registry.key(&digest.0)).is_none() {
+        put(db, Extra::Registry, &digest.0, &registry);
+    }
+}
+
+/// The rounds from one on of which a daily reading of the figures is kept.
+pub(crate) fn days_from(db: &dyn Reader, round: Round) -> impl Iterator<Item = Round> {
+    let days = rows::<Hash>(db, Extra::Day, &round.0.to_be_bytes());
+    days.map_while(|(key, _)| Some(Round(u64::from_be_bytes(key.try_into().ok()?))))
+}
+
+/// The registry at a daily reading.
+pub(crate) fn registry_of_day(db: &dyn Reader, round: Round) -> Option<Vec<Registered>> {
+    get(db, Extra::Registry, &get::<Hash>(db, Extra::Day, &round.0.to_be_bytes())?.0)
+}
+
+/// Whether blocks of a round may be missing.
+pub fn is_round_below(db: &dyn Reader, round: Round) -> bool {
+    let floor = Some(Floor::of(db)).filter(|floor| floor.is_above(Height(0)));
+    floor
+        .and_then(|floor| header_at(db, floor.height))
+        .is_some_and(|it| round <= it.header.header.round)
+}
+
+/// Whether readings of the figures may be missing around a round. A node that has jumped never gets those that it skipped.
+pub fn may_lack_readings(db: &dyn Reader, round: Round) -> bool {
+    let floor = Floor::of(db);
+    is_round_below(db, round) || floor.is_weight_borrowed && floor.height == Height(0)
+}
+
+/// Whether two rounds are further apart than two daily readings can be. Then a jump has left out some.
+pub fn are_days_apart(network: &Network, earlier: Round, later: Round) -> bool {
+    later.0.saturating_sub(earlier.0).saturating_mul(network.clock.round_ms()) > 2 * DAY_MS
+}

@@ -1,0 +1,98 @@
+//! Links: the few seals that lead from a trusted one to a much later one (`rules/proof.rs` says why few are enough).
+//!
+//! Any certified seal can be a link. Where seals are pruned, those are kept as links at which the voters have changed.
+
+use super::certificates::voters_after;
+use crate::contract::pruned;
+use crate::contract::tables::{self, Extra, Reader, StoredSeal, Table};
+use crate::rules::proof::{SignedSeal, Trusted};
+use crate::types::network::Network;
+
+/// The most links in a row. A network needs many only if most of its members are replaced again and again.
+pub(crate) const LINKS_MAX: usize = 64;
+/// Seals in a row that are passed by because they are of no use: they lack a certificate or their voters, or do not connect.
+const PASSED_MAX: usize = 10;
+
+/// Which seal to try next, when the trusted one does not lead to the goal: half as far, and so on.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Probe {
+    trusted: u64,
+    goal: u64,
+    distance: u64,
+    passed: usize,
+}
+
+impl Probe {
+    /// Between the seals of two indices.
+    pub fn new(trusted: u64, goal: u64) -> Probe {
+        Probe { trusted, goal, distance: (goal.saturating_sub(trusted) / 2).max(1), passed: 0 }
+    }
+
+    /// The first link from this index on is to be tried.
+    pub fn wanted(&self) -> u64 {
+        self.trusted + self.distance
+    }
+
+    /// The link of this index was of no use. False if none is left to try.
+    pub fn go_on(&mut self, found: u64) -> bool {
+        if self.passed == 0 && self.distance > 1 {
+            self.distance /= 2;
+            return true;
+        }
+        // Right below the seal of a jump lie seals to which no earlier one need lead.
+        self.passed += 1;
+        self.distance = found.saturating_sub(self.trusted).saturating_add(1);
+        found < self.goal && self.passed <= PASSED_MAX
+    }
+}
+
+/// The links from a trusted seal to the one of the index `newest`.
+pub(crate) fn lead(
+    db: &dyn Reader,
+    network: &Network,
+    mut trusted: Trusted,
+    newest: u64,
+) -> Option<Vec<SignedSeal>> {
+    let mut links = Vec::new();
+    if trusted.checkpoint.index >= newest {
+        return Some(links);
+    }
+    let goal = signed_seal(db, network, newest)?;
+    while !trusted.leads_to(&goal) {
+        let mut probe = Probe::new(trusted.checkpoint.index, newest);
+        let link = loop {
+            let link = first_from(db, network, probe.wanted())?;
+            if link.index() < newest && trusted.leads_to(&link) {
+                break link;
+            }
+            probe.go_on(link.index()).then_some(())?;
+        };
+        trusted.advance(&link);
+        links.push(link);
+        (links.len() < LINKS_MAX).then_some(())?;
+    }
+    links.push(goal);
+    Some(links)
+}
+
+/// The first seal from an index on that can be shown with its voters.
+pub(crate) fn first_from(db: &dyn Reader, network: &Network, from: u64) -> Option<SignedSeal> {
+    let kept = pruned::rows::<SignedSeal>(db, Extra::Link, &from.to_be_bytes()).next();
+    let kept = kept.map(|(_, link)| link);
+    let end = kept.as_ref().map_or(u64::MAX, SignedSeal::index);
+    let stored = tables::entries(db, Table::Seals, tables::index_key(from)).take(PASSED_MAX);
+    let stored = stored.map_while(|(_, value)| tables::parse::<StoredSeal>(&value));
+    let mut stored = stored.take_while(|it| it.checkpoint().index < end);
+    stored.find_map(|it| with_voters(db, network, it)).or(kept)
+}
+
+/// The seal of an index with its voters, if it is certified and not pruned.
+pub(crate) fn signed_seal(db: &dyn Reader, network: &Network, index: u64) -> Option<SignedSeal> {
+    with_voters(db, network, tables::seal(db, index)?)
+}
+
+fn with_voters(db: &dyn Reader, network: &Network, stored: StoredSeal) -> Option<SignedSeal> {
+    let before = stored.checkpoint().index.checked_sub(1).filter(|_| stored.is_certified())?;
+    let voters = voters_after(db, network, before)?;
+    Some(SignedSeal { certificate: stored.seal.certificate, voters })
+}

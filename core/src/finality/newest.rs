@@ -1,0 +1,100 @@
+//! The newest certified seal and the newest adopted one. Whoever asks how far finality has come asks here.
+//!
+//! A seal is *certified* when `certificates.rs` has verified and stored it. It is *adopted* when the best chain has reached its
+//! block and our own state there is the one that was signed. The seals in between are points that the chain must contain, and
+//! that is all that the tree of blocks is told.
+
+use std::cmp::Ordering;
+use std::rc::Rc;
+
+use crate::contract::tables::{self, Reader};
+use crate::rules::sealed::Anchor;
+use crate::types::checkpoint::Checkpoint;
+use crate::types::clock::Height;
+use crate::types::network::Network;
+
+/// How far seals are certified and adopted.
+pub(crate) struct NewestSeals {
+    adopted: Rc<Anchor>,
+    /// The seal after the adopted one, if it is certified.
+    next: Option<Checkpoint>,
+    certified: Checkpoint,
+    /// The newest checkpoint that the network file lists.
+    listed: Option<Checkpoint>,
+}
+
+impl NewestSeals {
+    /// Nothing is certified beyond the adopted seal.
+    pub fn new(adopted: Rc<Anchor>, network: &Network) -> NewestSeals {
+        let listed = network.checkpoints.last().map(|listed| listed.checkpoint);
+        NewestSeals { certified: adopted.checkpoint, adopted, next: None, listed }
+    }
+
+    /// The newest adopted seal, with its state.
+    pub fn adopted(&self) -> &Rc<Anchor> {
+        &self.adopted
+    }
+
+    /// The newest certified seal.
+    pub fn certified(&self) -> &Checkpoint {
+        &self.certified
+    }
+
+    /// The seal that is to be adopted next.
+    pub fn next(&self) -> Option<&Checkpoint> {
+        self.next.as_ref()
+    }
+
+    /// The newest listed checkpoint, as long as it is not adopted.
+    pub fn listed(&self) -> Option<&Checkpoint> {
+        self.listed.as_ref().filter(|listed| listed.index > self.adopted.seal.index)
+    }
+
+    /// The newest seal that the chain must contain: certified or listed.
+    pub fn awaited(&self) -> &Checkpoint {
+        self.listed().filter(|it| it.index > self.certified.index).unwrap_or(&self.certified)
+    }
+
+    /// The certified seal after an index.
+    pub fn after(&self, index: u64, db: &dyn Reader) -> Option<Checkpoint> {
+        let stored = (index < self.certified.index).then(|| tables::seal(db, index + 1))??;
+        Some(*stored.checkpoint())
+    }
+
+    /// The seal whose block has this height, among those that are certified and not adopted.
+    pub fn at_height(&self, height: Height, db: &dyn Reader) -> Option<Checkpoint> {
+        let (mut low, mut high) = (self.adopted.seal.index, self.certified.index + 1);
+        // Heights ascend with the index.
+        while high - low > 1 {
+            let middle = low.midpoint(high);
+            let seal = self.after(middle - 1, db)?;
+            match seal.height.cmp(&height) {
+                Ordering::Less => low = middle,
+                Ordering::Equal => return Some(seal),
+                Ordering::Greater => high = middle,
+            }
+        }
+        None
+    }
+
+    /// Takes in a certified seal. False, and nothing changes, if it is not the one after the newest.
+    pub fn certify(&mut self, seal: &Checkpoint) -> bool {
+        let follows = seal.index == self.certified.index + 1;
+        if follows {
+            self.certified = *seal;
+            self.next.get_or_insert(*seal);
+        }
+        follows
+    }
+
+    /// The next seal is adopted.
+    pub fn adopt(&mut self, anchor: Rc<Anchor>, db: &dyn Reader) {
+        self.next = self.after(anchor.seal.index, db);
+        self.adopted = anchor;
+    }
+
+    /// Forgets the certified seals above the adopted one.
+    pub fn forget_certified(&mut self) {
+        (self.certified, self.next) = (self.adopted.checkpoint, None);
+    }
+}

@@ -1,0 +1,16 @@
+//! How much of the past a node holds. It owns pruning, the jump to the newest seal, the older blocks
+//! that are fetched afterwards, and what an export holds.
+//!
+//! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `finality`, `records`.
+
+pub(crate) mod backfill;
+mod base;
+pub mod export;
+pub mod import;
+pub mod item;
+pub(crate) mod jump;
+mod old_blocks;
+pub mod policy;
+pub(crate) mod pruner;
+pub(crate) mod serve;
+mod sweep;

@@ -1,0 +1,328 @@
+//! Fetches what lies below the floor: after a jump the blocks with records, and for an archive node all blocks.
+//!
+//! A path proves each block. That none is left out shows in the numbers: each writer's must run from 1 to the last one that
+//! the sealed state has. Where one is missing, we go back to the block of the number before it.
+
+use super::old_blocks;
+use crate::blocks::history;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::note::Note;
+use crate::contract::pruned::{self, Filled, Floor, Gap};
+use crate::contract::status::Fetching;
+use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::p2p::peers::{Lottery, Peer, Peers, answer_ms};
+use crate::types::checkpoint::Checkpoint;
+use crate::types::clock::{Height, Monotonic};
+use crate::types::hash::Hash;
+use crate::types::key::PublicKey;
+use crate::types::merkle::Inclusion;
+use crate::types::message::past::{OldBlock, PastQuestion};
+use crate::types::message::{ByeReason, Message};
+use crate::types::network::Network;
+use crate::types::point::Point;
+
+/// One peer is asked for so many answer times in a row. Only then can it be blamed for a block that was left out.
+const TURN_ANSWERS: u64 = 4;
+/// The pause after a page, and after a peer had nothing.
+const PAUSE_MS: u64 = 20;
+const RETRY_MS: u64 = 1_000;
+/// Our requests have numbers from here on, apart from those of sync and of the jump.
+const FIRST_REQUEST: u32 = 3 << 30;
+
+/// What is missing, and who is asked for it.
+pub struct Backfill {
+    answer_ms: u64,
+    gap: Option<Gap>,
+    /// Nothing unless this is an archive node with a floor.
+    fill: Option<(Filled, Floor)>,
+    source: Option<Source>,
+    /// The number of the open question, and the seal to whose root the paths lead.
+    asked: Option<(u32, Checkpoint)>,
+    lottery: Lottery,
+    requests: u32,
+    /// When the next question is sent, or the open one is given up.
+    next: Monotonic,
+}
+
+#[derive(Clone, Copy)]
+struct Source {
+    peer: PeerId,
+    until: Monotonic,
+    /// It has been asked for all blocks from here on.
+    from: Height,
+}
+
+/// What came of an answer.
+#[derive(Debug, PartialEq, Eq)]
+pub enum Outcome {
+    Unasked,
+    /// So many of its blocks are stored.
+    Stored(usize),
+    /// The sealed history has another block than the one that we hold as sealed.
+    Contradicts,
+}
+
+impl Backfill {
+    /// Goes on where the database says.
+    pub fn open(network: &Network, db: &dyn Reader) -> Backfill {
+        let answer_ms = answer_ms(network.clock.slot_ms);
+        let (gap, lottery) = (pruned::get(db, Extra::Gap, &[]), Lottery::new(answer_ms));
+        Backfill {
+            answer_ms,
+            gap,
+            fill: None,
+            source: None,
+            asked: None,
+            lottery,
+            requests: 0,
+            next: Monotonic(0),
+        }
+    }
+
+    /// Says whether all blocks are wanted.
+    pub fn set_archive(&mut self, is_archive: bool, db: &dyn Reader) {
+        if is_archive != self.fill.is_some() {
+            let floor = Some(Floor::of(db)).filter(|floor| is_archive && floor.is_above(Height(0)));
+            self.fill =
+                floor.map(|floor| (pruned::get(db, Extra::Filled, &[]).unwrap_or_default(), floor));
+            self.asked.take_if(|_| self.gap.is_none());
+        }
+    }
+
+    /// Whether older records are missing.
+    pub fn lacks_records(&self) -> bool {
+        self.gap.is_some()
+    }
+
+    /// The last number of a writer up to which its records are here, if later ones are missing.
+    pub fn missing_after(&self, writer: &PublicKey) -> Option<u64> {
+        let mut writers = self.gap.as_ref()?.writers.iter();
+        writers.find(|it| it.writer == *writer && it.have < it.all).map(|it| it.have)
+    }
+
+    /// How many records are here, and how many blocks and seals of an archive node.
+    pub fn status(&self) -> (Option<Fetching>, Option<Fetching>) {
+        let records = self.gap.as_ref().map(Gap::progress);
+        let blocks = self.fill.map(|(filled, floor)| Fetching {
+            have: filled.height.0 + filled.seal,
+            all: floor.height.0 + floor.seal,
+        });
+        (records, blocks)
+    }
+
+    /// The seals that an archive node still lacks once it has all blocks: those after the first index, up to the second.
+    pub fn missing_seals(&self) -> Option<(u64, u64)> {
+        let (filled, floor) = self.fill.filter(|(filled, floor)| filled.height >= floor.height)?;
+        Some((filled.seal, floor.seal))
+    }
+
+    /// The seals up to this index have come. Returns whether nothing is missing any more.
+    pub fn seals_came(&mut self, db: &mut Overlay, index: u64) -> bool {
+        let Some((filled, floor)) =
+            self.fill.as_mut().filter(|(it, floor)| it.seal != index || index >= floor.seal)
+        else {
+            return false;
+        };
+        filled.seal = index;
+        if index < floor.seal {
+            pruned::put(db, Extra::Filled, &[], filled);
+            return false;
+        }
+        pruned::put(db, Extra::Floor, &[], &Floor { height: Height(0), seal: 0, ..*floor });
+        db.delete(Table::OwnRecords, Extra::Filled.key(&[]));
+        self.fill = None;
+        true
+    }
+
+    /// When `tick` has something to do next.
+    pub fn due(&self) -> Option<Monotonic> {
+        self.range().map(|_| self.next)
+    }
+
+    /// The blocks to ask for, and whether all of them.
+    fn range(&self) -> Option<(Height, Height, bool)> {
+        let records = self.gap.as_ref().map(|gap| (gap.from, gap.until, false));
+        let blocks = self.fill.map(|(filled, floor)| (filled.height.next(), floor.height, true));
+        records.or(blocks.filter(|(from, until, _)| from <= until))
+    }
+
+    /// Asks for the next page. `sealed` is the newest adopted seal.
+    pub fn tick(&mut self, ctx: &mut EventContext, sealed: &Checkpoint, peers: &mut Peers) {
+        let now = ctx.now.mono;
+        let is_gone = self.source.is_some_and(|source| peers.get(source.peer).is_none());
+        let Some((from, until, all)) = self.range().filter(|_| now >= self.next || is_gone) else {
+            return;
+        };
+        if self.asked.take().is_some() || is_gone {
+            self.source.take().inspect(|source| peers.failed(source.peer));
+        }
+        let has = |peer: &&Peer| {
+            let is_kept = peer.floor.is_some_and(|floor| !all || !pruned::is_above(floor, from));
+            is_kept && peer.tip.is_some_and(|tip| tip.seal.index >= sealed.index)
+        };
+        self.source = self.source.filter(|source| now < source.until).or_else(|| {
+            let holders: Vec<PeerId> = peers.ready().filter(has).map(|peer| peer.id).collect();
+            let peer = self.lottery.draw(now, &holders, peers)?;
+            Some(Source { peer, until: now.plus(TURN_ANSWERS * self.answer_ms), from })
+        });
+        let Some(source) = self.source else {
+            self.next = now.plus(RETRY_MS);
+            return;
+        };
+        self.requests = (self.requests + 1) % (1 << 30);
+        let request = FIRST_REQUEST + self.requests;
+        let question = PastQuestion::Blocks { from, until, size: sealed.height.0, all };
+        ctx.out.send(source.peer, Message::WantPast { request, question });
+        (self.asked, self.next) = (Some((request, *sealed)), now.plus(self.answer_ms));
+    }
+
+    /// A peer sends a page, or says that it has none.
+    pub fn receive(
+        &mut self,
+        ctx: &mut EventContext,
+        (from, request): (PeerId, u32),
+        page: Option<(&[OldBlock], Height)>,
+        (network, peers): (&Network, &mut Peers),
+    ) -> Outcome {
+        let is_source = self.source.is_some_and(|source| source.peer == from);
+        let Some((_, seal)) = self.asked.take_if(|(number, _)| is_source && *number == request)
+        else {
+            return Outcome::Unasked;
+        };
+        let now = ctx.now.mono;
+        let took_ms = self.answer_ms.saturating_sub(self.next.since(now));
+        let Some(((blocks, next), range)) = page.zip(self.range()) else {
+            peers.failed(from);
+            (self.source, self.next) = (None, now.plus(RETRY_MS));
+            return Outcome::Stored(0);
+        };
+        self.next = now.plus(PAUSE_MS);
+        let mut stored = 0;
+        let is_honest = match proven(blocks, next, range, &seal) {
+            None => false,
+            Some(points)
+                if points.iter().any(|it| {
+                    tables::main_hash(&ctx.db, it.height).is_some_and(|ours| ours != it.hash)
+                }) =>
+            {
+                (self.source, self.next) = (None, Monotonic(u64::MAX));
+                return Outcome::Contradicts;
+            }
+            Some(points) => {
+                let is_stored = |(point, block): &(&Point, &OldBlock)| {
+                    store(&mut ctx.db, network, (point, block), &seal, range.2)
+                };
+                stored = points.iter().zip(blocks).take_while(is_stored).count();
+                stored == blocks.len() && self.count(ctx, blocks, next)
+            }
+        };
+        if is_honest {
+            peers.rate(from, true, took_ms, self.answer_ms);
+        } else {
+            peers.ban(ctx, from, ByeReason::Invalid);
+            self.source = None;
+        }
+        Outcome::Stored(stored)
+    }
+
+    /// Notes that a page is stored. False if its sender has left out a block.
+    fn count(&mut self, ctx: &mut EventContext, blocks: &[OldBlock], next: Height) -> bool {
+        let Some(gap) = &mut self.gap else {
+            if let Some((filled, _)) = &mut self.fill {
+                filled.height = Height(next.0 - 1);
+                pruned::put(&mut ctx.db, Extra::Filled, &[], filled);
+                // Should the node prune again, it begins at the bottom.
+                ctx.db.delete(Table::OwnRecords, Extra::Swept.key(&[]));
+            }
+            return true;
+        };
+        // For each writer with a hole: from where on its next record may be.
+        let mut holes: Vec<Height> = Vec::new();
+        for block in blocks {
+            for (writer, (low, high)) in old_blocks::numbers(&block.messages) {
+                let Ok(at) = gap.writers.binary_search_by_key(&writer, |it| it.writer) else {
+                    continue;
+                };
+                let fetched = &mut gap.writers[at];
+                if low == fetched.have + 1 {
+                    (fetched.have, fetched.above) = (high, block.header.header.height);
+                } else if low > fetched.have {
+                    holes.push(fetched.above.next());
+                }
+            }
+        }
+        let open = || gap.writers.iter().filter(|it| it.have < it.all);
+        if open().next().is_none() {
+            ctx.db.delete(Table::OwnRecords, Extra::Gap.key(&[]));
+            ctx.out.note(Note::RecordsFetched { count: gap.writers.iter().map(|it| it.all).sum() });
+            (self.gap, self.source) = (None, None);
+            return true;
+        }
+        if next > gap.until {
+            holes.extend(open().map(|it| it.above.next()));
+        }
+        gap.from = holes.iter().copied().min().unwrap_or(next);
+        pruned::put(&mut ctx.db, Extra::Gap, &[], gap);
+        let Some(source) = self.source.as_mut().filter(|_| !holes.is_empty()) else { return true };
+        let asked_from = std::mem::replace(&mut source.from, gap.from);
+        holes.iter().all(|hole| *hole < asked_from)
+    }
+}
+
+/// The points of the blocks, if they answer the question and the seal proves each of them.
+fn proven(
+    blocks: &[OldBlock],
+    next: Height,
+    (from, until, all): (Height, Height, bool),
+    seal: &Checkpoint,
+) -> Option<Vec<Point>> {
+    let points: Vec<Point> = blocks.iter().map(|block| block.header.point()).collect();
+    let heights = || points.iter().map(|point| point.height);
+    let is_in_order = match all {
+        true => heights().chain([next]).eq((from.0..).map(Height).take(points.len() + 1)),
+        false => {
+            heights().chain([next]).is_sorted_by(|a, b| a < b) && heights().all(|it| it >= from)
+        }
+    };
+    let is_proven = |at: usize| {
+        let (block, point) = (&blocks[at], points[at]);
+        let is_sealed = match &block.path {
+            Some(path) => {
+                inclusion(point.height, path, seal).root(point.hash.0) == Some(seal.history)
+            }
+            None => {
+                all && blocks
+                    .get(at + 1)
+                    .is_some_and(|child| child.header.header.previous == point.hash)
+            }
+        };
+        is_sealed
+            && old_blocks::is_whole(&block.header, &block.messages)
+            && (all || old_blocks::has_records(&block.messages))
+    };
+    (is_in_order && from < next && next <= until.next() && (0..blocks.len()).all(is_proven))
+        .then_some(points)
+}
+
+fn inclusion(height: Height, path: &[Hash], seal: &Checkpoint) -> Inclusion {
+    Inclusion { at: height.0.saturating_sub(1), size: seal.height.0, path: path.to_vec() }
+}
+
+/// Stores a proven block with its path. False if its names are wrong or missing.
+fn store(
+    db: &mut Overlay,
+    network: &Network,
+    (point, block): (&Point, &OldBlock),
+    seal: &Checkpoint,
+    all: bool,
+) -> bool {
+    if !all && !old_blocks::store_names(db, network, block) {
+        return false;
+    }
+    old_blocks::store(db, point, block);
+    if let Some(path) = &block.path {
+        history::store_path(db, &inclusion(point.height, path, seal));
+    }
+    true
+}

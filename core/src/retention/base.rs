@@ -1,0 +1,242 @@
+//! A start at a seal, without the blocks before it: what it takes, how that is checked, and how it is stored.
+//!
+//! One checkpoint in it is trusted. Its digest proves a state, whose voters prove the next certificate, and so on up to the
+//! newest. That proves the sealed block, its hash the headers below, and the lowest of these names the anchor.
+
+use std::iter::once;
+
+use super::old_blocks;
+use crate::blocks::history;
+use crate::contract::pruned;
+use crate::contract::tables::{self, Overlay, Reader, StoredSeal, Table};
+use crate::rules::quorum::Electorate;
+use crate::rules::sealed::{Anchor, SealedState};
+use crate::types::block::genesis;
+use crate::types::checkpoint::Checkpoint;
+use crate::types::clock::Height;
+use crate::types::header::SignedHeader;
+use crate::types::key::Verifier;
+use crate::types::message::past::{BASE_SEALS_MAX, Base, OldBlock};
+use crate::types::network::Network;
+use crate::types::point::SealRef;
+use crate::types::seal::{Quorum, Seal, Step};
+
+/// A base, and the states of its seals as far as they have come.
+pub struct Start {
+    base: Base,
+    /// From that of the anchor on.
+    states: Vec<SealedState>,
+    /// How many certificates are verified, and how many signatures of the next one.
+    verified: (usize, usize),
+}
+
+/// The base of an adopted seal. Nothing if seals came so late that it has too many, or right after a jump.
+pub fn read(db: &dyn Reader, network: &Network, seal: &Checkpoint) -> Option<Base> {
+    let sealed = tables::header(db, &seal.point())?;
+    let (first, mut headers) = (sealed.anchor.index, vec![sealed.header]);
+    for height in (1..seal.height.0).rev() {
+        let below = pruned::header_at(db, Height(height))?.header;
+        let is_earlier = below.header.round < seal.round;
+        headers.push(below);
+        if is_earlier {
+            break;
+        }
+    }
+    headers.reverse();
+    let anchor = match first {
+        0 => Anchor::genesis(network).checkpoint,
+        index => *tables::seal(db, index)?.checkpoint(),
+    };
+    let later = (first + 1..=seal.index).take(BASE_SEALS_MAX + 1);
+    let certificates: Vec<Quorum> = later
+        .map(|index| Some(tables::seal(db, index)?.seal.certificate))
+        .collect::<Option<_>>()?;
+    let messages = tables::body(db, &seal.point())?;
+    (certificates.len() <= BASE_SEALS_MAX).then_some(Base {
+        anchor,
+        certificates,
+        headers,
+        messages,
+        weight: sealed.weight,
+    })
+}
+
+impl Base {
+    /// The anchor and all later seals.
+    pub(super) fn checkpoints(&self) -> impl Iterator<Item = &Checkpoint> {
+        once(&self.anchor).chain(self.certificates.iter().map(|it| &it.checkpoint))
+    }
+
+    fn seal(&self) -> &Checkpoint {
+        self.certificates.last().map_or(&self.anchor, |it| &it.checkpoint)
+    }
+
+    /// Whether headers, messages and checkpoints belong together.
+    fn is_whole(&self, network: &Network) -> bool {
+        let (Some(first), Some(last)) = (self.headers.first(), self.headers.last()) else {
+            return false;
+        };
+        let seal = self.seal();
+        let follows = |(before, next): (&Checkpoint, &Checkpoint)| {
+            before.index.checked_add(1) == Some(next.index) && before.height < next.height
+        };
+        let is_linked = |pair: &[SignedHeader]| {
+            pair[1].header.previous == pair[0].hash() && pair[1].header.round == seal.round
+        };
+        let anchor = match first.header.round < seal.round {
+            true => Some(named_by(first, network)),
+            false => (first.header.previous == genesis(network).hash)
+                .then(|| Anchor::genesis(network).seal),
+        };
+        let is_unlisted = |it: &Checkpoint| {
+            network.listed(it.index).is_some_and(|listed| listed.checkpoint != *it)
+        };
+        (1..=BASE_SEALS_MAX).contains(&self.certificates.len())
+            && self.checkpoints().zip(self.checkpoints().skip(1)).all(follows)
+            && !self.checkpoints().any(is_unlisted)
+            && last.point() == seal.point()
+            && self.headers.windows(2).all(is_linked)
+            && anchor == Some(self.anchor.seal())
+            && old_blocks::is_whole(last, &self.messages)
+    }
+}
+
+/// The seal that a block counts as naming (§2).
+fn named_by(header: &SignedHeader, network: &Network) -> SealRef {
+    let mut listed = network.checkpoints.iter().filter(|it| it.voters.is_some());
+    let listed = listed.find(|it| it.checkpoint.point() == header.point());
+    listed.map_or(header.header.seal, |it| it.checkpoint.seal())
+}
+
+impl Start {
+    /// Nothing unless the base is whole, and holds the trusted checkpoint.
+    pub fn new(base: Base, trusted: &Checkpoint, network: &Network) -> Option<Start> {
+        let is_trusted = base.checkpoints().any(|it| it == trusted);
+        let states = (base.anchor.index == 0).then(|| Anchor::genesis(network).state);
+        (is_trusted && base.is_whole(network)).then(|| Start {
+            base,
+            states: states.into_iter().collect(),
+            verified: (0, 0),
+        })
+    }
+
+    /// The seal to start at.
+    pub fn seal(&self) -> &Checkpoint {
+        self.base.seal()
+    }
+
+    /// Its state, once all states have come.
+    pub fn state(&self) -> Option<&SealedState> {
+        self.states.last().filter(|_| self.wanted().is_none())
+    }
+
+    /// Keeps the weight of the chain within what follows from its weight at an earlier block.
+    pub fn bound_weight(&mut self, (height, weight): (Height, u64)) {
+        let blocks = self.seal().height.0.saturating_sub(height.0);
+        self.base.weight = self.base.weight.clamp(weight, weight.saturating_add(blocks));
+    }
+
+    /// The seal whose state has to come next.
+    pub fn wanted(&self) -> Option<&Checkpoint> {
+        self.base.checkpoints().nth(self.states.len())
+    }
+
+    /// Takes that state. False if it is another one.
+    pub fn add_state(&mut self, bytes: &[u8]) -> bool {
+        let Some((seal, state)) = self.wanted().zip(SealedState::from_bytes(bytes).ok()) else {
+            return false;
+        };
+        let fits = state.checkpoint(seal.index, seal.height, seal.block) == *seal;
+        self.states.extend(fits.then_some(state));
+        fits
+    }
+
+    /// Verifies at most `left` signatures, when all states have come. Whether all are verified; nothing if one is wrong.
+    pub fn verify(
+        &mut self,
+        left: &mut usize,
+        network: &Network,
+        verifier: &Verifier,
+    ) -> Option<bool> {
+        while let Some(certificate) = self.base.certificates.get(self.verified.0) {
+            let is_listed = network.listed(certificate.checkpoint.index).is_some();
+            if !(is_listed && certificate.signatures.is_empty()) {
+                let electorate = Electorate::new(&self.states.get(self.verified.0)?.voters);
+                electorate.check_weight(certificate).ok()?;
+                let counts = (&mut self.verified.1, &mut *left);
+                if !electorate
+                    .verify_some(certificate, Step::Commit, counts, network, verifier)
+                    .ok()?
+                {
+                    return Some(false);
+                }
+            }
+            self.verified = (self.verified.0 + 1, 0);
+        }
+        Some(true)
+    }
+
+    /// Whether it says nothing else than the seals up to an index that we hold.
+    pub fn agrees_with(&self, db: &dyn Reader, up_to: u64) -> bool {
+        let mut shared = self.base.checkpoints().filter(|it| it.index <= up_to);
+        shared.all(|it| tables::seal(db, it.index).is_none_or(|held| held.checkpoint() == it))
+    }
+
+    /// Makes the verified seal the newest adopted one. The database holds no later seal or block.
+    pub fn store(&self, db: &mut Overlay) {
+        let Base { anchor, certificates, headers, messages, weight } = &self.base;
+        let old: Vec<_> =
+            tables::entries(db, Table::States, Vec::new()).map(|(key, _)| key).collect();
+        old.into_iter().for_each(|key| db.delete(Table::States, key));
+        let certificates = once(Quorum::new(*anchor, 0, &[])).chain(certificates.iter().cloned());
+        for (certificate, state) in certificates.zip(&self.states) {
+            let Checkpoint { index, round, .. } = certificate.checkpoint;
+            if index > 0 {
+                db.put(Table::States, tables::index_key(index), state);
+                db.put(Table::Figures, round.0.to_be_bytes().to_vec(), &state.figures);
+                let (registry, voters) = (Some(state.registry.clone()), Some(state.voters.clone()));
+                store_seal(
+                    db,
+                    Seal { certificate, registry, voters },
+                    (index == 1).then_some(anchor),
+                );
+            }
+        }
+        let (Some(header), Some(state)) = (headers.last(), self.states.last()) else { return };
+        let (header, messages, anchor) = (header.clone(), messages.clone(), anchor.seal());
+        let block = OldBlock {
+            header,
+            messages,
+            weight: *weight,
+            anchor,
+            path: None,
+            named: None,
+            registry: None,
+        };
+        // An import has brought the block already, with an anchor that nothing proves.
+        db.delete(Table::Main, tables::height_key(self.seal().height));
+        old_blocks::store(db, &self.seal().point(), &block);
+        history::store_peaks(db, &state.history);
+    }
+}
+
+/// Stores a verified seal, unless it is there. It must bring the lists that differ from those of the seal before, or both if
+/// that is missing. `genesis` is needed for seal 1.
+pub fn store_seal(db: &mut Overlay, mut seal: Seal, genesis: Option<&Checkpoint>) {
+    let checkpoint = seal.certificate.checkpoint;
+    let index = checkpoint.index;
+    if tables::seal(db, index).is_some() {
+        return;
+    }
+    let stored =
+        tables::seal(db, index - 1).map(|it| (*it.checkpoint(), it.registry_at, it.voters_at));
+    let before = stored.or(genesis.filter(|it| it.index + 1 == index).map(|it| (*it, 0, 0)));
+    let (mut registry_at, mut voters_at) = (index, index);
+    if let Some((_, at, _)) = before.filter(|(it, ..)| it.registry == checkpoint.registry) {
+        (seal.registry, registry_at) = (None, at);
+    }
+    if let Some((_, _, at)) = before.filter(|(it, ..)| it.voters == checkpoint.voters) {
+        (seal.voters, voters_at) = (None, at);
+    }
+    db.put(Table::Seals, tables::index_key(index), &StoredSeal { seal, registry_at, voters_at });
+}

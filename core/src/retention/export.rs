@@ -1,0 +1,234 @@
+//! Reads a database as the items of an export.
+
+use std::fmt;
+
+use super::base;
+use super::item::{Item, PRIVATE, Piece, Position, is_private};
+use super::old_blocks::BlockReader;
+use crate::blocks::history;
+use crate::contract::pruned::{self, Floor};
+use crate::contract::tables::{self, Extra, Reader, Table};
+use crate::finality::certificates::voters_after;
+use crate::finality::links;
+use crate::rules::sealed::Anchor;
+use crate::types::block::Block;
+use crate::types::checkpoint::Checkpoint;
+use crate::types::clock::{Height, Round};
+use crate::types::network::Network;
+use crate::types::seal::Seal;
+
+/// Certified seals above the adopted one that are exported. Peers have the others.
+const CERTIFIED_MAX: u64 = 16;
+
+/// Why a database cannot be exported.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ExportError {
+    /// The node has jumped, and lacks older records or a seal of its own.
+    Incomplete,
+    /// The history that is to be continued ends with a later seal than the database has.
+    Behind,
+    /// That history is of another chain, or no seal here follows from its last one.
+    Unconnected,
+    /// A row that must be there is missing.
+    Damaged,
+    /// The receiver of the items has failed.
+    Stopped,
+}
+
+/// Takes an item, and the height that the export has reached. False stops the export.
+pub type Sink<'a> = dyn FnMut(Item, Height) -> bool + 'a;
+
+/// A database that can be exported.
+pub struct Export<'a> {
+    db: &'a dyn Reader,
+    network: &'a Network,
+    floor: Floor,
+    sealed: Checkpoint,
+}
+
+impl<'a> Export<'a> {
+    /// Of the database as the reader shows it.
+    pub fn new(db: &'a dyn Reader, network: &'a Network) -> Result<Export<'a>, ExportError> {
+        let sealed = match db.last(Table::States) {
+            Some((key, _)) => *db
+                .get(Table::Seals, &key)
+                .and_then(|it| tables::parse::<tables::StoredSeal>(&it))
+                .ok_or(ExportError::Damaged)?
+                .checkpoint(),
+            None => Anchor::genesis(network).checkpoint,
+        };
+        let lacks_base = sealed.index > 0 && base::read(db, network, &sealed).is_none();
+        if lacks_base || pruned::missing_records(db).is_some() {
+            return Err(ExportError::Incomplete);
+        }
+        Ok(Export { db, network, floor: Floor::of(db), sealed })
+    }
+
+    /// The newest adopted seal, with which the history ends.
+    pub fn sealed(&self) -> &Checkpoint {
+        &self.sealed
+    }
+
+    /// The history after a position. Returns where it ends.
+    pub fn history(&self, mut at: Position, sink: &mut Sink<'_>) -> Result<Position, ExportError> {
+        let (db, since) = (self.db, at.checkpoint);
+        if since.index > self.sealed.index {
+            return Err(ExportError::Behind);
+        }
+        if tables::seal(db, since.index).is_some_and(|ours| *ours.checkpoint() != since) {
+            return Err(ExportError::Unconnected);
+        }
+        let (mut blocks, mut from) = (BlockReader::default(), since.index + 1);
+        while from <= self.sealed.index {
+            let before = at.checkpoint;
+            let (pieces, index) = self.seal(&mut at, from).ok_or(ExportError::Unconnected)?;
+            from = index + 1;
+            let mut send = |piece: Piece, height: Height| {
+                sink(Item(piece), height).then_some(()).ok_or(ExportError::Stopped)
+            };
+            self.blocks((before.height, at.checkpoint.height), &mut blocks, &mut send)?;
+            let first = if before.index == 0 { Round(0) } else { before.round.next() };
+            let readings =
+                self.readings(first, at.checkpoint.round).filter(|_| at.checkpoint != before);
+            pieces
+                .into_iter()
+                .chain(readings)
+                .try_for_each(|piece| send(piece, at.checkpoint.height))?;
+        }
+        (at.checkpoint == self.sealed).then_some(at).ok_or(ExportError::Unconnected)
+    }
+
+    /// The first seal from an index on as pieces, and its index. No pieces if it does not follow from the position.
+    fn seal(&self, at: &mut Position, from: u64) -> Option<(Vec<Piece>, u64)> {
+        let (db, network) = (self.db, self.network);
+        let is_next = at.voters.is_some() && at.checkpoint.index + 1 == from;
+        let brings_voters = network.listed(from).is_some_and(|it| it.voters.is_some());
+        if let Some(stored) =
+            tables::seal(db, from).filter(|it| is_next && it.is_certified() || brings_voters)
+        {
+            let seal = if is_next { stored.seal } else { self.with_lists(from)? };
+            at.pass_seal(&seal);
+            return Some((vec![Piece::Seal(seal)], from));
+        }
+        let Some(link) =
+            links::first_from(db, network, from).filter(|it| it.index() <= self.sealed.index)
+        else {
+            // Only a listed checkpoint can be adopted without a certificate.
+            return (from < self.sealed.index).then(|| (Vec::new(), self.sealed.index - 1));
+        };
+        let index = link.index();
+        if !at.trusted(index, network).leads_to(&link) {
+            return Some((Vec::new(), index));
+        }
+        at.pass_link(&link);
+        let whole = self
+            .with_lists(index)
+            .map(|seal| Seal { certificate: link.certificate.clone(), ..seal });
+        whole.iter().for_each(|seal| at.pass_seal(seal));
+        Some(([Piece::Link(link)].into_iter().chain(whole.map(Piece::Seal)).collect(), index))
+    }
+
+    fn with_lists(&self, index: u64) -> Option<Seal> {
+        let certificate = tables::seal(self.db, index)?.seal.certificate;
+        let (_, registry) = pruned::registry_after(self.db, self.network, index)?;
+        let voters = voters_after(self.db, self.network, index)?;
+        Some(Seal { certificate, registry: Some(registry), voters: Some(voters) })
+    }
+
+    /// The blocks above one height and up to another, and the nodes of the tree that stand for missing ones.
+    fn blocks(
+        &self,
+        (above, until): (Height, Height),
+        reader: &mut BlockReader,
+        send: &mut dyn FnMut(Piece, Height) -> Result<(), ExportError>,
+    ) -> Result<(), ExportError> {
+        let db = self.db;
+        if self.floor.is_above(above) {
+            let end = until.min(self.floor.height);
+            for (height, level, root) in
+                history::nodes(db, above.next()).take_while(|(it, ..)| *it <= end)
+            {
+                send(Piece::Node(height, level, root), above)?;
+            }
+        }
+        let mut from = above.next();
+        while let Some(point) = pruned::block_from(db, from).filter(|it| it.height <= until) {
+            let mut block = reader.read(db, &point).ok_or(ExportError::Damaged)?;
+            if self.floor.seal > 0 && block.header.header.seal.index < self.floor.seal {
+                reader.add_names(db, self.network, &mut block).ok_or(ExportError::Damaged)?;
+            }
+            send(Piece::Block(block), point.height)?;
+            from = point.height.next();
+        }
+        Ok(())
+    }
+
+    fn readings(&self, first: Round, last: Round) -> impl Iterator<Item = Piece> {
+        let db = self.db;
+        tables::entries(db, Table::Figures, first.0.to_be_bytes().to_vec()).map_while(
+            move |(key, value)| {
+                let round = Some(Round(u64::from_be_bytes(key[..].try_into().ok()?)))
+                    .filter(|it| *it <= last)?;
+                Some(Piece::Reading(
+                    round,
+                    tables::parse(&value)?,
+                    pruned::registry_of_day(db, round),
+                ))
+            },
+        )
+    }
+
+    /// The head: what it takes to go on from the last seal, and what is above that.
+    pub fn head(&self, sink: &mut Sink<'_>) -> Result<(), ExportError> {
+        let (db, sealed) = (self.db, &self.sealed);
+        let mut send = |piece: Piece| {
+            sink(Item(piece), sealed.height).then_some(()).ok_or(ExportError::Stopped)
+        };
+        if sealed.index > 0 {
+            let base = base::read(db, self.network, sealed).ok_or(ExportError::Incomplete)?;
+            let first = base.anchor.index.max(1);
+            send(Piece::Base(base))?;
+            for index in first..=sealed.index {
+                send(Piece::State(
+                    db.get(Table::States, &tables::index_key(index)).ok_or(ExportError::Damaged)?,
+                ))?;
+            }
+        }
+        let later = (1..=CERTIFIED_MAX)
+            .map_while(|it| tables::seal(db, sealed.index + it).filter(|it| it.is_certified()));
+        later.into_iter().try_for_each(|stored| send(Piece::Certified(stored.seal)))?;
+        for (point, stored) in tables::headers(db, sealed.height.next()) {
+            let messages = tables::body(db, &point).ok_or(ExportError::Damaged)?;
+            send(Piece::Unsealed(Block { header: stored.header, messages }))?;
+        }
+        let prepared = db.get(Table::Prepared, &tables::index_key(sealed.index + 1));
+        prepared
+            .and_then(|it| tables::parse(&it))
+            .into_iter()
+            .try_for_each(|it| send(Piece::Prepared(it)))
+    }
+}
+
+/// What only this node knows: records and votes that wait, duties, evidence, a halt, addresses, and whom it watches.
+pub fn private(db: &dyn Reader) -> impl Iterator<Item = Item> {
+    (0..).zip(PRIVATE).flat_map(move |(place, table)| {
+        let from = if table == Table::OwnRecords { Extra::Invitation.key(&[]) } else { Vec::new() };
+        let rows =
+            tables::entries(db, table, from).take_while(move |(key, _)| is_private(table, key));
+        rows.map(move |(key, value)| Item(Piece::Private(place, key, value)))
+    })
+}
+
+impl fmt::Display for ExportError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            ExportError::Incomplete => "the node has started at a recent seal, and does not have all that an export needs yet",
+            ExportError::Behind => "the archive has a later seal than this node",
+            ExportError::Unconnected => "the seals of this node do not follow from those of the archive",
+            ExportError::Damaged => "a row is missing in the database",
+            ExportError::Stopped => "the export was stopped",
+        })
+    }
+}
+
+impl std::error::Error for ExportError {}

@@ -1,0 +1,351 @@
+//! Fills an empty database with the items of an export, and believes them no more than a peer.
+//!
+//! Seals are verified from genesis on, one after another or by links. Blocks must hang together, and each run of them must end
+//! in one that a seal or a path proves. The numbers of the records show that none is left out. The head is checked as in a
+//! jump. Only old readings of the figures cannot be proven.
+//!
+//! What it writes counts only when [`Import::finish`] has succeeded, so it goes into a database of its own.
+
+mod head;
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::rc::Rc;
+
+use super::base;
+use super::item::{Item, Piece, Position};
+use super::old_blocks;
+use super::sweep::{self, Limit, Progress};
+use crate::blocks::history;
+use crate::contract::event::Outbox;
+use crate::contract::event_context::{EventContext, SignatureBudget};
+use crate::contract::pruned::{self, Floor};
+use crate::contract::tables::{self, Batch, Extra, Overlay, Reader, Table};
+use crate::records::own_records::OwnRecords;
+use crate::rules::figures::Figures;
+use crate::rules::proof::SignedSeal;
+use crate::rules::quorum::Electorate;
+use crate::rules::sealed::SealedState;
+use crate::types::block::genesis;
+use crate::types::checkpoint::{Checkpoint, Registered, registry_digest, voters_digest};
+use crate::types::clock::{Height, Now, Round};
+use crate::types::hash::Hash;
+use crate::types::key::{PublicKey, Verifier};
+use crate::types::message::past::OldBlock;
+use crate::types::network::Network;
+use crate::types::point::Point;
+use crate::types::seal::{Seal, Step};
+
+use head::Head;
+
+/// Runs of blocks that end in one with neither a seal nor records. An archive node that is still fetching has one.
+const LOOSE_ENDS_MAX: usize = 64;
+/// So many steps of pruning are written together.
+const PRUNING_STEPS: usize = 16;
+
+/// Why an export is refused.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum ImportError {
+    /// The seal of this index is not certified, or does not follow from the one before.
+    Seal(u64),
+    /// The network file lists a checkpoint of this index, and the seals do not go through it.
+    Listed(u64),
+    /// The block of this height is changed, or no seal proves it.
+    Block(Height),
+    /// Records are missing.
+    Records,
+    /// The newest state, or what is above it, is wrong or missing.
+    Head,
+}
+
+/// An import that is under way.
+pub struct Import {
+    network: Rc<Network>,
+    verifier: Verifier,
+    own: Option<(PublicKey, OwnRecords)>,
+    at: Position,
+    /// The newest listed checkpoint, until a seal has vouched for it.
+    listed: Option<Checkpoint>,
+    /// The last block, and whether a seal has proven it or its path will.
+    last: (Point, bool),
+    /// The seal that is the anchor of its round.
+    anchor: u64,
+    loose_ends: Vec<Height>,
+    /// The last number of each writer.
+    numbers: BTreeMap<PublicKey, u64>,
+    floor: Floor,
+    head: Head,
+}
+
+impl Import {
+    /// For the node with this key, if that is known.
+    pub fn new(network: Rc<Network>, own: Option<PublicKey>, db: &dyn Reader) -> Import {
+        Import {
+            verifier: Verifier::default(),
+            own: own.map(|key| (key, OwnRecords::open(db))),
+            at: Position::genesis(&network),
+            listed: network.checkpoints.last().map(|it| it.checkpoint),
+            last: (genesis(&network), true),
+            anchor: 0,
+            loose_ends: Vec::new(),
+            numbers: BTreeMap::new(),
+            floor: Floor::default(),
+            head: Head::Awaited,
+            network,
+        }
+    }
+
+    /// The height of the last sealed block that was taken.
+    pub fn height(&self) -> Height {
+        self.last.0.height
+    }
+
+    /// Checks the next items. The batch must be written before the next call.
+    pub fn take(
+        &mut self,
+        db: &dyn Reader,
+        now: Now,
+        items: impl IntoIterator<Item = Item>,
+    ) -> Result<Batch, ImportError> {
+        let (db, out, budget) = (Overlay::new(db), Outbox::default(), SignatureBudget::default());
+        let mut ctx = EventContext { now, db, out, budget };
+        items.into_iter().try_for_each(|Item(piece)| self.piece(&mut ctx, piece))?;
+        Ok(ctx.db.into_batch())
+    }
+
+    fn piece(&mut self, ctx: &mut EventContext, piece: Piece) -> Result<(), ImportError> {
+        if !matches!(self.head, Head::Awaited) {
+            return self.take_head(ctx, piece);
+        }
+        match piece {
+            Piece::Node(height, level, root) => {
+                // Below the last block it could replace a node that we have computed.
+                if height <= self.last.0.height {
+                    return Err(ImportError::Block(height));
+                }
+                history::store_node(&mut ctx.db, height, level, &root);
+                Ok(())
+            }
+            Piece::Block(block) => self.block(ctx, &block),
+            Piece::Seal(seal) => self.seal(&mut ctx.db, seal),
+            Piece::Link(link) => self.link(&mut ctx.db, &link),
+            Piece::Reading(round, figures, registry) => {
+                reading(&mut ctx.db, round, &figures, registry.as_deref());
+                Ok(())
+            }
+            Piece::Base(_)
+            | Piece::State(_)
+            | Piece::Certified(_)
+            | Piece::Unsealed(_)
+            | Piece::Prepared(_)
+            | Piece::Private(..) => self.take_head(ctx, piece),
+        }
+    }
+
+    /// Prunes some of what was taken, so that a long history fits on a small machine. It keeps `keep_ms` before the round
+    /// `newest`. Nothing when there is no more to prune.
+    pub fn prune(&self, db: &dyn Reader, newest: Round, keep_ms: u64) -> Option<Batch> {
+        let limit = Limit::new(db, &self.network, (newest, self.anchor), keep_ms);
+        let mut db = Some(Overlay::new(db)).filter(|_| matches!(self.head, Head::Awaited))?;
+        (0..PRUNING_STEPS)
+            .all(|_| sweep::step(&mut db, &self.network, limit, &|_| None) == Progress::More);
+        Some(db.into_batch()).filter(|batch| !batch.0.is_empty())
+    }
+
+    /// The newest seal, if the export was whole.
+    pub fn finish(self) -> Result<Checkpoint, ImportError> {
+        let is_empty = self.at.checkpoint.index == 0 && self.last.0.height == Height(0);
+        match self.head {
+            Head::Stored(_) => Ok(self.at.checkpoint),
+            Head::Awaited if is_empty => Ok(self.at.checkpoint),
+            Head::Awaited | Head::Begun(_) => Err(ImportError::Head),
+        }
+    }
+
+    fn block(&mut self, ctx: &mut EventContext, block: &OldBlock) -> Result<(), ImportError> {
+        let (point, (last, is_proven)) = (block.header.point(), self.last);
+        let is_next = point.height == last.height.next();
+        let is_linked = !is_next || block.header.header.previous == last.hash;
+        let is_new = point.height > last.height.max(self.at.checkpoint.height);
+        let is_good = is_new && is_linked && old_blocks::is_whole(&block.header, &block.messages);
+        if !is_good || !old_blocks::store_names(&mut ctx.db, &self.network, block) {
+            return Err(ImportError::Block(point.height));
+        }
+        if !is_next {
+            self.floor.height = point.height;
+            self.loose_ends.extend((!is_proven).then_some(last.height));
+            if self.loose_ends.len() > LOOSE_ENDS_MAX {
+                return Err(ImportError::Block(last.height));
+            }
+        }
+        let numbers = old_blocks::numbers(&block.messages);
+        self.last = (point, !numbers.is_empty());
+        for (writer, (low, high)) in numbers {
+            if self.numbers.insert(writer, high).unwrap_or(0).checked_add(1) != Some(low) {
+                return Err(ImportError::Records);
+            }
+        }
+        old_blocks::store(&mut ctx.db, &point, block);
+        self.anchor = block.anchor.index.min(block.header.header.seal.index);
+        if let Some((key, own_records)) = &mut self.own {
+            own_records.look_into(
+                ctx,
+                key,
+                (point.height, block.header.header.timestamp),
+                &block.messages,
+            );
+        }
+        Ok(())
+    }
+
+    fn link(&mut self, db: &mut Overlay, link: &SignedSeal) -> Result<(), ImportError> {
+        let (index, checkpoint) = (link.index(), link.certificate.checkpoint);
+        let trusted = self.at.trusted(index, &self.network);
+        link.check(&trusted, &self.network, &self.verifier)
+            .map_err(|_| ImportError::Seal(index))?;
+        self.certified(&checkpoint)?;
+        pruned::put(db, Extra::Link, &index.to_be_bytes(), link);
+        self.at.pass_link(link);
+        self.floor = Floor {
+            height: self.floor.height.max(checkpoint.height),
+            seal: index + 1,
+            ..self.floor
+        };
+        Ok(())
+    }
+
+    fn seal(&mut self, db: &mut Overlay, seal: Seal) -> Result<(), ImportError> {
+        let (checkpoint, before) = (seal.certificate.checkpoint, self.at.checkpoint);
+        let listed = self.network.listed(checkpoint.index);
+        let follows = checkpoint.index == before.index + 1 && checkpoint.height > before.height;
+        let voters = self.at.voters.as_ref().filter(|_| follows);
+        let is_certified = match voters {
+            // It brings its own voters, and nobody has signed it.
+            _ if listed.is_some_and(|it| it.voters.is_some()) => checkpoint.index > before.index,
+            Some(voters) => {
+                let checked = Electorate::new(voters).check(
+                    &seal.certificate,
+                    Step::Commit,
+                    &self.network,
+                    &self.verifier,
+                );
+                checked.is_ok()
+                    && checkpoint.signers == before.voters
+                    && !before.closes(checkpoint.round)
+            }
+            None => {
+                let link =
+                    pruned::get::<SignedSeal>(db, Extra::Link, &checkpoint.index.to_be_bytes());
+                self.at.voters.is_none()
+                    && checkpoint == before
+                    && link.is_some_and(|it| it.certificate == seal.certificate)
+            }
+        };
+        let same = |was: Hash| voters.map(|_| was);
+        let has_lists = seal.registry.as_deref().map(registry_digest).or(same(before.registry))
+            == Some(checkpoint.registry)
+            && seal.voters.as_deref().map(voters_digest).or(same(before.voters))
+                == Some(checkpoint.voters);
+        if !is_certified || !has_lists {
+            return Err(ImportError::Seal(checkpoint.index));
+        }
+        if voters.is_none() {
+            self.floor = Floor {
+                height: self.floor.height.max(checkpoint.height),
+                seal: checkpoint.index + 1,
+                ..self.floor
+            };
+        }
+        self.certified(&checkpoint)?;
+        self.at.pass_seal(&seal);
+        base::store_seal(db, seal, Some(&before).filter(|it| it.index == 0));
+        Ok(())
+    }
+
+    /// Compares a verified seal with the network file and with the last block.
+    fn certified(&mut self, seal: &Checkpoint) -> Result<(), ImportError> {
+        if self.network.listed(seal.index).is_some_and(|listed| listed.checkpoint != *seal) {
+            return Err(ImportError::Listed(seal.index));
+        }
+        if let Some(listed) = self.listed.take_if(|listed| listed.index <= seal.index) {
+            if !seal.vouches_for(&listed) {
+                return Err(ImportError::Listed(listed.index));
+            }
+        }
+        let (last, is_proven) = &mut self.last;
+        if last.height > seal.height || last.height == seal.height && last.hash != seal.block {
+            return Err(ImportError::Block(last.height));
+        }
+        *is_proven |= last.height == seal.height;
+        Ok(())
+    }
+
+    /// Checks what only the newest seal can prove, and writes the floor.
+    fn audit(
+        &self,
+        db: &mut Overlay,
+        seal: &Checkpoint,
+        state: &SealedState,
+    ) -> Result<(), ImportError> {
+        if self.last.0 != seal.point() {
+            return Err(ImportError::Block(seal.height));
+        }
+        if !state.writers.iter().map(|it| (&it.public_key, &it.last)).eq(&self.numbers) {
+            return Err(ImportError::Records);
+        }
+        let pruned_to = Floor::of(db);
+        let (height, first) =
+            (self.floor.height.max(pruned_to.height), self.floor.seal.max(pruned_to.seal));
+        if height == Height(0) {
+            return Ok(());
+        }
+        pruned::put(
+            db,
+            Extra::Floor,
+            &[],
+            &Floor { height, seal: first.min(seal.index), is_weight_borrowed: true },
+        );
+        let mut from = Height(0);
+        while let Some(point) = pruned::block_from(db, from) {
+            let messages = tables::body(db, &point).unwrap_or_default();
+            if old_blocks::has_records(&messages) || self.loose_ends.contains(&point.height) {
+                let path = history::inclusion(db, point.height, seal.height.0);
+                if path.and_then(|path| path.root(point.hash.0)) != Some(seal.history) {
+                    return Err(ImportError::Block(point.height));
+                }
+            }
+            from = point.height.next();
+        }
+        Ok(())
+    }
+}
+
+fn reading(db: &mut Overlay, round: Round, figures: &Figures, registry: Option<&[Registered]>) {
+    let key = round.0.to_be_bytes();
+    db.put(Table::Figures, key.to_vec(), figures);
+    if let Some(registry) = registry {
+        let digest = registry_digest(registry);
+        pruned::put(db, Extra::Day, &key, &digest);
+        pruned::keep_registry(db, &digest, registry);
+    }
+}
+
+impl fmt::Display for ImportError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            ImportError::Seal(index) => {
+                write!(f, "seal {index} is not certified by the voters before it")
+            }
+            ImportError::Listed(index) => {
+                write!(f, "its seals do not go through checkpoint {index} of the network file")
+            }
+            ImportError::Block(height) => {
+                write!(f, "block {height} is not the one that was sealed")
+            }
+            ImportError::Records => f.write_str("records are missing"),
+            ImportError::Head => f.write_str("its newest state is wrong or missing"),
+        }
+    }
+}
+
+impl std::error::Error for ImportError {}

@@ -1,0 +1,120 @@
+//! What an export is made of (`docs/protocol/13-storage.md`). Items are values of the protocol, not rows, so they are the
+//! same on every machine, and those of different nodes fit together.
+
+use serde::{Deserialize, Serialize};
+
+use crate::contract::tables::{Extra, Table};
+use crate::rules::figures::Figures;
+use crate::rules::proof::{SignedSeal, Trusted};
+use crate::rules::sealed::{Anchor, STATE_BYTES_MAX};
+use crate::types::block::Block;
+use crate::types::checkpoint::{Checkpoint, Registered, Voter};
+use crate::types::clock::{Height, Round};
+use crate::types::hash::Hash;
+use crate::types::message::past::{Base, OldBlock};
+use crate::types::network::Network;
+use crate::types::seal::{Quorum, Seal};
+
+/// The longest item, in bytes: a state.
+pub const ITEM_BYTES_MAX: usize = STATE_BYTES_MAX + 16;
+
+/// The tables that hold what only this node knows.
+pub(super) const PRIVATE: [Table; 10] = [
+    Table::Pool,
+    Table::Duties,
+    Table::Evidence,
+    Table::Halt,
+    Table::Ballot,
+    Table::Endpoints,
+    Table::JoinRequests,
+    Table::Outbox,
+    Table::Watched,
+    Table::OwnRecords,
+];
+
+/// One piece of an export. The *history* comes first, ascending; then the *head*.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Item(pub(super) Piece);
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[allow(clippy::large_enum_variant, reason = "one at a time")]
+pub(super) enum Piece {
+    /// A node of the tree over all blocks, where blocks are missing: its last block, its level, and its root.
+    Node(Height, u8, Hash),
+    Block(OldBlock),
+    /// The seal after the last one; or that of the last link, with both its lists.
+    Seal(Seal),
+    Link(SignedSeal),
+    /// The figures at the seal of a round. With the registry there, if the seal is pruned.
+    Reading(Round, Figures, Option<Vec<Registered>>),
+    /// The head: a start at the last seal of the history, and its states.
+    Base(Base),
+    State(Vec<u8>),
+    /// What is above that seal.
+    Certified(Seal),
+    Unsealed(Block),
+    Prepared(Quorum),
+    /// A row of a table of [`PRIVATE`], by its place there.
+    Private(u8, Vec<u8>, Vec<u8>),
+}
+
+impl Item {
+    /// Whether it holds what only one node knows.
+    pub fn is_private(&self) -> bool {
+        matches!(self.0, Piece::Private(..))
+    }
+}
+
+/// The last seal of a history, and what it takes to verify the next one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Position {
+    pub checkpoint: Checkpoint,
+    pub(super) signers: Vec<Voter>,
+    /// The voters on the next seal. Nothing after a link.
+    pub(super) voters: Option<Vec<Voter>>,
+}
+
+impl Position {
+    /// Before the first seal.
+    pub fn genesis(network: &Network) -> Position {
+        let Anchor { checkpoint, state, .. } = Anchor::genesis(network);
+        Position { checkpoint, signers: state.voters.clone(), voters: Some(state.voters) }
+    }
+
+    /// From where the trust in the link of an index comes: from here, or from a listed checkpoint between.
+    pub(super) fn trusted(&self, index: u64, network: &Network) -> Trusted {
+        let mut listed = network
+            .checkpoints
+            .iter()
+            .rev()
+            .filter(|it| (self.checkpoint.index..index).contains(&it.checkpoint.index));
+        let brought = listed.find_map(|it| Some((it.checkpoint, it.voters.as_ref()?)));
+        let (checkpoint, voters) = brought.unwrap_or((self.checkpoint, &self.signers));
+        Trusted::at(checkpoint, voters)
+    }
+
+    /// Goes on to a link.
+    pub(super) fn pass_link(&mut self, link: &SignedSeal) {
+        *self = Position {
+            checkpoint: link.certificate.checkpoint,
+            signers: link.voters.clone(),
+            voters: None,
+        };
+    }
+
+    /// Goes on to the next seal, or learns the voters after the last link.
+    pub(super) fn pass_seal(&mut self, seal: &Seal) {
+        if let Some(voters) = &self.voters {
+            self.signers.clone_from(voters);
+        }
+        if seal.voters.is_some() {
+            self.voters.clone_from(&seal.voters);
+        }
+        self.checkpoint = seal.certificate.checkpoint;
+    }
+}
+
+/// Whether a row of one of the [`PRIVATE`] tables is private. The others follow from the blocks.
+pub(super) fn is_private(table: Table, key: &[u8]) -> bool {
+    table != Table::OwnRecords || Extra::Invitation.rest(key).is_some()
+}

@@ -1,0 +1,407 @@
+//! The jump: a node that is far behind starts at the newest seal (`docs/protocol/12-sync.md`).
+//!
+//! 1. Several peers are asked for the links from our root to their newest seals (`jump/search.rs`).
+//! 2. A third of the root's voters could invent all later voters. So every recent seal that a peer has proven must lead to
+//!    the newest one. If not, we do not jump, and try again.
+//! 3. One peer sends what it takes to go on from there (`jump/download.rs`).
+//! 4. All that is stored in one batch, and the node goes on as after a restart. Older records follow (`backfill.rs`).
+
+mod download;
+mod landing;
+mod search;
+mod trigger;
+
+use std::collections::BTreeMap;
+use std::rc::Rc;
+
+use crate::blocks::chain::Chain;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::note::Note;
+use crate::contract::status::JumpState;
+use crate::contract::tables::Reader;
+use crate::finality::links;
+use crate::p2p::peers::{Lottery, Peer, Peers, answer_ms};
+use crate::rules::proof::{SignedSeal, Trusted};
+use crate::types::clock::{Monotonic, Now};
+use crate::types::key::{PublicKey, Verifier};
+use crate::types::message::past::{PastAnswer, PastQuestion};
+use crate::types::message::{ByeReason, Message};
+use crate::types::network::Network;
+
+use download::Download;
+pub use landing::Landing;
+use search::{Failure, Need, Search};
+use trigger::{Cause, Trigger};
+
+/// Peers asked in one attempt: first those that we have dialled, then members.
+const ASKED_MAX: usize = 8;
+/// When one peer has proven a seal, the others have so many answer times more.
+const PATIENCE_ANSWERS: u64 = 2;
+/// An older seal does not count against the newest one. Anybody can show it again, and the voters may have changed since.
+const RECENT_ROUNDS: u64 = 16;
+/// A peer that has failed is left out for so long, and each time twice as long, up to the limit.
+const REST_MS: u64 = 250;
+const DOUBLINGS_MAX: u32 = 9;
+/// Keys whose failures are remembered.
+const RESTING_MAX: usize = 256;
+/// Our requests have numbers from here on, apart from those of sync.
+const FIRST_REQUEST: u32 = 1 << 31;
+
+/// Decides on a jump, and runs it.
+pub struct Jump {
+    network: Rc<Network>,
+    verifier: Verifier,
+    answer_ms: u64,
+    trigger: Trigger,
+    attempt: Option<Attempt>,
+    /// How often each key has failed, and until when it is left out.
+    resting: BTreeMap<PublicKey, (u32, Monotonic)>,
+    lottery: Lottery,
+    requests: u32,
+    state: Option<JumpState>,
+    /// Since when there has been a reason to jump, and when the next attempt may begin.
+    wanted_since: Option<Monotonic>,
+    next_attempt: Monotonic,
+    due: Option<Monotonic>,
+}
+
+struct Attempt {
+    cause: Cause,
+    searches: BTreeMap<PeerId, Search>,
+    /// The open questions: their numbers, and until when we wait.
+    asked: BTreeMap<PeerId, (u32, Monotonic)>,
+    /// Until when we wait for the other searches.
+    patient_until: Option<Monotonic>,
+    download: Option<(PeerId, Download)>,
+}
+
+impl Jump {
+    /// No jump yet.
+    pub fn new(network: Rc<Network>, verifier: Verifier) -> Jump {
+        let answer_ms = answer_ms(network.clock.slot_ms);
+        Jump {
+            network,
+            verifier,
+            answer_ms,
+            trigger: Trigger::default(),
+            attempt: None,
+            resting: BTreeMap::new(),
+            lottery: Lottery::new(answer_ms),
+            requests: 0,
+            state: None,
+            wanted_since: None,
+            next_attempt: Monotonic(0),
+            due: None,
+        }
+    }
+
+    /// What `status` shows.
+    pub fn state(&self) -> Option<JumpState> {
+        self.state
+    }
+
+    /// Whether seals have proven that we are behind.
+    pub fn is_proven_behind(&self) -> bool {
+        self.state == Some(JumpState::Disputed)
+            || self.attempt.as_ref().is_some_and(|it| it.download.is_some())
+    }
+
+    /// When `tick` has something to do next.
+    pub fn due(&self) -> Option<Monotonic> {
+        self.due
+    }
+
+    /// Until when seals need not be fetched one by one, since a jump would make that useless. Only a node whose own clock says
+    /// that it is far behind waits at all.
+    pub fn holds_walk_until(&self, now: Now, chain: &Chain) -> Option<Monotonic> {
+        let (round, _) = self.network.clock.at(now.wall)?;
+        let is_far = round.0 >= Cause::Far.least_index(chain.sealed().checkpoint.round.0);
+        let until = self.wanted_since.map(|since| since.plus(PATIENCE_ANSWERS * self.answer_ms));
+        until.filter(|until| is_far && now.mono < *until)
+    }
+
+    /// Gives up the attempt that is under way.
+    pub fn stop(&mut self) {
+        (self.attempt, self.state, self.due) = (None, None, None);
+    }
+
+    /// Does what is due. Returns a start at the newest seal when one is verified.
+    pub fn tick(
+        &mut self,
+        ctx: &mut EventContext,
+        chain: &Chain,
+        peers: &mut Peers,
+        is_archive: bool,
+    ) -> Option<Landing> {
+        let now = ctx.now.mono;
+        let wanted = self.trigger.look(now, (chain, peers), is_archive, self.answer_ms);
+        // A peer that comes and goes must not hold up the walk each time.
+        let is_recent =
+            |since: &Monotonic| now.since(*since) < 8 * PATIENCE_ANSWERS * self.answer_ms;
+        self.wanted_since = self.wanted_since.filter(is_recent).or(wanted.map(|_| now));
+        let Some((cause, at)) = wanted else {
+            self.stop();
+            return None;
+        };
+        self.due = Some(at.max(self.next_attempt));
+        if self.attempt.is_none() && self.due.is_some_and(|at| at <= now) {
+            self.begin(ctx, cause, chain, peers);
+        }
+        let mut attempt = self.attempt.take()?;
+        self.due = None;
+        let late = attempt
+            .asked
+            .iter()
+            .filter(|(id, (_, until))| *until <= now || peers.get(**id).is_none());
+        for peer in late.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.fail(&mut attempt, peers, peer, (now, DOUBLINGS_MAX - 1));
+        }
+        if attempt.download.is_none() && self.search(ctx, &mut attempt, peers) {
+            self.choose(ctx, &mut attempt, chain, peers);
+        }
+        let landing = self.download(ctx, &mut attempt, peers);
+        if landing.is_none() && (attempt.download.is_some() || !attempt.searches.is_empty()) {
+            let deadlines = attempt.asked.values().map(|(_, until)| *until);
+            self.due = deadlines.chain(attempt.patient_until).chain(self.due).min();
+            self.attempt = Some(attempt);
+        } else {
+            self.next_attempt = self.next_attempt.max(now.plus(REST_MS));
+            self.due = Some(self.next_attempt);
+        }
+        landing
+    }
+
+    /// A peer answers with `Past`, `State` or `Gone`. Returns whether we have asked for it.
+    pub fn receive(
+        &mut self,
+        now: Monotonic,
+        (from, request): (PeerId, u32),
+        message: &Message,
+        peers: &mut Peers,
+    ) -> bool {
+        let is_asked =
+            |it: &mut Attempt| it.asked.get(&from).is_some_and(|(number, _)| *number == request);
+        let Some(mut attempt) = self.attempt.take_if(is_asked) else { return false };
+        attempt.asked.remove(&from);
+        let past = if let Message::Past { answer, .. } = message { Some(&**answer) } else { None };
+        let is_good = match (&mut attempt.download, attempt.searches.get_mut(&from)) {
+            (Some((_, download)), _) => match (past, message) {
+                (Some(PastAnswer::Base(base)), _) => download.base(base, &self.network),
+                (_, Message::State { bytes_total, bytes, .. }) => {
+                    download.part(*bytes_total, bytes)
+                }
+                (_, _) => false,
+            },
+            (None, search) => match past.zip(search) {
+                Some((PastAnswer::Link { certificate, voters, weight }, search)) => {
+                    let link =
+                        SignedSeal { certificate: certificate.clone(), voters: voters.clone() };
+                    let is_good = search.receive(link, *weight).is_ok();
+                    if !is_good && self.state == Some(JumpState::Asking) {
+                        self.state = Some(JumpState::Unconnected);
+                    }
+                    is_good
+                }
+                Some(_) | None => false,
+            },
+        };
+        if !is_good {
+            self.fail(&mut attempt, peers, from, (now, 1));
+        }
+        self.attempt = Some(attempt);
+        true
+    }
+
+    fn begin(&mut self, ctx: &EventContext, cause: Cause, chain: &Chain, peers: &Peers) {
+        let (now, adopted) = (ctx.now.mono, chain.sealed().seal.index);
+        let is_of_use = |peer: &&Peer| {
+            let rests = peer
+                .key
+                .and_then(|key| self.resting.get(&key))
+                .is_some_and(|(_, until)| *until > now);
+            !rests && peer.floor.is_some() && peer.tip.is_some_and(|tip| tip.seal.index > adopted)
+        };
+        let mut asked: Vec<&Peer> = peers.ready().filter(is_of_use).collect();
+        asked.sort_by_key(|peer| (!peer.dialled, !peer.masternode));
+        let root = root(&ctx.db, chain);
+        let search = |peer: &&Peer| (peer.id, Search::new(root.clone(), &self.network));
+        let searches = asked.iter().take(ASKED_MAX).map(search).collect();
+        self.attempt = Some(Attempt {
+            cause,
+            searches,
+            asked: BTreeMap::new(),
+            patient_until: None,
+            download: None,
+        });
+    }
+
+    /// Lets each search go on. Returns whether we wait for none any more.
+    fn search(&mut self, ctx: &mut EventContext, attempt: &mut Attempt, peers: &mut Peers) -> bool {
+        let now = ctx.now.mono;
+        let idle: Vec<PeerId> =
+            attempt.searches.keys().copied().filter(|id| !attempt.asked.contains_key(id)).collect();
+        for peer in idle {
+            let Some(search) = attempt.searches.get_mut(&peer) else { continue };
+            match search.advance(ctx, &self.network, &self.verifier) {
+                Ok(Need::Link(from)) => {
+                    let question = PastQuestion::Link { from };
+                    self.ask(ctx, attempt, peer, |request| {
+                        Some(Message::WantPast { request, question })
+                    });
+                }
+                Ok(Need::Time) => self.due = Some(now),
+                Ok(Need::Nothing) => {
+                    attempt
+                        .patient_until
+                        .get_or_insert(now.plus(PATIENCE_ANSWERS * self.answer_ms));
+                }
+                Err(failure) => {
+                    self.fail(attempt, peers, peer, (now, 1));
+                    if failure == Failure::Invalid {
+                        peers.ban(ctx, peer, ByeReason::Invalid);
+                    }
+                }
+            }
+        }
+        let Some(until) = attempt.patient_until else { return false };
+        // Strangers can come in any number, so nobody waits for them.
+        let counts =
+            |id: &PeerId| peers.get(*id).is_some_and(|peer| peer.dialled || peer.masternode);
+        let open =
+            attempt.searches.iter().filter(|(id, search)| search.newest().is_none() && counts(id));
+        let open: Vec<PeerId> = open.map(|(id, _)| *id).collect();
+        if now < until && !open.is_empty() {
+            return false;
+        }
+        open.into_iter().for_each(|peer| self.fail(attempt, peers, peer, (now, DOUBLINGS_MAX - 1)));
+        true
+    }
+
+    /// Ends the searches, and begins the download if they agree.
+    fn choose(
+        &mut self,
+        ctx: &mut EventContext,
+        attempt: &mut Attempt,
+        chain: &Chain,
+        peers: &mut Peers,
+    ) {
+        let (now, searches) = (ctx.now.mono, std::mem::take(&mut attempt.searches));
+        (attempt.asked, attempt.patient_until) = (BTreeMap::new(), None);
+        let proven =
+            || searches.iter().filter_map(|(id, search)| Some((*id, search.newest()?, search)));
+        let Some((_, _, best)) = proven().max_by_key(|(_, it, _)| it.checkpoint.round) else {
+            return;
+        };
+        let Some((links, goal)) = best.links().and_then(|links| Some((links, links.last()?)))
+        else {
+            return;
+        };
+        let seal = goal.certificate.checkpoint;
+        if seal.index < attempt.cause.least_index(chain.sealed().seal.index) {
+            self.next_attempt = now.plus(self.answer_ms);
+            return;
+        }
+        let present =
+            self.network.clock.at(ctx.now.wall).map(|(round, _)| round).unwrap_or_default();
+        let is_against = |other: &Trusted| {
+            let is_recent =
+                other.checkpoint.round.0.saturating_add(RECENT_ROUNDS) >= seal.round.min(present).0;
+            is_recent && other.checkpoint != seal && !other.leads_to(goal)
+        };
+        if proven().any(|(_, other, _)| is_against(other)) {
+            if self.state.replace(JumpState::Disputed) != Some(JumpState::Disputed) {
+                ctx.out.note(Note::JumpDisputed { seal: seal.seal() });
+            }
+            self.next_attempt = now.plus(self.answer_ms);
+            return;
+        }
+        let holders = || proven().filter(|(_, it, _)| it.checkpoint == seal);
+        let mut weights: Vec<u64> =
+            holders().filter_map(|(_, _, search)| search.weight()).collect();
+        weights.sort_unstable();
+        let weight = weights.get(weights.len().saturating_sub(1) / 2).map(|it| (seal.height, *it));
+        let holders: Vec<PeerId> = holders().map(|(id, ..)| id).collect();
+        let source = self.lottery.draw(now, &holders, peers);
+        attempt.download = source.map(|peer| (peer, Download::new(links.to_vec(), weight)));
+        self.state = Some(JumpState::Asking);
+    }
+
+    /// Asks for the next part of the download, or verifies it.
+    fn download(
+        &mut self,
+        ctx: &mut EventContext,
+        attempt: &mut Attempt,
+        peers: &mut Peers,
+    ) -> Option<Landing> {
+        let (peer, mut download) = attempt.download.take_if(|_| attempt.asked.is_empty())?;
+        if !self.ask(ctx, attempt, peer, |request| download.question(request)) {
+            let most = ctx.budget.left_for(Consumer::Certificates);
+            let mut left = most;
+            let verified =
+                download.start.as_mut()?.verify(&mut left, &self.network, &self.verifier);
+            ctx.budget.spend(most - left);
+            match verified {
+                Some(true) => return Some(Landing::new(download.links, download.start?)),
+                Some(false) => self.due = Some(ctx.now.mono),
+                None => {
+                    peers.ban(ctx, peer, ByeReason::Invalid);
+                    return None;
+                }
+            }
+        }
+        attempt.download = Some((peer, download));
+        None
+    }
+
+    /// Sends a question, if there is one.
+    fn ask(
+        &mut self,
+        ctx: &mut EventContext,
+        attempt: &mut Attempt,
+        peer: PeerId,
+        question: impl FnOnce(u32) -> Option<Message>,
+    ) -> bool {
+        self.requests = (self.requests + 1) % (FIRST_REQUEST / 2);
+        let Some(question) = question(FIRST_REQUEST + self.requests) else { return false };
+        ctx.out.send(peer, question);
+        attempt
+            .asked
+            .insert(peer, (FIRST_REQUEST + self.requests, ctx.now.mono.plus(self.answer_ms)));
+        self.state.get_or_insert(JumpState::Asking);
+        true
+    }
+
+    /// Takes a peer out of this attempt and the next ones. A failure counts as so many `doublings`.
+    fn fail(
+        &mut self,
+        attempt: &mut Attempt,
+        peers: &mut Peers,
+        peer: PeerId,
+        (now, doublings): (Monotonic, u32),
+    ) {
+        attempt.asked.remove(&peer);
+        attempt.searches.remove(&peer);
+        attempt.download.take_if(|(source, _)| *source == peer);
+        peers.failed(peer);
+        let Some(key) = peers.get(peer).and_then(|peer| peer.key) else { return };
+        if self.resting.len() >= RESTING_MAX {
+            self.resting.pop_first();
+        }
+        let (failures, until) = self.resting.entry(key).or_default();
+        *failures = (*failures + doublings).min(DOUBLINGS_MAX);
+        *until = now.plus(REST_MS << *failures);
+    }
+}
+
+/// The newest seal whose voters we know and trust: our own, or what the network file says.
+fn root(db: &dyn Reader, chain: &Chain) -> Trusted {
+    let (network, sealed) = (chain.network(), chain.sealed());
+    let listed = Trusted::start(network);
+    if listed.checkpoint.index >= sealed.seal.index {
+        return listed;
+    }
+    // Proofs go on from a seal with those who could sign it, so the links must connect to these.
+    let signers = links::signed_seal(db, network, sealed.seal.index).map(|it| it.voters);
+    Trusted::at(sealed.checkpoint, signers.as_ref().unwrap_or(&sealed.state.voters))
+}

@@ -1,0 +1,116 @@
+//! The one batch with which a jump ends.
+
+use crate::contract::pruned::{self, Fetched, Floor, Gap};
+use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::records::index::RecordIndex;
+use crate::retention::base::Start;
+use crate::retention::old_blocks;
+use crate::rules::proof::SignedSeal;
+use crate::rules::sealed::{Anchor, SealedState};
+use crate::types::clock::Height;
+use crate::types::point::Point;
+use crate::types::seal::Quorum;
+use crate::types::tx::Tx;
+
+/// So many blocks are read to find our last one with records. If it is not among them, all records are fetched.
+const LOOKED_AT_MAX: usize = 256;
+
+/// A verified start, and the links that lead to it.
+pub struct Landing {
+    links: Vec<SignedSeal>,
+    start: Start,
+}
+
+impl Landing {
+    pub(super) fn new(links: Vec<SignedSeal>, start: Start) -> Landing {
+        Landing { links, start }
+    }
+
+    /// The certificate that we trusted, if the new state contradicts the seal that we have adopted.
+    pub fn contradiction(&self, db: &dyn Reader, adopted: &Anchor) -> Option<&Quorum> {
+        let keeps = |state: &SealedState| {
+            adopted.state.writers.iter().all(|it| state.last_record(&it.public_key) >= it.last)
+        };
+        let fits =
+            self.start.state().is_some_and(keeps) && self.start.agrees_with(db, adopted.seal.index);
+        self.links.last().filter(|_| !fits).map(|link| &link.certificate)
+    }
+
+    /// Whether it is still ahead of this seal. The node may have caught up meanwhile.
+    pub fn is_above(&self, index: u64) -> bool {
+        self.start.seal().index > index
+    }
+
+    /// Drops all that is above the adopted seal, and stores the start.
+    pub fn store(&self, db: &mut Overlay, adopted: &Anchor, index: &RecordIndex) {
+        let (seal, above) = (self.start.seal(), adopted.checkpoint.height.next());
+        let Some(state) = self.start.state() else { return };
+        let gap = self.gap(db, adopted, state, index);
+        let blocks = [Table::Main, Table::Headers, Table::Bodies, Table::History];
+        let unsealed = blocks.map(|table| (table, tables::height_key(above)));
+        for (table, from) in
+            unsealed.into_iter().chain([(Table::Seals, tables::index_key(adopted.seal.index + 1))])
+        {
+            let keys: Vec<_> = tables::entries(db, table, from).map(|(key, _)| key).collect();
+            keys.into_iter().for_each(|key| db.delete(table, key));
+        }
+        for link in &self.links {
+            pruned::put(db, Extra::Link, &link.index().to_be_bytes(), link);
+        }
+        self.start.store(db);
+        let floor = Floor { height: seal.height, seal: seal.index, is_weight_borrowed: true };
+        pruned::put(db, Extra::Floor, &[], &floor);
+        if gap.writers.iter().any(|it| it.have < it.all) {
+            pruned::put(db, Extra::Gap, &[], &gap);
+        }
+    }
+
+    /// The records to fetch. Our last block with records is among them: its path shows that the new history holds our old
+    /// one, and completes the paths of all blocks below it.
+    fn gap(
+        &self,
+        db: &dyn Reader,
+        adopted: &Anchor,
+        state: &SealedState,
+        index: &RecordIndex,
+    ) -> Gap {
+        let sealed = adopted.checkpoint.height;
+        let mut gap = pruned::get(db, Extra::Gap, &[]).unwrap_or_else(|| {
+            let last = last_with_records(db, sealed, index);
+            let from = last.as_ref().map_or(Height(1), |(point, _)| point.height);
+            let numbers = last.map(|(_, messages)| old_blocks::numbers(&messages));
+            let writers = adopted.state.writers.iter().filter_map(|it| {
+                let first =
+                    numbers.as_ref()?.get(&it.public_key).map_or(it.last + 1, |(low, _)| *low);
+                Some(Fetched {
+                    writer: it.public_key,
+                    have: first - 1,
+                    all: 0,
+                    above: Height(from.0 - 1),
+                })
+            });
+            Gap { from, until: sealed, writers: writers.collect() }
+        });
+        // A new writer has written nothing up to where the gap ended before.
+        let above = if gap.writers.is_empty() { Height(0) } else { gap.until };
+        let writers = state.writers.iter().map(|it| {
+            let known = gap.writers.binary_search_by_key(&it.public_key, |known| known.writer);
+            let new = Fetched { writer: it.public_key, have: 0, all: 0, above };
+            Fetched { all: it.last, ..known.map_or(new, |at| gap.writers[at]) }
+        });
+        (gap.writers, gap.until) = (writers.collect(), self.start.seal().height);
+        gap
+    }
+}
+
+fn last_with_records(
+    db: &dyn Reader,
+    sealed: Height,
+    index: &RecordIndex,
+) -> Option<(Point, Vec<Tx>)> {
+    let heights = std::iter::successors(index.below(db, sealed.next()), |it| index.below(db, *it));
+    heights.take(LOOKED_AT_MAX).find_map(|height| {
+        let point = Point { height, hash: tables::main_hash(db, height)? };
+        tables::body(db, &point).filter(|it| old_blocks::has_records(it)).map(|it| (point, it))
+    })
+}

@@ -1,0 +1,118 @@
+//! Sealed blocks that are not applied, only kept: how one is read for others, checked and stored.
+
+use std::collections::BTreeMap;
+
+use crate::blocks::history;
+use crate::contract::pruned;
+use crate::contract::tables::{self, Extra, MainRecord, Overlay, Reader, StoredHeader, Table};
+use crate::rules::state::Undo;
+use crate::rules::validity::check_size;
+use crate::rules::written::number_of;
+use crate::types::block::{BlockBody, messages_root};
+use crate::types::checkpoint::{Checkpoint, registry_digest};
+use crate::types::clock::Height;
+use crate::types::header::SignedHeader;
+use crate::types::key::PublicKey;
+use crate::types::message::past::OldBlock;
+use crate::types::network::{Network, Source};
+use crate::types::point::Point;
+use crate::types::tx::Tx;
+
+/// Reads blocks one after another, and sends no seal or registry twice in a row.
+#[derive(Default)]
+pub struct BlockReader {
+    named: Option<Checkpoint>,
+}
+
+impl BlockReader {
+    /// A block without its path.
+    pub fn read(&mut self, db: &dyn Reader, point: &Point) -> Option<OldBlock> {
+        let StoredHeader { header, weight, anchor } = tables::header(db, point)?;
+        let messages = tables::body(db, point)?;
+        Some(OldBlock { header, messages, weight, anchor, path: None, named: None, registry: None })
+    }
+
+    /// Adds what a proof needs to show the names of the block's writers.
+    pub fn add_names(
+        &mut self,
+        db: &dyn Reader,
+        network: &Network,
+        block: &mut OldBlock,
+    ) -> Option<()> {
+        let seal = block.header.header.seal;
+        if needs_names(network, block) && self.named.is_none_or(|it| it.index != seal.index) {
+            let (checkpoint, registry) = pruned::registry_after(db, network, seal.index)?;
+            let before = self.named.replace(checkpoint);
+            block.named = Some(checkpoint);
+            block.registry =
+                before.is_none_or(|it| it.registry != checkpoint.registry).then_some(registry);
+        }
+        Some(())
+    }
+}
+
+/// Whether some of these messages are records.
+pub fn has_records(messages: &[Tx]) -> bool {
+    messages.iter().any(|message| number_of(message).is_some())
+}
+
+/// The lowest and the highest number that each writer has in a block.
+pub fn numbers(messages: &[Tx]) -> BTreeMap<PublicKey, (u64, u64)> {
+    let mut found = BTreeMap::new();
+    for (sender, number) in messages.iter().filter_map(|it| Some((it.sender, number_of(it)?))) {
+        let (low, high) = found.entry(sender).or_insert((number, number));
+        (*low, *high) = (number.min(*low), number.max(*high));
+    }
+    found
+}
+
+/// Whether the messages are those that the header names.
+pub fn is_whole(header: &SignedHeader, messages: &[Tx]) -> bool {
+    let ids: Vec<_> = messages.iter().map(Tx::id).collect();
+    header.header.height > Height(0)
+        && check_size(messages).is_ok()
+        && messages_root(&ids) == header.header.messages_root
+}
+
+/// Stores the seal and the registry that come with a proven block. False if they are not the ones that it names, or are missing.
+pub fn store_names(db: &mut Overlay, network: &Network, block: &OldBlock) -> bool {
+    if !needs_names(network, block) {
+        return true;
+    }
+    let seal = block.header.header.seal;
+    if let Some(named) = block.named.filter(|named| named.seal() == seal) {
+        pruned::put(db, Extra::Named, &seal.index.to_be_bytes(), &named);
+        if let Some(registry) =
+            block.registry.as_ref().filter(|it| registry_digest(it) == named.registry)
+        {
+            pruned::keep_registry(db, &named.registry, registry);
+        }
+    }
+    pruned::registry_after(db, network, seal.index).is_some_and(|(named, _)| named.seal() == seal)
+}
+
+/// Stores a proven block as one of the best chain, unless it is there.
+pub fn store(db: &mut Overlay, point: &Point, block: &OldBlock) {
+    if tables::main_hash(db, point.height).is_none() {
+        let fields = &block.header.header;
+        // Pruning goes by the anchor, and must not delete the seal that a block names.
+        let anchor =
+            if block.anchor.index < fields.seal.index { block.anchor } else { fields.seal };
+        let stored = StoredHeader {
+            header: block.header.clone(),
+            weight: block.weight.min(point.height.0),
+            anchor,
+        };
+        let record = MainRecord { hash: point.hash, undo: Undo::of_sealed(fields) };
+        db.put(Table::Main, tables::height_key(point.height), &record);
+        db.put(Table::Headers, tables::point_key(point), &stored);
+        db.put_body(point, BlockBody::from(block.messages.clone()));
+    }
+    history::add(db, point.height);
+}
+
+fn needs_names(network: &Network, block: &OldBlock) -> bool {
+    network.source == Source::Members
+        && block.header.header.seal.index > 0
+        && has_records(&block.messages)
+}

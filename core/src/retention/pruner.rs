@@ -1,0 +1,133 @@
+//! When a node prunes: once a day, in small steps, and not what a member with an older program still needs.
+
+use std::collections::BTreeSet;
+
+use super::policy::{Retention, Room};
+use super::sweep::{self, Limit, Progress};
+use crate::blocks::chain::Chain;
+use crate::contract::event_context::EventContext;
+use crate::contract::note::Note;
+use crate::contract::pruned::Floor;
+use crate::p2p::peers::Peers;
+use crate::types::checkpoint::REGISTRY_MAX;
+use crate::types::clock::Monotonic;
+use crate::types::key::PublicKey;
+use crate::types::tx::{Body, Tx};
+use crate::types::version;
+
+/// The pause between two steps. It leaves most of the time to other work.
+const PAUSE_MS: u64 = 50;
+
+/// Runs the passes.
+#[derive(Default)]
+pub struct Pruner {
+    retention: Retention,
+    is_paused: bool,
+    /// The pass that is under way, and the floor before it.
+    pass: Option<(Limit, Floor)>,
+    next: Monotonic,
+    /// Members whose last heartbeat since our start was of a program that can jump.
+    updated: BTreeSet<PublicKey>,
+    waits_for: Option<PublicKey>,
+}
+
+impl Pruner {
+    /// Takes the setting, and how much room is left. While `is_paused`, nothing is deleted.
+    pub fn set(&mut self, retention: Retention, is_paused: bool) {
+        if retention != self.retention {
+            (self.next, self.waits_for) = (Monotonic(0), None);
+        }
+        // A pass goes on when it has made room. Otherwise the database would stay at the threshold, and prune all day.
+        if retention.keep != self.retention.keep || retention.room > self.retention.room {
+            self.pass = None;
+        }
+        (self.retention, self.is_paused) = (retention, is_paused);
+    }
+
+    /// The chain is another one since a jump.
+    pub fn restart(&mut self) {
+        (self.pass, self.next) = (None, Monotonic(0));
+    }
+
+    /// What was set last.
+    pub fn retention(&self) -> Retention {
+        self.retention
+    }
+
+    /// Whether a pass is under way.
+    pub fn is_running(&self) -> bool {
+        self.pass.is_some()
+    }
+
+    /// The member because of whom the last pass has ended early.
+    pub fn waits_for(&self) -> Option<PublicKey> {
+        self.waits_for
+    }
+
+    /// When `tick` has something to do next.
+    pub fn due(&self) -> Option<Monotonic> {
+        let has_work = self.pass.is_some() || self.retention.keep_ms().is_some();
+        (has_work && !self.is_paused).then_some(self.next)
+    }
+
+    /// A block has joined the best chain.
+    pub fn applied(&mut self, messages: &[Tx]) {
+        if self.updated.len() > 2 * REGISTRY_MAX {
+            self.updated.clear();
+        }
+        for (sender, can_jump) in versions(messages) {
+            match can_jump {
+                true => self.updated.insert(sender),
+                false => self.updated.remove(&sender),
+            };
+        }
+    }
+
+    /// Takes the step that is due. Returns whether the floor may have risen since the pass began.
+    pub fn tick(&mut self, ctx: &mut EventContext, chain: &Chain, peers: &Peers) -> bool {
+        let (now, network) = (ctx.now.mono, chain.network());
+        if self.due().is_none_or(|at| now < at) {
+            return false;
+        }
+        let (sealed, keep_ms) = (chain.sealed(), self.retention.keep_ms().unwrap_or(u64::MAX));
+        let (limit, before) = *self.pass.get_or_insert_with(|| {
+            let newest = (sealed.checkpoint.round, chain.oldest_state(&ctx.db));
+            (Limit::new(&ctx.db, network, newest, keep_ms), Floor::of(&ctx.db))
+        });
+        let must_prune = self.retention.room >= Room::Short;
+        let connected = peers
+            .ready()
+            .find(|peer| peer.masternode && peer.floor.is_none() && peer.tip.is_some());
+        let needed_by = |messages: &[Tx]| {
+            let mut old = versions(messages).filter(|(_, can_jump)| !can_jump).map(|(key, _)| key);
+            let is_member =
+                |key: &PublicKey| sealed.state.member(&network.address_of(key)).is_some();
+            let heard = old.find(|key| !self.updated.contains(key) && is_member(key));
+            connected.and_then(|peer| peer.key).or(heard).filter(|_| !must_prune)
+        };
+        let progress = sweep::step(&mut ctx.db, network, limit, &needed_by);
+        let round_ms = network.clock.round_ms();
+        (self.waits_for, self.next) = match progress {
+            Progress::More => (None, now.plus(PAUSE_MS)),
+            Progress::NeededBy(member) => (Some(member), now.plus(2 * round_ms)),
+            Progress::Done => (None, now.plus(self.retention.pass_ms(round_ms).unwrap_or(0))),
+        };
+        if progress == Progress::More {
+            return false;
+        }
+        self.pass = None;
+        let floor = Floor::of(&ctx.db).height;
+        if floor != before.height {
+            ctx.out.note(Note::Pruned { below: floor });
+        }
+        floor != before.height
+    }
+}
+
+/// The senders of heartbeats, and whether their programs can start at the newest seal.
+fn versions(messages: &[Tx]) -> impl Iterator<Item = (PublicKey, bool)> {
+    messages.iter().filter_map(|message| {
+        let Body::Heartbeat { version, .. } = message.body else { return None };
+        Some((message.sender, version >= version::FIRST_THAT_JUMPS))
+    })
+}

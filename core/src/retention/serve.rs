@@ -1,0 +1,85 @@
+//! Answers to peers that start at the newest seal, or fetch older blocks. Reads only, within limits.
+
+use super::base;
+use super::old_blocks::{BlockReader, has_records};
+use crate::blocks::history;
+use crate::contract::pruned::{self, Floor};
+use crate::contract::tables::{self, Reader};
+use crate::finality::links;
+use crate::records::index::RecordIndex;
+use crate::types::checkpoint::Checkpoint;
+use crate::types::clock::Height;
+use crate::types::codec;
+use crate::types::message::BODIES_BYTES_MAX;
+use crate::types::message::past::{OLD_BLOCKS_MAX, OldBlock, PastAnswer, PastQuestion};
+use crate::types::network::Network;
+
+/// No further block is read after so many bytes. The last one may bring twice as many, with its registry.
+const PAGE_BYTES: usize = 256 * 1024;
+
+/// What answers are made of.
+pub struct Sources<'a> {
+    pub db: &'a dyn Reader,
+    pub network: &'a Network,
+    /// The newest adopted seal.
+    pub sealed: &'a Checkpoint,
+    pub index: &'a RecordIndex,
+}
+
+impl Sources<'_> {
+    /// The answer to a question. Nothing if we do not have it.
+    pub fn answer(&self, question: &PastQuestion) -> Option<PastAnswer> {
+        let Sources { db, network, sealed, .. } = *self;
+        let answer = match *question {
+            PastQuestion::Link { from } => {
+                let link = links::first_from(db, network, from.min(sealed.index))?;
+                let weight =
+                    tables::header(db, &link.certificate.checkpoint.point()).map(|it| it.weight);
+                PastAnswer::Link { certificate: link.certificate, voters: link.voters, weight }
+            }
+            PastQuestion::Base => PastAnswer::Base(base::read(db, network, sealed)?),
+            PastQuestion::Blocks { from, until, size, all } => {
+                let is_here = match all {
+                    true => !Floor::of(db).is_above(from),
+                    false => pruned::missing_records(db).is_none(),
+                };
+                (is_here && until.0 <= size && size <= sealed.height.0).then_some(())?;
+                self.blocks((from, until), size, all)?
+            }
+        };
+        (codec::encode(&answer).len() + size_of::<u64>() <= BODIES_BYTES_MAX).then_some(answer)
+    }
+
+    fn blocks(
+        &self,
+        (mut next, until): (Height, Height),
+        size: u64,
+        all: bool,
+    ) -> Option<PastAnswer> {
+        let (db, mut reader) = (self.db, BlockReader::default());
+        let (mut blocks, mut bytes): (Vec<OldBlock>, usize) = (Vec::new(), 0);
+        for _ in 0..OLD_BLOCKS_MAX {
+            let from = if all { next } else { self.index.at_or_above(db, next) };
+            let Some(point) = pruned::block_from(db, from).filter(|it| it.height <= until) else {
+                next = until.next();
+                break;
+            };
+            let mut block = reader.read(db, &point)?;
+            let is_wanted = all || has_records(&block.messages);
+            if is_wanted && !all {
+                reader.add_names(db, self.network, &mut block)?;
+                block.path = Some(history::inclusion(db, point.height, size)?.path);
+            }
+            bytes += codec::encode(&block).len();
+            blocks.extend(is_wanted.then_some(block));
+            next = point.height.next();
+            if bytes >= PAGE_BYTES {
+                break;
+            }
+        }
+        if let Some(last) = blocks.last_mut().filter(|_| all) {
+            last.path = Some(history::inclusion(db, last.header.header.height, size)?.path);
+        }
+        Some(PastAnswer::Blocks { blocks, next })
+    }
+}

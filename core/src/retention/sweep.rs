@@ -1,0 +1,219 @@
+//! One step of pruning: which rows go, and what stays for ever (`docs/protocol/13-storage.md`).
+//!
+//! Blocks are looked at from the lowest up. A seal is looked at when no block is left that has it as its anchor. Each step
+//! leaves a database that is whole, so a power cut may come between any two.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use crate::blocks::history;
+use crate::contract::pruned::{self, Floor, Swept};
+use crate::contract::tables::{self, Extra, Overlay, Reader, StoredHeader, StoredSeal, Table};
+use crate::finality::certificates::voters_after;
+use crate::finality::links;
+use crate::rules::proof::SignedSeal;
+use crate::rules::written::number_of;
+use crate::types::checkpoint::{Checkpoint, Voter};
+use crate::types::clock::{DAY_MS, Height, Round};
+use crate::types::key::PublicKey;
+use crate::types::network::{Network, Source};
+use crate::types::point::Point;
+use crate::types::tx::Tx;
+
+/// One step writes or deletes at most so many rows, and reads no block after so many messages.
+const STEP_ROWS: usize = 256;
+const STEP_MESSAGES: usize = 2_000;
+/// What one block or seal changes at most: a block has up to two nodes on each level of the tree.
+const ITEM_ROWS: usize = 72;
+/// The blocks of so many seals stay, however old they are. A start reads the last rounds that have blocks.
+const KEPT_SEALS: u64 = 8;
+/// A link is kept when this part of the voters' weight has changed. Then any two seals between links share enough voters.
+const CHANGED_PART: u64 = 10;
+
+/// Blocks may go if they are of an earlier round and of a lower height.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Limit {
+    round: Round,
+    height: Height,
+}
+
+/// Why a step has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Progress {
+    More,
+    Done,
+    /// The next block is still needed by this member.
+    NeededBy(PublicKey),
+}
+
+impl Limit {
+    /// Keeps `keep_ms` before the round `newest`, and the last seals up to `anchor`, the oldest whose state is in use.
+    ///
+    /// Age counts from a sealed round, so a wrong clock prunes nothing.
+    pub fn new(
+        db: &dyn Reader,
+        network: &Network,
+        (newest, anchor): (Round, u64),
+        keep_ms: u64,
+    ) -> Limit {
+        let round = Round(newest.0.saturating_sub(keep_ms.div_ceil(network.clock.round_ms())));
+        let kept = tables::seal(db, anchor.saturating_sub(KEPT_SEALS));
+        Limit {
+            round,
+            height: kept.map_or_else(|| Floor::of(db).height, |it| it.checkpoint().height),
+        }
+    }
+}
+
+/// Takes one step. `needed_by` says who still needs a block with these messages.
+pub fn step(
+    db: &mut Overlay,
+    network: &Network,
+    limit: Limit,
+    needed_by: &dyn Fn(&[Tx]) -> Option<PublicKey>,
+) -> Progress {
+    let before = (pruned::get(db, Extra::Swept, &[]).unwrap_or_default(), Floor::of(db));
+    let mut sweep = Sweep { db, network, swept: before.0, floor: before.1 };
+    let progress = sweep.run(limit, needed_by);
+    let Sweep { swept, floor, .. } = sweep;
+    if (swept, floor) != before {
+        pruned::put(db, Extra::Swept, &[], &swept);
+        pruned::put(db, Extra::Floor, &[], &floor);
+        db.delete(Table::OwnRecords, Extra::Filled.key(&[]));
+    }
+    progress
+}
+
+struct Sweep<'a, 'b> {
+    db: &'a mut Overlay<'b>,
+    network: &'a Network,
+    swept: Swept,
+    floor: Floor,
+}
+
+impl Sweep<'_, '_> {
+    fn run(&mut self, limit: Limit, needed_by: &dyn Fn(&[Tx]) -> Option<PublicKey>) -> Progress {
+        let (end, mut read) = (self.db.written() + STEP_ROWS - ITEM_ROWS, 0);
+        while self.db.written() <= end && read < STEP_MESSAGES {
+            let Some(point) = pruned::block_from(self.db, self.swept.height) else {
+                return Progress::Done;
+            };
+            let Some(stored) = tables::header(self.db, &point) else { return Progress::Done };
+            let seal = self.db.next(Table::Seals, &tables::index_key(self.swept.seal + 1));
+            let seal = seal.and_then(|(_, value)| tables::parse::<StoredSeal>(&value));
+            if let Some(seal) = seal.filter(|it| it.checkpoint().index < stored.anchor.index) {
+                read += seal.seal.certificate.signatures.len();
+                self.seal(&seal);
+                continue;
+            }
+            let round = stored.header.header.round;
+            if round >= limit.round || point.height >= limit.height {
+                return Progress::Done;
+            }
+            let duty = self.db.next(Table::Duties, &[]).map(|(key, _)| key);
+            if let Some(key) = duty.filter(|key| key[..] < round.0.to_be_bytes()[..]) {
+                self.db.delete(Table::Duties, key);
+                continue;
+            }
+            let Some(messages) = tables::body(self.db, &point) else { return Progress::Done };
+            if let Some(member) = needed_by(&messages) {
+                return Progress::NeededBy(member);
+            }
+            read += 1 + messages.len();
+            self.block(&point, &stored, &messages);
+        }
+        Progress::More
+    }
+
+    fn block(&mut self, point: &Point, stored: &StoredHeader, messages: &[Tx]) {
+        if messages.iter().any(|message| number_of(message).is_some()) {
+            self.keep_names(stored.header.header.seal.index);
+        } else {
+            self.db.delete(Table::Main, tables::height_key(point.height));
+            self.db.delete(Table::Headers, tables::point_key(point));
+            self.db.delete(Table::Bodies, tables::point_key(point));
+            history::keep_leaf(self.db, point);
+        }
+        history::prune(self.db, point.height);
+        self.swept.height = point.height.next();
+        self.floor.height = self.floor.height.max(self.swept.height);
+    }
+
+    /// A proof shows the writer's name in the registry of the seal that the block names.
+    fn keep_names(&mut self, index: u64) {
+        if self.network.source != Source::Members || index == 0 {
+            return;
+        }
+        if let Some((checkpoint, registry)) = pruned::registry_after(self.db, self.network, index) {
+            pruned::put(self.db, Extra::Named, &index.to_be_bytes(), &checkpoint);
+            pruned::keep_registry(self.db, &checkpoint.registry, &registry);
+        }
+    }
+
+    /// Keeps what is needed of a seal. Its row goes with the next one, whose signers it tells.
+    fn seal(&mut self, stored: &StoredSeal) {
+        let checkpoint = stored.checkpoint();
+        self.keep_link(checkpoint.index);
+        self.thin_figures(checkpoint);
+        if let (Source::Members, Some(registry)) = (self.network.source, &stored.seal.registry) {
+            pruned::keep_registry(self.db, &checkpoint.registry, registry);
+        }
+        if let Some(before) = tables::seal(self.db, self.swept.seal) {
+            let over = BTreeSet::from([self.swept.seal, before.registry_at, before.voters_at]);
+            for index in over {
+                if ![0, stored.registry_at, stored.voters_at].contains(&index) {
+                    self.db.delete(Table::Seals, tables::index_key(index));
+                }
+            }
+        }
+        self.swept.seal = checkpoint.index;
+        self.floor.seal = self.floor.seal.max(checkpoint.index + 1);
+    }
+
+    fn keep_link(&mut self, index: u64) {
+        let kept =
+            |index: u64| pruned::get::<SignedSeal>(self.db, Extra::Link, &index.to_be_bytes());
+        if kept(index).is_some() {
+            self.swept.link = index;
+            return;
+        }
+        let Some(link) = links::signed_seal(self.db, self.network, index) else { return };
+        let after = |index: u64| voters_after(self.db, self.network, index).unwrap_or_default();
+        let last = kept(self.swept.link).map_or_else(|| after(0), |link| link.voters);
+        let is_listed = [index - 1, index].iter().any(|it| self.network.listed(*it).is_some());
+        let is_last = self.db.get(Table::Seals, &tables::index_key(index + 1)).is_none();
+        if is_listed || is_last || differ(&last, &link.voters) || differ(&last, &after(index)) {
+            pruned::put(self.db, Extra::Link, &index.to_be_bytes(), &link);
+            self.swept.link = index;
+        }
+    }
+
+    /// Keeps the last reading of each day, with the registry that says who is paid.
+    fn thin_figures(&mut self, seal: &Checkpoint) {
+        let key = seal.round.0.to_be_bytes();
+        let day = |round: Round| self.network.clock.end_of_forging(round).0 / DAY_MS;
+        let next = self.db.next(Table::Figures, &seal.round.next().0.to_be_bytes());
+        let next = next.and_then(|(key, _)| Some(Round(u64::from_be_bytes(key.try_into().ok()?))));
+        if next.is_some_and(|next| day(next) == day(seal.round)) {
+            self.db.delete(Table::Figures, key.to_vec());
+        } else if self.db.get(Table::Figures, &key).is_some() {
+            if let Some((_, registry)) = pruned::registry_after(self.db, self.network, seal.index) {
+                pruned::put(self.db, Extra::Day, &key, &seal.registry);
+                pruned::keep_registry(self.db, &seal.registry, &registry);
+            }
+        }
+    }
+}
+
+/// Whether a tenth of the weight has come or gone between two lists of voters.
+fn differ(old: &[Voter], new: &[Voter]) -> bool {
+    if old == new {
+        return false;
+    }
+    let mut weights: BTreeMap<PublicKey, u8> =
+        old.iter().map(|it| (it.public_key, it.weight)).collect();
+    let total: u64 = weights.values().copied().map(u64::from).sum();
+    let mut change = |it: &Voter| it.weight.abs_diff(weights.remove(&it.public_key).unwrap_or(0));
+    let come: u64 = new.iter().map(|it| u64::from(change(it))).sum();
+    let gone: u64 = weights.into_values().map(u64::from).sum();
+    (come + gone) * CHANGED_PART >= total
+}

@@ -1,0 +1,74 @@
+//! What a node asks for to start at the newest seal, and to fetch older blocks afterwards (`docs/protocol/12-sync.md`).
+
+use serde::{Deserialize, Serialize};
+
+use crate::types::checkpoint::{Checkpoint, Registered, Voter};
+use crate::types::clock::Height;
+use crate::types::hash::Hash;
+use crate::types::header::SignedHeader;
+use crate::types::point::SealRef;
+use crate::types::seal::Quorum;
+use crate::types::tx::Tx;
+
+/// The most certificates in a [`Base`]. It has one or two, unless seals came late.
+pub(crate) const BASE_SEALS_MAX: usize = 8;
+/// The most blocks in one answer.
+pub(crate) const OLD_BLOCKS_MAX: usize = 256;
+
+/// A question about the sealed past.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PastQuestion {
+    /// The first seal from this index on that the peer can show with its voters. Its newest adopted one at most.
+    Link { from: u64 },
+    /// What it takes to start at the peer's newest adopted seal.
+    Base,
+    /// Blocks from `from` to `until`: all, or those with records. Their paths lead to the root over the first `size` blocks.
+    Blocks { from: Height, until: Height, size: u64, all: bool },
+}
+
+/// The answer to a [`PastQuestion`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum PastAnswer {
+    /// A certificate, all who could sign it, and the weight of the chain at its block if the peer has that.
+    Link {
+        certificate: Quorum,
+        voters: Vec<Voter>,
+        weight: Option<u64>,
+    },
+    Base(Base),
+    /// Ascending. The next question goes on at `next`.
+    Blocks {
+        blocks: Vec<OldBlock>,
+        next: Height,
+    },
+}
+
+/// All that a node needs to go on from a seal, but for the states.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Base {
+    /// The anchor of the sealed round.
+    pub(crate) anchor: Checkpoint,
+    /// Those of all later seals. The last one is the seal itself.
+    pub(crate) certificates: Vec<Quorum>,
+    /// From the last block before the sealed round, which names the anchor, to the sealed block.
+    pub(crate) headers: Vec<SignedHeader>,
+    /// Those of the sealed block.
+    pub(crate) messages: Vec<Tx>,
+    /// Of the chain at the sealed block. No seal proves it.
+    pub(crate) weight: u64,
+}
+
+/// A sealed block, with what proves it and what a proof of its records needs.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct OldBlock {
+    pub(crate) header: SignedHeader,
+    pub(crate) messages: Vec<Tx>,
+    /// The weight of the chain here, and the anchor of the round. Nothing proves them, and they are only shown.
+    pub(crate) weight: u64,
+    pub(crate) anchor: SealRef,
+    /// Its path in the tree over all blocks. Nothing if its child follows and proves it.
+    pub(crate) path: Option<Vec<Hash>>,
+    /// The seal that it names, and the registry there. Each is left out if an earlier block has brought it.
+    pub(crate) named: Option<Checkpoint>,
+    pub(crate) registry: Option<Vec<Registered>>,
+}

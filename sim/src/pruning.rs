@@ -1,0 +1,142 @@
+//! Networks whose hosts prune and jump, and what must hold of their disks in the end.
+
+use std::rc::Rc;
+
+use hypernode_core::contract::pruned::{self, Floor};
+use hypernode_core::contract::tables::{self, Table};
+use hypernode_core::records::proofs;
+use hypernode_core::retention::export::{Export, ExportError};
+use hypernode_core::retention::import::{Import, ImportError};
+use hypernode_core::retention::item::{Item, Position};
+use hypernode_core::retention::policy::Keep;
+use hypernode_core::types::checkpoint::Checkpoint;
+use hypernode_core::types::clock::Now;
+use hypernode_core::types::network::Network;
+use hypernode_core::types::rng::Rng;
+use hypernode_core::types::tx::{Body, Tx};
+
+use super::disk::Disk;
+use super::faults::{Fault, FaultKind, FaultScope};
+use super::oracle::Judged;
+use super::world::World;
+
+/// Networks of so many rounds prune. In shorter ones there would be nothing to prune: the last ten seals always stay.
+pub const PRUNING_ROUNDS: u32 = 24;
+/// A host that is away for so many rounds comes back below the floor of the others.
+const AWAY_ROUNDS: u64 = 15;
+
+/// Lets most hosts keep as little as they can. In some networks one keeps all.
+pub fn draw_settings(world: &mut World, rng: &mut Rng) {
+    world.hosts.iter_mut().for_each(|host| host.retention.keep = Keep::For(0));
+    if rng.one_in(3) {
+        let host = rng.index(world.hosts.len());
+        world.hosts[host].retention.keep = [Keep::All, Keep::Auto][rng.index(2)];
+    }
+}
+
+/// A host that starts late with nothing, or is down for long with its old database.
+pub fn long_absence(scope: &FaultScope, rng: &mut Rng) -> Fault {
+    let away_ms = AWAY_ROUNDS * scope.round_ms;
+    let at = scope.start + rng.below((scope.heal - scope.start).saturating_sub(away_ms).max(1));
+    let (host, seed) = (rng.index(scope.nodes), rng.next_u64());
+    let amount = i64::try_from(away_ms).expect("hours");
+    match rng.one_in(2) {
+        true => Fault { kind: FaultKind::Late, at: 0, until: at + away_ms, host, amount: 0, seed },
+        false => {
+            Fault { kind: FaultKind::Crash, at, until: at + scope.round_ms, host, amount, seed }
+        }
+    }
+}
+
+impl World {
+    /// A host that lacks old blocks has all others, can prove every sealed record, and can be exported and imported.
+    pub fn check_pruned(&self, index: usize, chain: &[&Judged]) -> Result<(), String> {
+        let host = &self.hosts[index];
+        let network = host.network.as_ref().unwrap_or(&self.participants.network);
+        let Some(sealed) = self.checks.seals.adopted(index) else { return Ok(()) };
+        if pruned::missing_records(&host.disk).is_some() {
+            return Err("still lacks older records".to_owned());
+        }
+        self.check_kept(&host.disk, network, sealed, chain)?;
+        let items = match export(&host.disk, network) {
+            Err(ExportError::Incomplete) => return Ok(()),
+            items => items.map_err(|why| format!("cannot be exported: {why}"))?,
+        };
+        let copy = import(items, network, host.clock.now(self.now))
+            .map_err(|why| format!("is refused by an import: {why}"))?;
+        self.check_kept(&copy, network, sealed, chain)
+            .map_err(|what| format!("after an import {what}"))
+    }
+
+    fn check_kept(
+        &self,
+        disk: &Disk,
+        network: &Network,
+        sealed: &Checkpoint,
+        chain: &[&Judged],
+    ) -> Result<(), String> {
+        let floor = Floor::of(disk);
+        for index in floor.seal.max(1)..=sealed.index {
+            tables::seal(disk, index).ok_or(format!("has lost seal {index}"))?;
+        }
+        for block in chain.iter().filter(|it| it.point.height <= sealed.height) {
+            let height = block.point.height;
+            if floor.is_above(height) && block.records.is_empty() {
+                continue;
+            }
+            let is_main = tables::main_hash(disk, height) == Some(block.point.hash);
+            let body = tables::body(disk, &block.point)
+                .filter(|_| is_main)
+                .ok_or(format!("has lost block {height}"))?;
+            let is_record = |message: &&Tx| matches!(message.body, Body::Record(_));
+            if let Some(record) = body.iter().find(is_record) {
+                let proof = proofs::prove(disk, network, sealed, (height, &record.id()));
+                let proof = proof.ok_or(format!("cannot prove the records of block {height}"))?;
+                let checked = proof.check(network, &self.participants.verifier);
+                let name = checked
+                    .map_err(|why| format!("has a wrong proof for block {height}: {why}"))?
+                    .name;
+                let named = self.checks.oracle.sealed(&proof.header.header.seal.checkpoint);
+                let entry =
+                    named.and_then(|it| it.state.registered(&record.sender_address(network)));
+                if entry.is_some_and(|entry| entry.name != name) {
+                    return Err(format!("proves another name for the writer in block {height}"));
+                }
+            }
+        }
+        let is_other = |(key, _): (&Vec<u8>, _)| {
+            let point = tables::parse_point_key(key).filter(|it| it.height <= sealed.height);
+            point.is_some_and(|it| tables::main_hash(disk, it.height) != Some(it.hash))
+        };
+        match disk.rows(Table::Headers).any(is_other) {
+            true => Err("keeps a header beside the sealed chain".to_owned()),
+            false => Ok(()),
+        }
+    }
+}
+
+/// All items of an export.
+pub fn export(disk: &Disk, network: &Network) -> Result<Vec<Item>, ExportError> {
+    let (export, mut items) = (Export::new(disk, network)?, Vec::new());
+    let mut sink = |item, _| {
+        items.push(item);
+        true
+    };
+    export.history(Position::genesis(network), &mut sink)?;
+    export.head(&mut sink)?;
+    Ok(items)
+}
+
+/// A new disk with these items.
+pub fn import(items: Vec<Item>, network: &Rc<Network>, now: Now) -> Result<Disk, ImportError> {
+    let mut disk = Disk::default();
+    let mut import = Import::new(network.clone(), None, &disk);
+    for item in items {
+        let batch = import.take(&disk, now, [item])?;
+        disk.persist(&batch).expect("it is not full");
+    }
+    import.finish().map(|_| disk)
+}
+
+#[cfg(test)]
+mod tests;

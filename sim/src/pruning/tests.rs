@@ -1,0 +1,282 @@
+//! A newcomer among hosts that have pruned, of which one lies; and exports that are changed.
+
+use std::cell::RefCell;
+
+use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::note::Note;
+use hypernode_core::contract::status::JumpState;
+use hypernode_core::retention::item::ITEM_BYTES_MAX;
+use hypernode_core::rules::quorum::Electorate;
+use hypernode_core::types::clock::Round;
+use hypernode_core::types::codec;
+use hypernode_core::types::hash::hash;
+use hypernode_core::types::message::past::{PastAnswer, PastQuestion};
+use hypernode_core::types::message::{ByeReason, Message};
+use hypernode_core::types::seal::{Quorum, Step, Vote};
+
+use super::*;
+use crate::participants::Shape;
+use crate::scenario::honest_network::{adopted, honest_network};
+use crate::script::{Scene, Script};
+
+const NODES: usize = 7;
+const NEWCOMER: usize = 0;
+const LIAR: usize = 1;
+/// The newcomer starts in this round.
+const ROUNDS: u64 = 40;
+
+/// What hosts have noted.
+type Notes = Rc<RefCell<Vec<(usize, Note)>>>;
+
+/// Changes the answers about the past.
+struct Liar<F>(F);
+
+impl<F: FnMut(&PastQuestion, &mut PastAnswer, &Scene)> Script for Liar<F> {
+    fn bend(&mut self, event: &Event, mut effects: Vec<Effect>, scene: &Scene) -> Vec<Effect> {
+        let Event::Received { message: asked, .. } = event else { return effects };
+        let Message::WantPast { question, .. } = &**asked else { return effects };
+        for effect in &mut effects {
+            if let Effect::Send { message, .. } = effect {
+                if let Message::Past { answer, .. } = Rc::make_mut(message) {
+                    self.0(question, answer, scene);
+                }
+            }
+        }
+        effects
+    }
+}
+
+/// All prune, and write now and then. The voters change, since hosts are away in turn. `meddle` is called in each round.
+fn past(mut meddle: impl FnMut(&mut World, u64)) -> (World, Notes) {
+    let mut shape = Shape::new(NODES);
+    (shape.slots, shape.slot_seconds, shape.activity_rounds, shape.voting_rounds) = (3, 10, 2, 3);
+    let (mut world, notes) = (honest_network("pruned", &shape), Notes::default());
+    let taken = notes.clone();
+    world.event_observer = Some(Box::new(move |seen| {
+        let note = |effect: &Effect| {
+            if let Effect::Note(it) = effect { Some((seen.host, it.clone())) } else { None }
+        };
+        taken.borrow_mut().extend(seen.effects.iter().filter_map(note));
+    }));
+    world.hosts.iter_mut().for_each(|host| host.retention.keep = Keep::For(0));
+    world.switch_off(NEWCOMER);
+    for round in 0..ROUNDS {
+        meddle(&mut world, round);
+        world.run_until(world.start_of(round) + 5_000);
+        let away = 2 + usize::try_from(round / 8).unwrap();
+        match round % 8 {
+            2 => world.switch_off(away),
+            7 => world.start_at(away, world.now),
+            1 | 4 => world.write_texts(2 + (away + 1) % 5, Round(round), 2),
+            _ => {}
+        }
+    }
+    pass(&mut world, 1);
+    assert!(Floor::of(&world.hosts[NODES - 2].disk).seal > 20);
+    (world, notes)
+}
+
+fn pass(world: &mut World, rounds: u64) {
+    world.run_until(world.now + rounds * (world.start_of(1) - world.start_of(0)));
+}
+
+/// Cuts a host off from all from the third on, or connects them again.
+fn isolate(world: &mut World, host: usize, is_cut: bool) {
+    for (from, to) in (LIAR + 1..NODES).flat_map(|other| [(host, other), (other, host)]) {
+        if is_cut {
+            world.net.cut(from, to);
+        } else {
+            world.net.mend(from, to);
+        }
+    }
+}
+
+fn has(notes: &Notes, is_it: impl Fn(&Note) -> bool) -> bool {
+    notes.borrow().iter().any(|(host, note)| *host == NEWCOMER && is_it(note))
+}
+
+fn has_jumped(notes: &Notes) -> bool {
+    has(notes, |note| matches!(note, Note::Jumped { .. }))
+}
+
+/// The newcomer follows the others, and every disk has all records with their proofs.
+fn assert_whole(world: &mut World, notes: &Notes) {
+    assert!(has(notes, |note| matches!(note, Note::RecordsFetched { count: 20 })));
+    assert!(adopted(world, NEWCOMER) + 1 >= adopted(world, NODES - 1));
+    world.check_disks();
+    assert_eq!(world.checks.violations, []);
+}
+
+#[test]
+fn newcomer_jumps_over_changed_voters_gets_all_records_and_forges() {
+    let (mut world, notes) = past(|_, _| {});
+    world.start_at(NEWCOMER, world.now);
+    world.run_until(world.now + 5_000);
+    assert!(has_jumped(&notes));
+    pass(&mut world, 12);
+    assert!(has(&notes, |note| matches!(note, Note::Forged { .. })));
+    assert_whole(&mut world, &notes);
+}
+
+#[test]
+fn power_cuts_during_a_jump_and_during_pruning_lose_nothing() {
+    let (mut world, notes) = past(|_, _| {});
+    // Each life is a little longer than the one before.
+    for life_ms in (2_000..4_000).step_by(20) {
+        world.start_at(NEWCOMER, world.now);
+        world.run_until(world.now + life_ms);
+        world.switch_off(NEWCOMER);
+    }
+    world.start_at(NEWCOMER, world.now);
+    pass(&mut world, 3);
+    assert_whole(&mut world, &notes);
+}
+
+#[test]
+fn peer_that_leaves_out_a_record_is_banned_and_others_send_it() {
+    for left_out in [0, 4, 9] {
+        let (mut world, notes) = past(|_, _| {});
+        let leave_out = move |_: &PastQuestion, answer: &mut PastAnswer, _: &Scene| {
+            if let PastAnswer::Blocks { blocks, .. } = answer {
+                blocks.remove(left_out.min(blocks.len() - 1));
+            }
+        };
+        world.corrupt(LIAR, Box::new(Liar(leave_out)));
+        isolate(&mut world, NEWCOMER, true);
+        world.start_at(NEWCOMER, world.now);
+        pass(&mut world, 2);
+        assert!(has(&notes, |note| matches!(
+            note,
+            Note::PeerBanned { reason: ByeReason::Invalid, .. }
+        )));
+        assert!(pruned::missing_records(&world.hosts[NEWCOMER].disk).is_some());
+        isolate(&mut world, NEWCOMER, false);
+        pass(&mut world, 6);
+        assert_whole(&mut world, &notes);
+    }
+}
+
+#[test]
+fn newcomer_does_not_jump_to_seals_that_do_not_follow_from_its_own() {
+    // One member makes itself the only voter, by a checkpoint in its own network file.
+    let (mut world, notes) = past(|world, round| {
+        if round == 0 {
+            world.corrupt(
+                LIAR,
+                Box::new(Liar(|_: &PastQuestion, _: &mut PastAnswer, _: &Scene| {})),
+            );
+            world.checks.seals.may_break = true;
+            isolate(world, LIAR, true);
+        } else if round == 9 {
+            let host = &world.hosts[LIAR];
+            let listed = host.node().unwrap().listing(Round(7), Round(1), &[], &host.disk).unwrap();
+            world.checks.oracle.list(&listed);
+            world.list_at(LIAR, &listed);
+        }
+    });
+    assert!(Floor::of(&world.hosts[LIAR].disk).seal > 10, "{:?}", world.status(LIAR));
+    isolate(&mut world, NEWCOMER, true);
+    world.start_at(NEWCOMER, world.now);
+    pass(&mut world, 3);
+    assert!(!has_jumped(&notes));
+    assert_eq!(world.status(NEWCOMER).unwrap().kept.unwrap().jump, Some(JumpState::Unconnected));
+}
+
+#[test]
+fn newcomer_does_not_jump_on_false_signatures_nor_between_two_histories() {
+    for has_keys in [false, true] {
+        let (mut world, notes) = past(|_, _| {});
+        let participants = world.participants.clone();
+        let forge = move |question: &PastQuestion, answer: &mut PastAnswer, _: &Scene| {
+            let PastAnswer::Link { certificate, voters, .. } = answer else { return };
+            if *question != (PastQuestion::Link { from: u64::MAX }) {
+                return;
+            }
+            let mut checkpoint = certificate.checkpoint;
+            if has_keys {
+                checkpoint.state = hash("another state", &[]);
+            }
+            let electorate = Electorate::new(voters);
+            let votes = (0..).zip(electorate.voters()).map(|(at, voter)| {
+                let signer =
+                    if has_keys { participants.host_of(&voter.public_key).unwrap() } else { LIAR };
+                let (step, key) = ((checkpoint.index, 0, Step::Commit), &participants.keys[signer]);
+                (
+                    at,
+                    Vote::sign(
+                        step,
+                        Some(checkpoint.id()),
+                        key,
+                        &participants.network,
+                        &participants.verifier,
+                    )
+                    .signature,
+                )
+            });
+            *certificate = Quorum::new(checkpoint, 0, &votes.collect::<Vec<_>>());
+        };
+        world.corrupt(LIAR, Box::new(Liar(forge)));
+        if has_keys {
+            // No newer seal ends the dispute.
+            (4..NODES).for_each(|host| world.switch_off(host));
+        } else {
+            isolate(&mut world, NEWCOMER, true);
+        }
+        world.start_at(NEWCOMER, world.now);
+        pass(&mut world, 2);
+        assert!(!has_jumped(&notes));
+        assert_eq!(has(&notes, |note| matches!(note, Note::JumpDisputed { .. })), has_keys);
+    }
+}
+
+#[test]
+fn node_that_is_to_keep_all_fetches_what_it_has_pruned() {
+    let (mut world, _) = past(|world, _| world.hosts[LIAR].retention.keep = Keep::All);
+    world.hosts[2].retention.keep = Keep::All;
+    world.restart(2, 1_000);
+    pass(&mut world, 3);
+    let rows = |host: usize, table| {
+        world.hosts[host].disk.rows(table).take(30).map(|it| it.0.clone()).collect::<Vec<_>>()
+    };
+    for table in [Table::Main, Table::Bodies, Table::Seals] {
+        assert_eq!(rows(2, table), rows(LIAR, table));
+    }
+    assert_eq!(Floor::of(&world.hosts[2].disk), Floor::default());
+    assert_eq!(
+        world.check_pruned(2, &world.checks.oracle.chain(&world.checks.tips[2].hash)),
+        Ok(())
+    );
+    assert_eq!(world.checks.violations, []);
+}
+
+#[test]
+fn import_with_a_changed_or_missing_item_is_refused_or_has_all_records() {
+    let (world, _) = past(|world, _| world.hosts[LIAR].retention.keep = Keep::All);
+    let (network, mut rng) = (&world.participants.network, Rng::from_text("changes"));
+    for host in [LIAR, 2] {
+        let items = export(&world.hosts[host].disk, network).unwrap();
+        let sealed = world.checks.seals.adopted(host).unwrap();
+        let chain = world.checks.oracle.chain(&sealed.block);
+        let mut refused = 0;
+        for turn in 0..300 {
+            let (mut changed, at) = (items.clone(), rng.index(items.len()));
+            let mut bytes = codec::encode(&changed.remove(at));
+            let byte = rng.index(bytes.len());
+            bytes[byte] ^= 1 << rng.below(8);
+            codec::decode(&bytes, ITEM_BYTES_MAX)
+                .into_iter()
+                .filter(|_| turn % 3 > 0)
+                .for_each(|it| changed.insert(at, it));
+            match import(changed, network, world.hosts[host].clock.now(world.now)) {
+                Ok(disk) => assert_eq!(
+                    world.check_kept(&disk, network, sealed, &chain),
+                    Ok(()),
+                    "{:?}",
+                    items[at]
+                ),
+                Err(_) => refused += 1,
+            }
+        }
+        assert!(refused > 100, "{refused}");
+    }
+}

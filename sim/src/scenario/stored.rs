@@ -1,0 +1,22 @@
+//! What a node stores in a round when nothing goes wrong.
+//!
+//! May import: `honest_network`.
+
+use hypernode_core::contract::tables::{Batch, Table};
+
+use super::honest_network::honest_network;
+use crate::participants::Shape;
+
+/// All rows of one of so many hosts after each of so many rounds, with the main network's parameters.
+pub fn stored(nodes: usize, rounds: u64) -> Vec<Batch> {
+    let mut world = honest_network("stored", &Shape::new(nodes));
+    let after = |round: u64| {
+        world.run_until(world.start_of(round) - 1_000);
+        let disk = &world.hosts[0].disk;
+        let rows = |table| {
+            disk.rows(table).map(move |(key, value)| ((table, key.clone()), Some(value.clone())))
+        };
+        Batch(Table::ALL.into_iter().flat_map(rows).collect())
+    };
+    (1..=rounds).map(after).collect()
+}
