@@ -3,6 +3,7 @@
 //! May import: nothing else of the program. A node runs without its commands, and without the
 //! simulator.
 
+pub(crate) mod archive;
 pub mod disk;
 pub mod driver;
 pub mod engine;

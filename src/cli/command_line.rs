@@ -49,6 +49,8 @@ impl<'a> CommandLine<'a> {
             } else if let Some(below) = level.info.commands.iter().find(|it| it.name == word) {
                 let below = Level::new(Some(word), below.command.clone());
                 levels.push(std::mem::replace(&mut level, below));
+            } else if word == "-" && levels.last().is_some_and(|it| it.name == Some("db")) {
+                // It means standard input or output, as no file does. argh would take it for an option.
             } else if word == "--" {
                 level.rest.push(word);
                 level.rest.extend(&mut words);

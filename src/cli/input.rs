@@ -4,6 +4,7 @@
 //! May import: `exit`, `failure`, `text`.
 
 pub(super) mod api;
+pub(super) mod archive_url;
 pub(super) mod choice;
 pub mod config;
 pub(super) mod file;

@@ -3,6 +3,7 @@
 //!
 //! May import: `exit`, `failure`, `command_line`, `text`, `input`.
 
+pub(super) mod archive;
 pub mod config;
 pub(super) mod db;
 pub(super) mod first_boot;
@@ -11,4 +12,5 @@ pub(super) mod key;
 pub(super) mod migrate;
 pub mod sign_state;
 pub(super) mod token;
+mod transfer;
 pub mod update;

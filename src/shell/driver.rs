@@ -12,6 +12,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use hypernode_core::contract::event::{Answer, Event, RequestId, StopReason};
+use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
@@ -87,15 +88,15 @@ pub struct RunOptions {
     pub lives_with: Option<u32>,
 }
 
-/// The options, and the port for the API if there is to be one.
-type Settings = (RunOptions, Option<HttpPort>);
+/// The options, the port for the API if there is to be one, and for how long blocks are kept.
+type Settings = (RunOptions, Option<HttpPort>, Keep);
 
 /// Runs a node until it is asked to stop, by SIGTERM or SIGINT. What `reload` reads counts after SIGHUP.
 pub fn run(options: RunOptions, reload: Reload) -> Result<(), RunError> {
-    run_with((options, None), reload)
+    run_with((options, None, Keep::Auto), reload)
 }
 
-/// The same with a TCP port for the API.
+/// The same with all settings.
 pub(crate) fn run_with(settings: Settings, reload: Reload) -> Result<(), RunError> {
     let tie = match settings.0.lives_with {
         Some(process) => Tie::to(process).map_err(RunError::Tie)?,
@@ -127,16 +128,17 @@ pub async fn drive(
     executor: Rc<LocalExecutor<'static>>,
     control: Receiver<Control>,
 ) -> Result<(), RunError> {
-    drive_with((options, None), reload, executor, control).await
+    drive_with((options, None, Keep::Auto), reload, executor, control).await
 }
 
 async fn drive_with(
-    (options, port): Settings,
+    (options, port, keep): Settings,
     reload: Reload,
     executor: Rc<LocalExecutor<'static>>,
     control: Receiver<Control>,
 ) -> Result<(), RunError> {
     let mut driver = Driver::start(options, reload, &executor, control)?;
+    driver.engine.borrow_mut().set_keep(keep);
     port.map_or(Ok(()), |port| driver.open_port(port))?;
     driver.service.ready();
     let why = driver.turn_until_stopped().await;

@@ -17,6 +17,7 @@ use hypernode_core::contract::status::Status;
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, OpenError, Setup};
+use hypernode_core::retention::policy::Keep;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
 use hypernode_core::types::contact::Contact;
@@ -37,6 +38,10 @@ use super::disk::store::{Store, StoreError};
 use super::host::crash;
 use super::telemetry::log_throttle::LogThrottle;
 use super::telemetry::logging;
+use room::RoomWatch;
+
+mod growth;
+mod room;
 
 /// Blocks remembered as they came in: some rounds of them, for who watches forks.
 const RECENT_MAX: usize = 256;
@@ -70,6 +75,7 @@ pub struct Engine {
     refused_signature: u64,
     recent: VecDeque<RecentBlock>,
     log_throttle: LogThrottle,
+    room: RoomWatch,
 }
 
 /// A valid block that came in or that we made, on whatever fork.
@@ -140,7 +146,13 @@ impl Engine {
             refused_signature: 0,
             recent: VecDeque::new(),
             log_throttle: LogThrottle::default(),
+            room: RoomWatch::default(),
         })
+    }
+
+    /// Says for how long blocks without records are kept, from the next event on.
+    pub fn set_keep(&mut self, keep: Keep) {
+        self.room.set_keep(keep);
     }
 
     /// Gives the core an event and does what follows from it, up to what is for others.
@@ -149,6 +161,7 @@ impl Engine {
             self.open_again(now);
             return Step::lost();
         };
+        self.room.look(now, &mut self.parts.store, node, self.parts.network.clock.round_ms());
         let reader = self.parts.store.reader();
         let effects = node.handle(now, event, &reader);
         // When a read failed, the core saw nothing there and decided by that: these effects must not happen.
@@ -197,6 +210,7 @@ impl Engine {
         let mut status = self.node()?.status(now);
         // The core counts since it was opened, this counts since the process started.
         status.refused_signature = self.refused_signature;
+        status.disk = self.room.status(now, status.round_ms);
         Ok(status)
     }
 
@@ -237,7 +251,7 @@ impl Engine {
         }
         match open_node(&self.parts, &self.verifier, now) {
             Ok(node) => {
-                self.supervisor.run(node);
+                self.run(node);
                 Ok(Step::lost())
             }
             Err(error) => {
@@ -250,6 +264,11 @@ impl Engine {
     /// Closes the database in order: the next start need not check it.
     pub fn close(self) -> Result<(), StoreError> {
         self.parts.store.close()
+    }
+
+    fn run(&mut self, node: Node) {
+        self.supervisor.run(node);
+        self.room.look_soon();
     }
 
     fn note(&mut self, now: Monotonic, note: &Note) {
@@ -313,7 +332,7 @@ impl Engine {
         match recovered.and_then(|()| open_node(&self.parts, &self.verifier, now)) {
             Ok(node) => {
                 log::info!("the node goes on");
-                self.supervisor.run(node);
+                self.run(node);
             }
             Err(error) => self.fail(now, &error, error.action()),
         }

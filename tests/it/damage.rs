@@ -340,7 +340,7 @@ fn records_that_contradict_each_other_are_found() {
         store.persist(&Batch(BTreeMap::from([((table, key), value)]))).unwrap();
         store.close().unwrap();
         let found = flaws(folder.path(), sample.network.id());
-        found.first().map(|flaw| (flaw.table, flaw.why.clone()))
+        found.iter().map(|flaw| (flaw.table, flaw.why.clone())).collect::<Vec<_>>()
     };
     let height = |height: u64| height.to_be_bytes().to_vec();
     let folder = tempfile::tempdir().unwrap();
@@ -359,7 +359,7 @@ fn records_that_contradict_each_other_are_found() {
         (Table::Duties, vec![1], Some(vec![0]), "duties", ""),
         (Table::Halt, b"halt".to_vec(), Some(vec![0]), "halt", "cannot be read"),
     ] {
-        let (found, said) = broken(table, key, value).expect(name);
-        assert!(found == name && said.contains(why), "{name}: {found}: {said}");
+        let found = broken(table, key, value);
+        assert!(found.iter().any(|it| it.0 == name && it.1.contains(why)), "{name}: {found:?}");
     }
 }

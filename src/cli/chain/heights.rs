@@ -68,6 +68,8 @@ enum Place {
     Ahead,
     /// Another block than ours at this height.
     Fork,
+    /// So far behind that our block of this height is pruned.
+    Pruned,
 }
 
 impl Heights {
@@ -104,8 +106,12 @@ impl Answer {
             let place = match point.height {
                 _ if point == own => Place::Tip,
                 height if height > own.height => Place::Ahead,
-                height if ours(height)? == Some(point) => Place::Behind,
-                _ => Place::Fork,
+                height => match ours(height) {
+                    Ok(block) if block == Some(point) => Place::Behind,
+                    Ok(_) => Place::Fork,
+                    Err(failure) if failure.is("pruned") => Place::Pruned,
+                    Err(failure) => return Err(failure),
+                },
             };
             let (height, hash, ours) = (point.height, point.hash.to_string(), point == own);
             all.push(Tip { height, hash, place, ours, masternodes, observers });
@@ -122,6 +128,7 @@ impl Answer {
                 (_, true) => "this node",
                 (Place::Behind, _) => "behind, on the same chain",
                 (Place::Ahead, _) => "ahead of this node",
+                (Place::Pruned, _) => "behind, where this node has pruned",
                 (Place::Fork, _) => "another chain",
                 (Place::Tip, false) => "",
             };

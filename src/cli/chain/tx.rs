@@ -52,16 +52,24 @@ impl Tx {
         while answer.found.is_none() && self.from.is_none() && answer.searched.from > Height(1) {
             let end = answer.searched.from;
             progress.show(format_args!("searching: {end} blocks left"));
-            answer = self.search(&api, Some(Height(end.0.saturating_sub(STEP_BLOCKS))), end)?;
+            // Few blocks are left below a pruned one.
+            let step = if answer.searched.pruned_below.is_some() { end.0 } else { STEP_BLOCKS };
+            answer = self.search(&api, Some(Height(end.0.saturating_sub(step))), end)?;
         }
         drop(progress);
         let Some(found) = &answer.found else {
             let (id, start) = (&self.id, answer.searched.from);
             let message =
                 format!("no block from {start} to {top} holds message {id}, nor the mempool");
-            let action = match self.from {
-                Some(_) => "without --from all blocks are searched",
-                None => "compare the id; `hypernode status` says whether the node has all blocks",
+            let action = match (self.from, answer.searched.pruned_below) {
+                (_, Some(floor)) => format!(
+                    "below {floor} this node has only blocks with records; ask one with keep = \"all\""
+                ),
+                (Some(_), None) => "without --from all blocks are searched".to_owned(),
+                (None, None) => {
+                    "compare the id; `hypernode status` says whether the node has all blocks"
+                        .to_owned()
+                }
             };
             return Err(Failure::new(Exit::Failed, "not_found", message).action(action));
         };
@@ -84,7 +92,9 @@ impl Tx {
         loop {
             let query = from.map(|from| format!("?from={from}")).unwrap_or_default();
             let mut answer: FoundDocument = api.value(&format!("/v1/txs/{}{query}", self.id))?;
-            answer.searched.from = *first.get_or_insert(answer.searched.from);
+            let searched = &mut answer.searched;
+            (searched.from, searched.pruned_below) =
+                *first.get_or_insert((searched.from, searched.pruned_below));
             from = answer.searched.next.filter(|next| answer.found.is_none() && *next < end);
             if from.is_none() {
                 return Ok(answer);

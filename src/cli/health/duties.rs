@@ -108,7 +108,8 @@ impl Look {
         let around = |Round(now): Round| now.saturating_sub(ROUNDS_BACK)..=now.saturating_add(1);
         let rounds = status.round.into_iter().flat_map(around).map(Round);
         let document = |round: Round| api.value(&format!("/v1/round?round={round}"));
-        let rounds = rounds.map(document).collect::<Result<_, _>>()?;
+        let is_here = |it: &Result<_, Failure>| !it.as_ref().is_err_and(|it| it.is("pruned"));
+        let rounds = rounds.map(document).filter(is_here).collect::<Result<_, _>>()?;
         Ok(Look { status, rounds })
     }
 }

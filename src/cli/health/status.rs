@@ -29,6 +29,7 @@ use crate::shell::http::document::StatusDocument;
 mod history;
 mod ledger;
 pub mod reach;
+pub mod storage;
 
 /// Duties shown; more do not fit on one screen.
 const DUTIES_SHOWN: usize = 6;
@@ -160,6 +161,9 @@ fn screen(answer: &StatusDocument, style: Style) -> String {
     let pool = report.mempool;
     let messages = count(u64::from(pool.messages), "message");
     put("mempool", format!("{messages}, {}", count(pool.bytes, "byte")));
+    for (at, line) in storage::sentences(report).iter().flat_map(|it| wrapped(it)).enumerate() {
+        put(if at == 0 { "database" } else { "" }, line);
+    }
     put("clock", clock(&report.clock, style));
     put_alerts(report, style, &mut put);
     if report.refused_signature > 0 {

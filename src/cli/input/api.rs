@@ -259,6 +259,7 @@ fn refused(answer: &Answer) -> Failure {
         Ok(Refusal { error: Reason { code, message, action } }) => {
             let exit = match code.as_str() {
                 "storage_failed" => Exit::Storage,
+                "fetching_records" => Exit::Later,
                 // The arguments went into the request.
                 _ if answer.status == BAD_REQUEST => Exit::Usage,
                 _ if DENIED.contains(&answer.status) => Exit::Permission,

@@ -4,6 +4,7 @@
 
 use std::path::{Path, PathBuf};
 
+use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::{self, HostPort};
@@ -20,8 +21,8 @@ use crate::shell::net::discovery::DiscoveryOptions;
 use fault::Fault;
 use raw::{Key, Raw, Source};
 use value::{
-    AUTO, contact, endpoint, http, http_names, is_metered, is_on, level, lives_with, map_size,
-    memory, peers, public,
+    AUTO, contact, endpoint, http, http_names, is_metered, is_on, keep, level, lives_with,
+    map_size, memory, peers, public,
 };
 
 pub(in crate::cli) mod fault;
@@ -181,6 +182,7 @@ impl Layers {
     /// Everything a node needs, checked.
     pub fn validate(&self) -> Result<Config, Failure> {
         self.http()?;
+        self.keep()?;
         let memory = self.value(Key::Memory, memory)?;
         let mut bounds = memory.bounds();
         bounds.map_bytes = self.value(Key::MapSize, map_size)?.unwrap_or(bounds.map_bytes);
@@ -213,6 +215,11 @@ impl Layers {
         Ok(self.value(Key::Http, http)?.map(|port| HttpPort { names, ..port }))
     }
 
+    /// For how long blocks without records are kept.
+    pub(crate) fn keep(&self) -> Result<Keep, Failure> {
+        self.value(Key::Keep, keep)
+    }
+
     /// All that is wrong, where [`Layers::validate`] ends at the first.
     pub fn faults(&self) -> Vec<Fault> {
         let values = Key::ALL.into_iter().filter_map(|key| {
@@ -227,6 +234,7 @@ impl Layers {
                 Key::ApiSocket => self.api_socket().err(),
                 Key::Http => self.value(key, http).err(),
                 Key::HttpNames => self.value(key, http_names).err(),
+                Key::Keep => self.keep().err(),
                 Key::Memory => self.value(key, memory).err(),
                 Key::MapSize => self.value(key, map_size).err(),
                 Key::Log => self.value(key, level).err(),
@@ -256,6 +264,7 @@ impl Layers {
             Key::Listen
             | Key::Http
             | Key::HttpNames
+            | Key::Keep
             | Key::Peers
             | Key::Public
             | Key::PortMapping
@@ -336,7 +345,7 @@ pub(in crate::cli) fn built_in(key: Key) -> Option<&'static str> {
         Key::DataDir => Some(DATA_DIR),
         Key::SignDir => Some(SIGN_DIR),
         Key::ApiSocket => Some(API_SOCKET),
-        Key::Memory | Key::MapSize => Some(AUTO),
+        Key::Memory | Key::MapSize | Key::Keep => Some(AUTO),
         Key::Line => Some("unmetered"),
         Key::Http => Some("off"),
         Key::Log => Some("info"),

@@ -7,6 +7,7 @@ use hypernode_core::contract::tables;
 use hypernode_core::types::hash::Hash;
 use serde::Serialize;
 
+use self::export::{Export, Import};
 use super::migrate::Migrate;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
@@ -18,7 +19,9 @@ use crate::cli::text::table::Table;
 use crate::shell::disk::store::{Depth, Flaws, Inspection, StoreError, inspect};
 use crate::shell::driver::RunError;
 
-/// Show what is in the database of a stopped node, check it, or migrate it.
+mod export;
+
+/// Show what is in the database of a stopped node, check it, export, import or migrate it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "db")]
 pub struct Db {
@@ -32,6 +35,8 @@ pub struct Db {
 pub enum Action {
     Stat(Stat),
     Check(Check),
+    Export(Export),
+    Import(Import),
     Migrate(Migrate),
 }
 
@@ -126,6 +131,7 @@ impl Db {
     pub fn json(&self) -> bool {
         match &self.action {
             Action::Stat(Stat { json, .. }) | Action::Check(Check { json, .. }) => *json,
+            Action::Export(Export { json, .. }) | Action::Import(Import { json, .. }) => *json,
             Action::Migrate(migrate) => migrate.json,
         }
     }
@@ -133,6 +139,8 @@ impl Db {
     /// Does it.
     pub fn run(self, out: &mut Output) -> Outcome {
         match self.action {
+            Action::Export(export) => export.run(out),
+            Action::Import(import) => import.run(out),
             Action::Migrate(migrate) => migrate.run(out),
             Action::Stat(Stat { config, data_dir, json }) => {
                 let subject = Subject::look(config, data_dir, Depth::Pages)?;

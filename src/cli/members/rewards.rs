@@ -24,6 +24,8 @@ const DECIMALS: usize = 8;
 /// What is shared if nothing else is said: the result is in percent.
 const HUNDRED: u64 = 100 * 10_u64.pow(8);
 
+const BY_DAYS: &str = "this time is pruned, so whole days are counted: a node that keeps all blocks may get other amounts";
+
 /// Share a sum among the masternodes: by weight, and by the rounds in which each was there. All nodes compute the same amounts.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "rewards")]
@@ -108,10 +110,11 @@ impl Rewards {
             Limit::Round(round) => format!("to={round}"),
             Limit::Time(_, until) => format!("until={until}"),
         };
-        let PeriodDocument { figures, left } =
+        let PeriodDocument { figures, left, by_days } =
             api.value(&format!("/v1/figures?{first}&{last}&left=1"))?;
         let FiguresDocument { from, to, rounds, members } = figures;
         let members = payees(members, left);
+        by_days.then(|| note(BY_DAYS));
         if from > to {
             let message = "these rounds were sealed together with rounds before them";
             return Err(Failure::new(Exit::Failed, "sealed_together", message)

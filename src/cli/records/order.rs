@@ -115,7 +115,9 @@ impl Order<'_> {
 
 /// Whether the same question may get an answer in a moment.
 fn is_temporary(failure: &Failure) -> bool {
-    matches!(failure.exit(), Exit::Unreachable | Exit::Storage) || failure.is("not_ready")
+    matches!(failure.exit(), Exit::Unreachable | Exit::Storage)
+        || failure.is("not_ready")
+        || failure.is("fetching_records")
 }
 
 impl RecordDocument {

@@ -173,7 +173,20 @@ impl Read {
         query.extend_pairs(
             filter.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?))),
         );
-        api.value(&format!("/v1/records?{}", query.append_pair(way, &height.to_string()).finish()))
+        let path = format!("/v1/records?{}", query.append_pair(way, &height.to_string()).finish());
+        let (mut answer, mut progress) = (api.value(&path), Progress::new());
+        let is_early = |it: &&Failure| self.follow && it.is("fetching_records");
+        answer
+            .as_ref()
+            .err()
+            .filter(is_early)
+            .inspect(|it| note(format_args!("{}; waiting for them", it.message())));
+        while let Some(failure) = answer.as_ref().err().filter(is_early) {
+            progress.show(failure.message());
+            smol::block_on(Timer::after(PAUSE));
+            answer = api.value(&path);
+        }
+        answer
     }
 
     /// Prints some blocks' records. Returns whether there are more blocks.

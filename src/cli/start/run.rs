@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::Timestamp;
 use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
 
@@ -38,14 +39,17 @@ impl Run {
                 .because(&error)
                 .action("the system is out of files: end other programs, or raise the limit")
         })?;
-        let port = layers.http()?;
-        driver::run_with((options(config.clone()), port.clone()), self.reload(config, port))
-            .map_err(|error| {
-                let exit = Exit::from_code(error.exit_code());
-                Failure::new(exit, error.code(), "the node cannot run")
-                    .because(&error)
-                    .action(error.action())
-            })?;
+        let (port, keep) = (layers.http()?, layers.keep()?);
+        driver::run_with(
+            (options(config.clone()), port.clone(), keep),
+            self.reload(config, port, keep),
+        )
+        .map_err(|error| {
+            let exit = Exit::from_code(error.exit_code());
+            Failure::new(exit, error.code(), "the node cannot run")
+                .because(&error)
+                .action(error.action())
+        })?;
         Ok(Exit::Done)
     }
 
@@ -56,12 +60,15 @@ impl Run {
     }
 
     /// Reads the same again, for a node that was started with `config`.
-    fn reload(self, config: Config, port: Option<HttpPort>) -> Reload {
+    fn reload(self, config: Config, port: Option<HttpPort>, keep: Keep) -> Reload {
         Box::new(move || {
-            let read = self.layers().and_then(|layers| Ok((checked(&layers)?, layers.http()?)));
-            let (fresh, fresh_port) = read.map_err(|failure| failure.line())?;
+            let read = self
+                .layers()
+                .and_then(|layers| Ok((checked(&layers)?, layers.http()?, layers.keep()?)));
+            let (fresh, fresh_port, fresh_keep) = read.map_err(|failure| failure.line())?;
             let mut later = config.changed(&fresh);
             later.extend((fresh_port != port).then(|| Key::Http.name()));
+            later.extend((fresh_keep != keep).then(|| Key::Keep.name()));
             Ok(Fresh { network: fresh.network, log: fresh.log, later })
         })
     }

@@ -32,6 +32,17 @@ pub fn size(text: &str) -> Option<u64> {
     whole(units).ok()?.checked_mul(unit)?.checked_add(hundredths * unit / 100)
 }
 
+/// A size as people read it: `340 KiB`, `1.5 GiB`.
+pub(crate) fn bytes(bytes: u64) -> String {
+    let units = [(40, "TiB"), (30, "GiB"), (20, "MiB")];
+    let (shift, unit) =
+        units.into_iter().find(|(shift, _)| bytes >> shift > 0).unwrap_or((10, "KiB"));
+    match (u128::from(bytes) * 10) >> shift {
+        tenths @ ..100 => format!("{}.{} {unit}", tenths / 10, tenths % 10),
+        tenths => format!("{} {unit}", tenths / 10),
+    }
+}
+
 /// A number of things in words: `1 message`, `2 messages`.
 pub fn count(number: u64, noun: &str) -> String {
     let plural = if number == 1 { "" } else { "s" };

@@ -2,7 +2,7 @@
 //! (`docs/protocol.md` §13).
 //!
 //! Invariants: [`Store::persist`] returns when the batch is on disk, whole; a failed one leaves nothing of it. LMDB runs
-//! with its default flags, which alone lose nothing in a power cut. One process has the directory. No transaction
+//! with its default flags, which alone lose nothing in a power cut. One process writes. No transaction
 //! lives while the environment is closed to be opened again: writing borrows the store mutably, every reader borrows it.
 //!
 //! Reads go through a memory map: a disk that fails under a read ends the process (SIGBUS), and whoever supervises it
@@ -10,7 +10,7 @@
 
 #![allow(
     unsafe_code,
-    reason = "a memory map is unsafe to open; it is done in one place, see there"
+    reason = "a memory map is unsafe to open; see the two places where it is done"
 )]
 
 use std::collections::BTreeMap;
@@ -20,7 +20,7 @@ use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
 
 use heed::types::Bytes;
-use heed::{Database, Env, EnvOpenOptions, MdbError, PutFlags, RwTxn, WithoutTls};
+use heed::{AnyTls, Database, Env, EnvOpenOptions, MdbError, PutFlags, RoTxn, RwTxn, WithoutTls};
 use hypernode_core::contract::tables::Batch;
 use hypernode_core::types::hash::Hash;
 
@@ -28,6 +28,9 @@ pub use self::error::StoreError;
 pub use self::inspect::{Depth, Inspection, inspect};
 use self::layout::Part;
 pub use self::reader::StoreReader;
+pub(crate) use self::replacement::Replacement;
+pub(crate) use self::snapshot::Snapshot;
+pub(crate) use self::usage::Usage;
 pub use self::walk::{Flaw, Flaws};
 use crate::shell::disk::directory::{self, Lock};
 use crate::shell::host::crash;
@@ -39,7 +42,10 @@ mod make;
 mod pages;
 pub(crate) mod raw;
 mod reader;
+mod replacement;
 mod review;
+mod snapshot;
+mod usage;
 mod value;
 mod walk;
 
@@ -51,6 +57,8 @@ const MAP_UNIT_BYTES: u64 = 64 * 1024;
 const MAP_ROOM_BYTES: u64 = 1024 * 1024;
 /// Largest map: what a 32-bit process finds in one piece, and more than any chain elsewhere.
 pub const MAP_MAX_BYTES: u64 = if cfg!(target_pointer_width = "32") { 1 << 30 } else { 1 << 40 };
+/// What a node that prunes may add to that, because deleting needs free pages too.
+const HEADROOM_BYTES: u64 = 64 * 1024 * 1024;
 
 /// Room that a file has left when more is added, for a few blocks.
 const RESERVE_MIN_BYTES: u64 = 128 * 1024;
@@ -78,6 +86,7 @@ pub struct Store {
     network_id: Hash,
     map_bytes: u64,
     map_max_bytes: u64,
+    headroom_bytes: u64,
     was_clean: bool,
     /// What the sign state holds, until it is written.
     signed: Option<Vec<u8>>,
@@ -101,11 +110,14 @@ impl Store {
         directory::make(&dir).map_err(|error| StoreError::io(&dir, "make", error))?;
         let lock = Lock::acquire(&dir.join("lock")).map_err(|e| StoreError::lock(&dir, e))?;
         make::make_once(&dir, MAP_ROOM_BYTES)?;
+        // It only takes room.
+        let _ = replacement::delete_unfinished(&dir);
         let mut store = Store {
             dir,
             network_id,
             map_bytes,
             map_max_bytes: MAP_MAX_BYTES,
+            headroom_bytes: 0,
             was_clean: false,
             signed: None,
             open: None,
@@ -128,13 +140,27 @@ impl Store {
 
     /// What the sign state held when the database was written last; nothing when that was never said.
     pub fn mirrored_sign_state(&self) -> Result<Option<Vec<u8>>, StoreError> {
-        let open = self.opened()?;
-        let look = || {
-            let txn = open.env.read_txn()?;
-            let found = open.tree.get(&txn, &layout::meta(SIGNED_NAME))?;
-            Ok(found.map(<[u8]>::to_vec))
-        };
-        look().map_err(|error| StoreError::heed(&self.dir, "read", error))
+        self.opened()?.mark(SIGNED_NAME).map_err(|error| StoreError::heed(&self.dir, "read", error))
+    }
+
+    /// Lets the map grow a little beyond its limit, or no longer.
+    pub(crate) fn allow_headroom(&mut self, is_allowed: bool) {
+        self.headroom_bytes = if is_allowed { HEADROOM_BYTES } else { 0 };
+    }
+
+    /// Whether another process reads the database. One that has died no longer holds its pages after this.
+    pub(crate) fn has_snapshot(&self) -> bool {
+        self.opened().is_ok_and(|open| {
+            // If it fails, the file grows until the next call.
+            let _ = open.env.clear_stale_readers();
+            make::unless_read(&open.file, || ()).is_none()
+        })
+    }
+
+    /// Sets the largest map, which tests cannot fill otherwise.
+    #[cfg(test)]
+    pub(crate) fn limit_map(&mut self, bytes: u64) {
+        self.map_max_bytes = bytes;
     }
 
     /// Writes all of a batch or nothing; on disk when this returns.
@@ -191,10 +217,11 @@ impl Store {
     }
 
     fn grow(&mut self) -> Result<(), StoreError> {
-        if self.map_bytes >= self.map_max_bytes {
+        let most = self.map_max_bytes + self.headroom_bytes;
+        if self.map_bytes >= most {
             return Err(StoreError::MapFull { dir: self.dir.clone(), bytes: self.map_bytes });
         }
-        self.map_bytes = self.map_bytes.saturating_mul(2).min(self.map_max_bytes);
+        self.map_bytes = self.map_bytes.saturating_mul(2).min(most);
         self.recover()
     }
 
@@ -213,7 +240,7 @@ impl OpenStore {
         let mut options = EnvOpenOptions::new().read_txn_without_tls();
         options.map_size(map_size);
         // SAFETY: the map is valid while nobody else changes the file. The lock file, which the store holds for longer
-        // than this environment lives, keeps other processes out; heed refuses a second environment in this one. No flag
+        // than this environment lives, keeps other writers out; heed refuses a second environment in this one. No flag
         // is set, so LMDB locks and writes in its safe way.
         let env = unsafe { options.open(dir) }.map_err(failed)?;
         let begin = || {
@@ -228,6 +255,11 @@ impl OpenStore {
         let open = OpenStore { env, tree, page_bytes, file };
         open.pad().map_err(|error| StoreError::io(dir, "open", error))?;
         Ok(open)
+    }
+
+    fn mark(&self, name: &str) -> heed::Result<Option<Vec<u8>>> {
+        let txn = self.env.read_txn()?;
+        Ok(self.tree.get(&txn, &layout::meta(name))?.map(<[u8]>::to_vec))
     }
 
     /// Bytes of the file that LMDB may have pages in.
@@ -283,7 +315,12 @@ impl OpenStore {
         Ok(was_clean)
     }
 
-    fn check_marks(&self, dir: &Path, txn: &RwTxn<'_>, network_id: Hash) -> Result<(), StoreError> {
+    fn check_marks(
+        &self,
+        dir: &Path,
+        txn: &RoTxn<'_, AnyTls>,
+        network_id: Hash,
+    ) -> Result<(), StoreError> {
         let mark = |name| {
             let value = self.tree.get(txn, &layout::meta(name));
             value.map_err(|error| StoreError::heed(dir, "read", error))
@@ -354,7 +391,7 @@ mod tests {
     fn map_grows_in_whole_units_up_to_its_maximum() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let mut store = Store::open(dir.path(), Hash([1; 32]), 1_500_000).expect("a new one");
-        store.map_max_bytes = 6_000_000;
+        store.limit_map(6_000_000);
         let mapped = |store: &Store| {
             let bytes = store.opened().expect("it is open").env.info().map_size as u64;
             assert_eq!(bytes % MAP_UNIT_BYTES, 0);

@@ -5,6 +5,7 @@ use std::path::Path;
 
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::tables::{Batch, Table};
+use hypernode_core::monitor::health::judge;
 use hypernode_core::types::clock::{Height, Round, Slot};
 use hypernode_core::types::hash::BlockHash;
 use hypernode_core::types::seal::Step as SealStep;
@@ -155,4 +156,45 @@ fn older_sign_state_written_over_the_file_itself_is_noticed() {
         let signs = engine(&dir).status(now(4)).expect("it runs").sign_state;
         assert_eq!((signs.reason, signs.vote), (Some(UnprovenReason::Older), Some(vote(2))));
     }
+}
+
+#[test]
+fn node_whose_map_is_full_goes_on_once_it_may_prune() {
+    let dir = tempfile::tempdir_in("/dev/shm").or_else(|_| tempfile::tempdir()).unwrap();
+    let key = SecretKey::from_seed([1; 32]).public();
+    let text = format!(
+        "name = \"full\"\norigin = 1000\nslot_seconds = 10\nslots = 2\nseal_slots = 1\nsource = \"members\"\n\
+         [[founders]]\npublic_key = \"{key}\"\n"
+    );
+    let network = Rc::new(Network::parse(&text).unwrap());
+    let mut store = Store::open(&dir.path().join("full"), network.id(), 0).unwrap();
+    store.limit_map(1 << 20);
+    let guard = SignStateFile::begin(&dir.path().join("key"), network.id(), key).unwrap();
+    let parts = Parts {
+        network,
+        store,
+        guard,
+        ..parts(&dir.path().join("data"), &dir.path().join("sign"))
+    };
+    let (mut engine, mut ms) = (Engine::open(parts, now(0)).unwrap(), 0);
+    let mut step = |engine: &mut Engine| {
+        ms = engine.next_wake().0.max(ms + 1);
+        engine.handle(now(ms), Event::Wake);
+        engine.status(now(ms)).ok()
+    };
+    engine.set_keep(Keep::All);
+    let (mut full, mut warned_at) = (0, None);
+    while let Some(status) = step(&mut engine) {
+        let is_warned = judge(&status).reasons.iter().any(|it| it.code == "disk_fills");
+        (full, warned_at) =
+            (status.seal.index, warned_at.or(is_warned.then_some(status.seal.index)));
+    }
+    assert!(engine.node().err().unwrap().cause.contains("is full"));
+    assert!(warned_at.is_some_and(|it| it < full / 2), "{warned_at:?} {full}");
+    engine.set_keep(Keep::For(3_600_000));
+    let mut status = std::iter::repeat_with(|| step(&mut engine)).find_map(|it| it).unwrap();
+    while status.seal.index < 3 * full {
+        status = step(&mut engine).expect("it never fails again");
+    }
+    assert!(status.disk.unwrap().used_bytes < 1 << 20);
 }

@@ -32,6 +32,7 @@ mod invitations;
 mod members;
 mod metrics;
 mod overview;
+mod past;
 mod port;
 mod query;
 mod records;

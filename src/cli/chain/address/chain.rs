@@ -7,7 +7,7 @@ use hypernode_core::types::text::plain;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::api::Api;
-use crate::cli::text::output::Output;
+use crate::cli::text::output::{Output, note};
 use crate::cli::text::table::Table;
 use crate::shell::http::document::{AccountDocument, SentDocument};
 
@@ -24,6 +24,9 @@ pub fn show(api: &Api, address: &str, from: Option<u64>, json: bool, out: &mut O
         whole.messages.extend(more.messages);
         whole.searched.to = more.searched.to;
         whole.searched.next = more.searched.next;
+    }
+    if let Some(floor) = whole.searched.pruned_below {
+        note(format_args!("below {floor} this node has only blocks with records"));
     }
     if json {
         out.json("account", &whole)?;

@@ -4,7 +4,7 @@ use hypernode_core::contract::status::Status;
 use hypernode_core::monitor::health::Health;
 use hypernode_core::types::peer_record::PortState;
 
-use super::super::status::reach;
+use super::super::status::{reach, storage};
 use super::{Finding, Level};
 use crate::cli::failure::Failure;
 use crate::cli::health::alerts::{self, Fact, Weight};
@@ -31,6 +31,7 @@ pub fn look(status: &Result<StatusDocument, Failure>, is_ready: bool) -> Vec<Fin
     let mut findings = health(document);
     if let Some(status) = &document.status {
         findings.extend(open_ports(status));
+        findings.extend(database(status));
         findings.extend(clock(status));
         findings.extend(duties(status));
         findings.extend(alerts::facts(status).into_iter().map(alert));
@@ -63,6 +64,12 @@ fn health(document: &StatusDocument) -> Vec<Finding> {
 fn open_ports(status: &Status) -> impl Iterator<Item = Finding> {
     let open = status.ports.iter().filter(|port| port.state == Some(PortState::Open));
     open.map(|port| Finding::good("port", reach::port(port)))
+}
+
+/// A database that is about to be full is among the reasons of the node's health.
+fn database(status: &Status) -> Option<Finding> {
+    let message = Some(storage::sentences(status).join("; ")).filter(|it| !it.is_empty())?;
+    Some(Finding { subject: "size", level: Level::Note, message, action: None })
 }
 
 fn alert((weight, message, action): Fact) -> Finding {

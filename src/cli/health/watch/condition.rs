@@ -16,6 +16,9 @@ use crate::shell::http::document::{
     AwayDocument, DecisionDocument, MemberDocument, MembersDocument, StatusDocument, WatchDocument,
 };
 
+/// Reasons that leave the node healthy, and that the owner is told all the same.
+const TOLD_HINTS: [&str; 2] = ["voters_leaving", "disk_fills"];
+
 /// What a message is about. Programs find the name in `HN_EVENT`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
@@ -159,9 +162,12 @@ impl Facts {
         self.reasons = unwell.map(|reason| (event_of(reason), reason.code.clone())).collect();
         let told = reasons
             .iter()
-            .filter(|it| it.health >= Health::Degraded || it.code == "voters_leaving");
+            .filter(|it| it.health >= Health::Degraded || TOLD_HINTS.contains(&it.code.as_str()));
         self.conditions.extend(told.filter_map(|reason| trouble(reason, is_cut_off)));
-        if let Some(Status { duties, .. }) = status.status {
+        if let Some(Status { duties, disk, .. }) = status.status {
+            // After a start the growth is not known for a while.
+            let is_unknown = disk.is_none_or(|disk| disk.growth_bytes_per_day.is_none());
+            self.reasons.extend(is_unknown.then(|| (Event::Disk, "disk_fills".to_owned())));
             self.slots = duties.recent;
         }
         self.conditions.extend(open_decisions(members));
@@ -195,7 +201,7 @@ fn away_text(member: &str, since: Timestamp, switched_off: bool) -> String {
 fn event_of(reason: &Reason) -> Event {
     match reason.code.as_str() {
         "clock" => Event::Clock,
-        "storage" => Event::Disk,
+        "storage" | "disk_fills" => Event::Disk,
         "update_needed" => Event::Update,
         "no_seal" | "first_seal" | "votes_missing" | "no_blocks" | "sealed_ahead"
         | "prepared_ahead" => Event::SealLate,

@@ -25,11 +25,12 @@ pub enum Key {
     LivesWith,
     Http,
     HttpNames,
+    Keep,
 }
 
 impl Key {
     /// All of them, in the order of the documentation.
-    pub const ALL: [Key; 19] = [
+    pub const ALL: [Key; 20] = [
         Key::Network,
         Key::Secret,
         Key::Listen,
@@ -49,6 +50,7 @@ impl Key {
         Key::LivesWith,
         Key::Http,
         Key::HttpNames,
+        Key::Keep,
     ];
 
     /// Its name in files; in the environment in capitals after `HYPERNODE_`.
@@ -68,6 +70,7 @@ impl Key {
             Key::ApiSocket => "api_socket",
             Key::Http => "http",
             Key::HttpNames => "http_names",
+            Key::Keep => "keep",
             Key::Ledger => "ledger",
             Key::Memory => "memory",
             Key::MapSize => "map_size",
@@ -84,6 +87,7 @@ impl Key {
             "seeds" | "bootstrap" => Some(Key::Peers),
             "upnp" => Some(Key::PortMapping),
             "web" | "page" | "metrics" | "http_port" => Some(Key::Http),
+            "prune" | "pruning" | "retention" | "archive" => Some(Key::Keep),
             "ram" => Some(Key::Memory),
             _ => None,
         }

@@ -2,11 +2,13 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::host_port::{HostPort, PEERS_MAX, PORT};
 use log::LevelFilter;
 
+use crate::cli::text::duration;
 use crate::cli::text::number::{size, whole};
 use crate::shell::disk::store::MAP_MAX_BYTES;
 use crate::shell::http::api::{HTTP_PORT, HttpPort};
@@ -165,6 +167,25 @@ pub fn map_size(text: &str) -> Result<Option<u64>, String> {
     }
 }
 
+/// For how long blocks are kept. What is pruned may be gone for good, so nothing is guessed.
+pub(crate) fn keep(text: &str) -> Result<Keep, String> {
+    match text.to_ascii_lowercase().as_str() {
+        AUTO | "" => Ok(Keep::Auto),
+        "all" | "everything" | "forever" => Ok(Keep::All),
+        lower if lower.strip_suffix('m').is_some_and(|it| whole(it.trim()).is_ok()) => {
+            let number = lower.trim_end_matches(['m', ' ']);
+            Err(format!("{text:?} may be minutes or months: write {number}min or {number}months"))
+        }
+        _ => {
+            let time = duration::parse(text);
+            let time = time.map_err(|_| {
+                format!("{text:?}: write {AUTO}, all, or a time such as 30d or 12h")
+            })?;
+            Ok(Keep::For(u64::try_from(time.as_millis()).unwrap_or(u64::MAX)))
+        }
+    }
+}
+
 /// How much is logged.
 pub fn level(text: &str) -> Result<LevelFilter, String> {
     match text.to_ascii_lowercase().as_str() {
@@ -239,6 +260,20 @@ mod tests {
             assert!(contact(bad).is_err(), "{bad:?}");
         }
         assert!(lives_with("4294967296").is_err());
+    }
+
+    #[test]
+    fn keep_is_a_time_or_a_word_and_is_never_guessed() {
+        for text in ["30d", "30 Days", "720h"] {
+            assert_eq!(keep(text), Ok(Keep::For(30 * 86_400_000)), "{text}");
+        }
+        assert_eq!(
+            [keep("ALL"), keep("auto"), keep("5min")],
+            [Keep::All, Keep::Auto, Keep::For(300_000)].map(Ok)
+        );
+        for bad in ["30", "6m", "6 M", "off", "never", "true", "-1d", "1GiB"] {
+            assert!(keep(bad).is_err(), "{bad}");
+        }
     }
 
     #[test]

@@ -46,7 +46,9 @@ impl StoreError {
                  leave the sign state where it is"
             }
             StoreError::DiskFull { .. } => "free some space",
-            StoreError::MapFull { .. } => "move to a machine with 64-bit addresses",
+            StoreError::MapFull { .. } => {
+                "let the node prune (keep = \"auto\"), or move to a machine with 64-bit addresses"
+            }
             StoreError::Io { source, .. } => file_permissions::action(source, "check the disk"),
         }
     }

@@ -4,6 +4,7 @@
 
 use std::collections::BTreeMap;
 
+use hypernode_core::contract::pruned::{self, Floor};
 use hypernode_core::contract::tables::{
     DutyRecord, MainRecord, StoredHeader, StoredSeal, Table, conflict_key, duty_key, evidence_key,
     index_key, parse, parse_duty_key, parse_point_key, point_key, pool_key,
@@ -30,6 +31,8 @@ use hypernode_core::types::tx::Tx;
 use super::value;
 use super::walk::Flaws;
 
+const UNREADABLE: &str = "it cannot be read";
+
 /// What is known of the records so far.
 #[derive(Debug, Default)]
 pub(super) struct Review {
@@ -40,8 +43,10 @@ pub(super) struct Review {
     main: Option<BlockHash>,
     headers: BTreeMap<BlockHash, Links>,
     bodies: BTreeMap<BlockHash, Hash>,
-    /// By index, from 1 on. 72 bytes each: 12 MB for a year of the main network.
+    /// By index. 80 bytes each.
     seals: Vec<Sealed>,
+    /// It comes after the seals, and before the blocks.
+    floor: Floor,
     registry_at: u64,
     voters_at: u64,
     /// The newest seal whose state is held: its block is on the best chain.
@@ -60,6 +65,7 @@ struct Links {
 /// What is kept of a seal.
 #[derive(Debug)]
 struct Sealed {
+    index: u64,
     height: u64,
     block: BlockHash,
     state: Hash,
@@ -88,15 +94,17 @@ impl Review {
     pub(super) fn finish(&mut self, flaws: &mut Flaws) {
         self.close(flaws);
         let tip = self.tip.map_or(0, |tip| tip.height.0);
-        let adopted = usize::try_from(self.adopted).unwrap_or(usize::MAX).min(self.seals.len());
-        for at in self.passed..adopted {
-            if self.seals[at].height > tip {
-                let why = format!(
-                    "its block is at height {}, the chain ends at {tip}",
-                    self.seals[at].height
-                );
-                flaws.add(Table::Seals.name(), Some(format!("index {}", at + 1)), why);
+        let mut due = 1;
+        for &Sealed { index, height, .. } in &self.seals {
+            let mut add =
+                |why: String| flaws.add(Table::Seals.name(), Some(format!("index {index}")), why);
+            if index > due.max(self.floor.seal) {
+                add(format!("seal {} is missing before it", due.max(self.floor.seal)));
             }
+            if index <= self.adopted && height > tip {
+                add(format!("its block is at height {height}, the chain ends at {tip}"));
+            }
+            due = index + 1;
         }
     }
 
@@ -137,7 +145,10 @@ impl Review {
             }
             Table::JoinRequests => same(read::<Invited>(value)?.request.invitation.0.to_vec(), key),
             Table::Outbox => read::<OrderedRecord>(value).map(|_| ()),
-            Table::OwnRecords => read::<Height>(value).map(|_| ()),
+            Table::OwnRecords => {
+                self.floor = pruned::floor_in(key, value).unwrap_or(self.floor);
+                pruned::is_readable(key, value).then_some(()).ok_or_else(|| UNREADABLE.to_owned())
+            }
             Table::Watched => read::<Watched>(value).map(|_| ()),
             Table::Figures => read::<Figures>(value).map(|_| ()),
             Table::History => read::<Hash>(value).map(|_| ()),
@@ -171,21 +182,22 @@ impl Review {
         let stored: StoredSeal = read(value)?;
         let checkpoint = *stored.checkpoint();
         same(index_key(checkpoint.index), key)?;
-        let due = self.seals.len() as u64 + 1;
-        if checkpoint.index != due {
-            return Err(format!("seal {due} is missing before it"));
+        let index = checkpoint.index;
+        if index != self.seals.last().map_or(1, |last| last.index + 1) {
+            // Whether seals may be missing here shows in the end.
+            (self.registry_at, self.voters_at) = (stored.registry_at, stored.voters_at);
         }
         let (height, block, state) = (checkpoint.height.0, checkpoint.block, checkpoint.state);
         let is_lower = self.seals.last().is_some_and(|last| height < last.height);
-        self.seals.push(Sealed { height, block, state });
+        self.seals.push(Sealed { index, height, block, state });
         if let Some(registry) = &stored.seal.registry {
-            self.registry_at = due;
+            self.registry_at = index;
             if registry_digest(registry) != checkpoint.registry {
                 return Err("its registry is not the one that it names".to_owned());
             }
         }
         if let Some(voters) = &stored.seal.voters {
-            self.voters_at = due;
+            self.voters_at = index;
             if voters_digest(voters) != checkpoint.voters {
                 return Err("its voters are not those that it names".to_owned());
             }
@@ -202,7 +214,7 @@ impl Review {
     fn state(&mut self, key: &[u8], value: &[u8]) -> Verdict {
         let state: SealedState = read(value)?;
         let index = key.try_into().map(u64::from_be_bytes).map_err(|_| "its key is no index")?;
-        let at = usize::try_from(index).ok().and_then(|index| index.checked_sub(1));
+        let at = self.seals.binary_search_by_key(&index, |seal| seal.index).ok();
         let seal = at.and_then(|at| self.seals.get(at)).ok_or("there is no seal for it")?;
         if state.digest() != seal.state {
             return Err("it is not the state that its seal names".to_owned());
@@ -218,6 +230,9 @@ impl Review {
         let at = |hash: BlockHash| Point { height: Height(self.height), hash };
         for (hash, links) in &headers {
             let why = match bodies.get(hash) {
+                None if self.floor.is_above(Height(self.height)) && self.main != Some(*hash) => {
+                    continue;
+                }
                 None => "it is missing",
                 Some(root) if *root != links.messages_root => "not the messages of its header",
                 Some(_) => continue,
@@ -230,14 +245,19 @@ impl Review {
         let key = || Some(name(Table::Main, &point.height.0.to_be_bytes()));
         let genesis = self.network.map(|network| genesis_of(&network));
         let due = self.tip.map_or(1, |tip| tip.height.0 + 1);
-        if self.height != due {
-            flaws.add(Table::Main.name(), key(), format!("height {due} is missing before it"));
+        let first_lost = due.max(self.floor.height.0);
+        if self.height > first_lost {
+            flaws.add(
+                Table::Main.name(),
+                key(),
+                format!("height {first_lost} is missing before it"),
+            );
         } else {
             match headers.get(&hash) {
                 None => flaws.add(Table::Main.name(), key(), "its header is missing"),
                 Some(links) => {
-                    let parent = self.tip.or(genesis).map(|parent| parent.hash);
-                    if parent.is_some_and(|parent| parent != links.previous) {
+                    let parent = self.tip.or(genesis).filter(|_| self.height == due);
+                    if parent.is_some_and(|parent| parent.hash != links.previous) {
                         let why = "its parent is not the block before it";
                         flaws.add(Table::Main.name(), key(), why);
                     }
@@ -250,11 +270,11 @@ impl Review {
 
     fn compare_with_seals(&mut self, point: Point, flaws: &mut Flaws) {
         while let Some(seal) = self.seals.get(self.passed) {
-            if seal.height > point.height.0 || self.passed as u64 >= self.adopted {
+            if seal.height > point.height.0 || seal.index > self.adopted {
                 break;
             }
             if seal.height == point.height.0 && seal.block != point.hash {
-                let key = format!("index {}", self.passed + 1);
+                let key = format!("index {}", seal.index);
                 let why = format!("it seals another block than that of height {}", seal.height);
                 flaws.add(Table::Seals.name(), Some(key), why);
             }
@@ -264,7 +284,7 @@ impl Review {
 }
 
 fn read<T: serde::Serialize + serde::de::DeserializeOwned>(value: &[u8]) -> Result<T, String> {
-    parse(value).ok_or_else(|| "it cannot be read".to_owned())
+    parse(value).ok_or_else(|| UNREADABLE.to_owned())
 }
 
 fn same(due: Vec<u8>, key: &[u8]) -> Verdict {

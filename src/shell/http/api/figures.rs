@@ -2,6 +2,8 @@
 
 use std::time::{Duration, UNIX_EPOCH};
 
+use hyper::StatusCode;
+use hypernode_core::contract::pruned::Floor;
 use hypernode_core::rules::registry::Registry;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::pow::PowAddress;
@@ -44,6 +46,19 @@ pub fn read(context: &ApiContext, query: &str) -> Answered {
     }
     let not_sealed = || {
         let (first, last) = (network.first_round, state.round);
+        if (first..=last).contains(&to)
+            && engine.read(Floor::of).is_ok_and(|it| it != Floor::default())
+        {
+            let message = format!(
+                "this node has jumped over some of rounds {from} to {to}, and has no figures of them"
+            );
+            return ApiError::new(
+                StatusCode::GONE,
+                "pruned",
+                message,
+                "ask a member that ran at that time",
+            );
+        }
         if query.contains_key("until") && to > last {
             let end =
                 UNIX_EPOCH + Duration::from_millis(network.clock.start_of(last.next(), Slot(0)).0);

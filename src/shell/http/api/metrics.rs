@@ -44,6 +44,7 @@ pub fn text(service: &Service) -> String {
     if let (Ok(status), Ok(node)) = (&status, engine.node()) {
         metrics.chain(status);
         metrics.node(status);
+        metrics.storage(status);
         metrics.members(&MembersDocument::new(node, engine.network(), now));
     }
     metrics.delays(service);
@@ -131,6 +132,31 @@ impl Metrics {
             "Whether members decide on something that this version lacks.",
             status.update.is_some(),
         );
+    }
+
+    fn storage(&mut self, status: &Status) {
+        let (disk, kept) = (status.disk, status.kept.as_ref());
+        self.some(
+            "database_used_bytes",
+            "What the rows of the database take.",
+            disk.map(|it| it.used_bytes),
+        );
+        self.some(
+            "database_room_bytes",
+            "How much more it can take.",
+            disk.map(|it| it.room_bytes),
+        );
+        let growth = disk.and_then(|it| it.growth_bytes_per_day);
+        self.some("database_daily_growth_bytes", "Its growth in a day.", growth);
+        let left = disk.and_then(|it| it.full_at).map(|at| seconds(at.since(status.time)));
+        self.some("database_full_in_seconds", "Time until its disk or its map is full.", left);
+        self.some(
+            "first_height",
+            "From this height on, no block is pruned.",
+            kept.map(|it| it.first_height),
+        );
+        let missing = kept.map(|it| it.fetching_records.map_or(0, |it| it.all - it.have));
+        self.some("records_missing", "Older records that are still to be fetched.", missing);
     }
 
     fn members(&mut self, document: &MembersDocument) {

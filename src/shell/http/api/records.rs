@@ -17,7 +17,7 @@ use smol::future::FutureExt;
 
 use super::answer::{Answered, ask, failed, no_storage, ok, parse, unreadable};
 use super::service::Service;
-use super::{ApiContext, ApiError, query};
+use super::{ApiContext, ApiError, past, query};
 use crate::shell::http::document::{
     NewRecord, Part, RecordDocument, RecordSearch, called, verdict,
 };
@@ -142,7 +142,9 @@ pub fn list(context: &ApiContext, query: &str) -> Answered {
             false => search.upwards(from, part),
         }
     });
-    ok("hypernode.records/1", found.map_err(unreadable)?)
+    let page = found.map_err(unreadable)?;
+    past::require_records(&engine, page.document.searched.from)?;
+    ok("hypernode.records/1", page)
 }
 
 /// Which records a query asks for.
@@ -181,5 +183,8 @@ fn own_record(context: &ApiContext, number: u64) -> Result<RecordDocument, ApiEr
     let engine = context.engine.borrow();
     let node = engine.node().map_err(failed)?;
     let found = engine.read(|db| RecordDocument::own(db, node, number)).map_err(unreadable)?;
+    if found.is_none() {
+        past::require_records(&engine, Height(1))?;
+    }
     found.ok_or_else(|| ApiError::not_found(format!("this node has written no record {number}")))
 }

@@ -3,6 +3,7 @@
 use std::ops::Range;
 
 use hypernode_core::contract::event::{Answer, Request};
+use hypernode_core::contract::pruned::Floor;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Height, Round};
 use hypernode_core::types::hash::{Hash, TxId};
@@ -18,7 +19,7 @@ use super::super::document::{
 };
 use super::answer::{Answered, ask, failed, no_storage, ok, status_code, unreadable};
 use super::query::{count, no_query, number, numbers};
-use super::{ApiContext, ApiError, figures, invitations, members, records, watch};
+use super::{ApiContext, ApiError, figures, invitations, members, past, records, watch};
 
 /// Headers in one answer, 300 KiB of them.
 const HEADERS_MAX: u64 = 512;
@@ -128,7 +129,11 @@ fn proof(context: &ApiContext, id: &str, query: &str) -> Answered {
     let node = engine.node().map_err(failed)?;
     match engine.read(|db| node.prove(db, height, &id)).map_err(unreadable)? {
         Some(proof) => ok("hypernode.proof/1", ProofDocument { proof: proof.to_text() }),
-        None => Err(ApiError::not_found(format!("no sealed block {height} holds this message"))),
+        None => {
+            past::require_records(&engine, height)?;
+            past::require_blocks(&engine, height.0..height.0.saturating_add(1))?;
+            Err(ApiError::not_found(format!("no sealed block {height} holds this message")))
+        }
     }
 }
 
@@ -177,6 +182,7 @@ fn block(context: &ApiContext, height: &str) -> Answered {
     let bad = || ApiError::bad("bad_height", "a height is a whole number");
     let height = Height(number(height).ok_or_else(bad)?);
     let engine = context.engine.borrow();
+    past::require_blocks(&engine, height.0..height.0.saturating_add(1))?;
     let found = engine.read(|db| BlockDocument::at(db, engine.names(), height));
     match found.map_err(unreadable)? {
         Some(document) => ok("hypernode.block/1", document),
@@ -210,6 +216,7 @@ fn round(context: &ApiContext, query: &str) -> Answered {
         let message = format!("of round {round} nothing is known yet, the last is {last}");
         return Err(ApiError::not_found(message));
     }
+    past::require_round(&engine, round)?;
     let found = engine.read(|db| RoundDocument::at(db, (node, network), now.wall, round));
     ok("hypernode.round/1", found.map_err(unreadable)?)
 }
@@ -261,6 +268,9 @@ fn seal(context: &ApiContext, name: &str) -> Answered {
     });
     match found.map_err(unreadable)? {
         Ok(document) => ok("hypernode.seal/1", document),
+        Err(newest) if wanted.is_none_or(|index| index <= newest) => {
+            Err(past::gone(&engine, &format!("seal {}", wanted.unwrap_or(newest)), Height(1)))
+        }
         Err(newest) => {
             Err(ApiError::not_found(format!("there is no seal {name} yet, the newest is {newest}")))
         }
@@ -322,15 +332,17 @@ fn headers(context: &ApiContext, query: &str) -> Answered {
 fn heights(context: &ApiContext, query: &str, most: u64) -> Result<Range<u64>, ApiError> {
     let query = numbers(query, &["start", "count"])?;
     let count = count(&query, "count", HEADERS_DEFAULT, most)?;
+    let engine = context.engine.borrow();
     let start = match query.get("start") {
         Some(start) => *start,
         None => {
-            let engine = context.engine.borrow();
             let status = engine.status(context.clock.now()).map_err(failed)?;
-            (status.tip.point.height.0 + 1).saturating_sub(count)
+            let floor = engine.read(Floor::of).map_err(unreadable)?;
+            (status.tip.point.height.0 + 1).saturating_sub(count).max(floor.height.0)
         }
     };
-    Ok(start..start.saturating_add(count))
+    let heights = start..start.saturating_add(count);
+    past::require_blocks(&engine, heights.clone()).map(|()| heights)
 }
 
 fn message_id(text: &str) -> Result<TxId, ApiError> {

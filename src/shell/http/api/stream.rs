@@ -20,7 +20,7 @@ use super::answer::failed;
 use super::error::ApiError;
 use super::service::block_cache::{self, RecordEvent};
 use super::service::{LONG_MAX, Service};
-use super::{query, records};
+use super::{past, query, records};
 use crate::shell::http::document::{Document, RecordDocument, RecordSearch};
 
 /// Its media type.
@@ -119,6 +119,11 @@ impl RecordStream {
         }
         let engine = service.context.engine.borrow();
         let node = engine.node().ok()?;
+        // It waits rather than leave a record out.
+        if past::require_records(&engine, self.at.height).is_err_and(|it| it.retry_after.is_some())
+        {
+            return Some((Vec::new(), true));
+        }
         let read = engine.read(|db| self.read_blocks(service, db, node));
         if read.is_err() {
             // A read that failed looks like a block without records.

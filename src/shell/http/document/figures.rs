@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use hypernode_core::contract::pruned;
 use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::membership::leavers::{self, Leaver};
 use hypernode_core::rules::figures::{Figures, MemberFigures};
@@ -35,6 +36,9 @@ pub(crate) struct PeriodDocument {
     pub figures: FiguresDocument,
     /// Who left in these rounds or got another reward address, with what it did in them until then.
     pub left: Vec<FigureDocument>,
+    /// Whether the period is pruned, and so counted from daily readings.
+    #[serde(default)]
+    pub by_days: bool,
 }
 
 /// What a member has done.
@@ -95,7 +99,10 @@ impl PeriodDocument {
     ) -> Option<PeriodDocument> {
         let (from, last, before, _) = readings(db, network, (from, to))?;
         let founders = founders(network);
-        let period = leavers::of_period(db, network, (from, last), &before)?;
+        let exact = leavers::of_period(db, network, (from, last), &before);
+        let by_days = exact.is_none() || pruned::is_round_below(db, from);
+        let period =
+            exact.or_else(|| leavers::of_pruned_period(db, network, (from, last), &before))?;
         let Figures { rounds, members } = period.figures;
         let document = |figures: &MemberFigures, entry: Option<&Registered>, until: Round| {
             let reward = entry.and_then(|entry| reward(network, entry));
@@ -111,7 +118,7 @@ impl PeriodDocument {
         let left =
             left.map(|Leaver { entry, figures, until }| document(figures, Some(entry), *until));
         let figures = FiguresDocument { from, to: last, rounds, members: members.collect() };
-        Some(PeriodDocument { figures, left: left.collect() })
+        Some(PeriodDocument { figures, left: left.collect(), by_days })
     }
 }
 
@@ -153,13 +160,17 @@ fn readings(
         return None;
     }
     let (last, after) = tables::figures_from(db, to)?;
-    let (from, before) = match from <= network.first_round {
+    let (first, before) = match from <= network.first_round {
         true => (network.first_round, Figures::default()),
         false => {
             tables::figures_from(db, Round(from.0 - 1)).map(|(sealed, it)| (sealed.next(), it))?
         }
     };
-    Some((from, last, before, after))
+    let is_in_gap = |asked: Round, found: Round| {
+        pruned::are_days_apart(network, asked, found) && pruned::may_lack_readings(db, asked)
+    };
+    (!is_in_gap(to, last) && !is_in_gap(from.max(network.first_round), first))
+        .then_some((first, last, before, after))
 }
 
 fn founders(network: &Network) -> BTreeSet<Address> {

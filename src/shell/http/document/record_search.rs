@@ -81,7 +81,11 @@ impl<'a> RecordSearch<'a> {
             }
             records.extend(found.into_iter().skip(given).take(room));
         }
-        self.page(records, Searched { from, to, next: Some(to.next()).filter(|_| to < tip) }, skip)
+        self.page(
+            records,
+            Searched { from, to, next: Some(to.next()).filter(|_| to < tip), pruned_below: None },
+            skip,
+        )
     }
 
     /// The newest records from `lowest` on and below `limit`, in the order of the chain.
@@ -101,8 +105,11 @@ impl<'a> RecordSearch<'a> {
             records.extend(found.into_iter().rev().skip(given).take(room));
         }
         records.reverse();
-        let mut page =
-            self.page(records, Searched { from, to: Height(limit.0 - 1), next: None }, skip);
+        let mut page = self.page(
+            records,
+            Searched { from, to: Height(limit.0 - 1), next: None, pruned_below: None },
+            skip,
+        );
         // Unsealed records may be older than the ones that were wanted.
         page.document.follow_from = page.document.follow_from.min(self.node.sealed_height().next());
         page.document.older = page.document.older.filter(|older| *older > lowest);

@@ -1,6 +1,7 @@
 //! What the best chain says of an address, and where it holds a message, as JSON. There is no index for either: blocks are
 //! read one after another, a bounded number for each question, which says where the next one goes on.
 
+use hypernode_core::contract::pruned::{self, Floor};
 use hypernode_core::contract::tables::{self, Reader, Table};
 use hypernode_core::rules::names::Names;
 use hypernode_core::rules::sealed::SealedState;
@@ -30,6 +31,9 @@ pub struct Searched {
     pub to: Height,
     /// Where to go on; null when all up to the tip were read.
     pub next: Option<Height>,
+    /// Only there if pruned blocks were left out: below this height the node has just those with records.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pruned_below: Option<Height>,
 }
 
 /// `hypernode.account/1`.
@@ -209,12 +213,13 @@ pub(super) fn read(
 ) -> Searched {
     let (tip, from) = (tip(db), from.unwrap_or_else(|| recent(tip(db))).max(Height(1)));
     let (mut to, mut allowance) = (Height(from.0 - 1), Allowance::default());
+    let pruned_below = Some(Floor::of(db)).filter(|it| it.is_above(from)).map(|it| it.height);
     while to < tip && allowance.is_left() {
-        to = to.next();
+        to = pruned::block_from(db, to.next()).map_or(tip, |block| block.height);
         if allowance.read(db, to).is_some_and(|(point, list)| !wants(point, list)) {
-            return Searched { from, to, next: None };
+            return Searched { from, to, next: None, pruned_below };
         }
     }
     let next = Some(to.next()).filter(|_| to < tip);
-    Searched { from, to, next }
+    Searched { from, to, next, pruned_below }
 }

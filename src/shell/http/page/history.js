@@ -5,7 +5,7 @@ import { every, useAnswer } from "./live.js";
 import { Plot } from "./plot.js";
 import { Problem, html, useState } from "./ui.js";
 
-/** @import { Overview, Row } from "./types.js" */
+/** @import { Overview, Row, Storage } from "./types.js" */
 /** @typedef {(rows: Row[]) => number | null} Measure one value for the rows of one step */
 
 const HOUR_MS = 3600_000;
@@ -84,6 +84,24 @@ function Totals({ rows }) {
 }
 
 /** @param {{overview: Overview}} props */
+function Database({ overview }) {
+  /** @type {Storage | null} */
+  const status = useAnswer("v1/status", every(overview, 10)).answer;
+  if (!status?.disk || !status.kept) return null;
+  const { disk, kept } = status;
+  const growth = disk.growth_bytes_per_day;
+  const facts = [
+    ["Database", bytes(disk.used_bytes)],
+    [disk.limit === "map" ? "Left in the map" : "Left on the disk", bytes(disk.room_bytes)],
+    ["Growth in a day", growth === null ? "not known yet" : bytes(growth)],
+    ["Full in", disk.full_at === null ? "–" : duration(disk.full_at - status.time)],
+    ["Blocks", kept.first_height > 1 ? `from ${number(kept.first_height)} on` : "all"],
+    ["Keeps", kept.keep_ms === null ? (disk.will_prune ? "all that fits" : "all") : duration(kept.keep_ms)],
+  ];
+  return html`<dl id="storage" class="card totals">${facts.map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;
+}
+
+/** @param {{overview: Overview}} props */
 export function History({ overview }) {
   const [range, setRange] = useState(RANGES[0]);
   const isRecent = range === RANGES[0];
@@ -106,6 +124,7 @@ export function History({ overview }) {
         return html`<${Plot} ...${plot} lines=${Object.keys(lines)} samples=${samples} step=${step} />`;
       })}
       <${Totals} rows=${rows} />
+      <${Database} overview=${overview} />
     </div>`}
   `;
 }

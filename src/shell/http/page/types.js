@@ -37,6 +37,8 @@
  *   seal_delay_ms: number | null, healthy_seconds: number, forged: number, missed: number}} Row
  * @typedef {{sender: string, sender_address: string, sender_name: string | null, number: number, topic: string,
  *   content: string, id: string | null, height: number | null, timestamp: number | null, sealed: boolean}} Written
+ * @typedef {{time: number, kept: {first_height: number, keep_ms: number | null} | null, disk: {used_bytes: number, room_bytes: number,
+ *   limit: "disk" | "map", growth_bytes_per_day: number | null, full_at: number | null, will_prune: boolean} | null}} Storage
  * @typedef {{name: string, public_key: string, invited_by: string, until: number, voted: boolean}} JoinRequest
  * @typedef {{kind: string, subject: string, name: string | null, weight: number | null, value: number | null,
  *   replaces: string | null, yes: string[], percent: number, needed: number, warning: string | null, voted: boolean,

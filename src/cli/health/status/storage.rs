@@ -1,0 +1,48 @@
+//! What `status` and `check` say of the size of the database, and of the blocks that it holds.
+
+use hypernode_core::contract::status::{DiskLimit, DiskStatus, JumpState, KeptStatus, Status};
+use hypernode_core::types::clock::{DAY_MS, Height, Timestamp};
+
+use crate::cli::text::duration::words;
+use crate::cli::text::number::bytes;
+
+/// A sentence about each. A node of an older version tells neither.
+pub fn sentences(status: &Status) -> Vec<String> {
+    let size = status.disk.map(|disk| size(&disk, status.time));
+    let will_prune = status.disk.is_some_and(|disk| disk.will_prune);
+    size.into_iter().chain(status.kept.as_ref().map(|kept| blocks(kept, will_prune))).collect()
+}
+
+fn size(disk: &DiskStatus, now: Timestamp) -> String {
+    let (used, room) = (bytes(disk.used_bytes), bytes(disk.room_bytes));
+    let bound = match disk.limit {
+        DiskLimit::Disk => "on the disk",
+        DiskLimit::Map => "in the map",
+    };
+    let full = match disk.full_at.map(|at| at.since(now)) {
+        Some(ms) if ms > 730 * DAY_MS => format!(", full in {} years", ms / (365 * DAY_MS)),
+        Some(ms) => format!(", full in {}", words(ms)),
+        None => String::new(),
+    };
+    let growth = match disk.growth_bytes_per_day {
+        None => "growth not measured yet".to_owned(),
+        Some(0) => "not growing".to_owned(),
+        Some(growth) => format!("+{} a day{full}", bytes(growth)),
+    };
+    format!("{used}, {room} left {bound}; {growth}")
+}
+
+fn blocks(kept: &KeptStatus, will_prune: bool) -> String {
+    let here = match kept.first_height {
+        Height(0 | 1) => "has all blocks".to_owned(),
+        first => format!("has blocks from {first} on, and older ones with records"),
+    };
+    let plan = match kept.keep_ms {
+        _ if kept.jump == Some(JumpState::Asking) => "asks peers for the newest seal".to_owned(),
+        Some(ms) if kept.pruning => format!("is pruning to {}", words(ms)),
+        Some(ms) => format!("keeps {}", words(ms)),
+        None if will_prune => "prunes when room gets short".to_owned(),
+        None => "never prunes".to_owned(),
+    };
+    format!("{here}; {plan}")
+}

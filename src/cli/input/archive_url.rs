@@ -1,0 +1,147 @@
+//! The place of an archive as people write it, with the `AWS_*` variables that other programs take.
+
+use crate::cli::exit::Exit;
+use crate::cli::failure::Failure;
+use crate::shell::archive::place::Place;
+use crate::shell::archive::s3::Bucket;
+
+const REGION: &str = "us-east-1";
+
+/// A directory, or `s3://bucket/prefix`.
+#[allow(
+    clippy::disallowed_methods,
+    reason = "a secret must not stand on a command line, where all users see it"
+)]
+pub fn place(url: &str, endpoint: Option<String>) -> Result<Place, Failure> {
+    read(url, endpoint, &|name| std::env::var(name).ok())
+}
+
+fn read(
+    url: &str,
+    endpoint: Option<String>,
+    environment: &dyn Fn(&str) -> Option<String>,
+) -> Result<Place, Failure> {
+    let wrong = || Failure::usage("an archive is in a directory, or at s3://BUCKET/PREFIX");
+    let (scheme, rest) = url.trim().split_once("://").unwrap_or(("file", url));
+    match scheme.to_ascii_lowercase().as_str() {
+        "s3" => bucket(rest, endpoint, environment).map(Place::S3),
+        // A slash too few would make a directory of that name.
+        "file" if rest.trim().is_empty() || rest.to_ascii_lowercase().starts_with("s3:") => {
+            Err(wrong())
+        }
+        "file" if endpoint.is_some() => {
+            Err(wrong().action("with --endpoint, write s3:// before the bucket"))
+        }
+        "file" => Ok(Place::Directory(rest.into())),
+        "http" | "https" => Err(wrong().action("the address of the server goes to --endpoint")),
+        _ => Err(wrong()),
+    }
+}
+
+fn bucket(
+    path: &str,
+    endpoint: Option<String>,
+    environment: &dyn Fn(&str) -> Option<String>,
+) -> Result<Bucket, Failure> {
+    let first = |names: &[&str]| {
+        names
+            .iter()
+            .filter_map(|name| environment(name))
+            .map(|it| it.trim().to_owned())
+            .find(|it| !it.is_empty())
+    };
+    let secret = |name: &str| {
+        first(&[name]).ok_or_else(|| {
+            Failure::new(Exit::Configuration, "configuration", format!("{name} is not set"))
+                .action("set it in the environment; sudo passes it on only with -E")
+        })
+    };
+    let parts: Vec<&str> = path.split('/').filter(|part| !part.is_empty()).collect();
+    let Some((name, prefix)) = parts.split_first().filter(|(name, _)| is_word(name)) else {
+        return Err(Failure::usage("s3:// is followed by the name of a bucket: letters, digits, and . - _")
+            .action("a server goes to --endpoint, and its keys into AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY"));
+    };
+    if parts.iter().any(|part| matches!(*part, "." | "..")) {
+        return Err(Failure::usage("a prefix has no . or .. between its slashes"));
+    }
+    let region = first(&["AWS_REGION", "AWS_DEFAULT_REGION"]).unwrap_or(REGION.to_owned());
+    if !is_word(&region) {
+        return Err(Failure::new(Exit::Configuration, "configuration", "AWS_REGION is no region")
+            .action(format!("write one such as {REGION}")));
+    }
+    Ok(Bucket {
+        endpoint: endpoint
+            .or_else(|| first(&["AWS_ENDPOINT_URL_S3", "AWS_ENDPOINT_URL"]))
+            .map(|it| server(&it))
+            .transpose()?,
+        region,
+        name: (*name).to_owned(),
+        prefix: prefix.join("/"),
+        access_key: secret("AWS_ACCESS_KEY_ID")?,
+        secret_key: secret("AWS_SECRET_ACCESS_KEY")?,
+        session_token: first(&["AWS_SESSION_TOKEN"]).filter(|it| !it.contains(char::is_control)),
+        certificates: first(&["AWS_CA_BUNDLE"]),
+    })
+}
+
+/// An endpoint without its last slash. One without a scheme gets `https`.
+fn server(text: &str) -> Result<String, Failure> {
+    let (scheme, rest) = text.trim().split_once("://").unwrap_or(("https", text.trim()));
+    let (scheme, rest) = (scheme.to_ascii_lowercase(), rest.trim_end_matches('/'));
+    let is_plain =
+        rest.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_:[]/".contains(&byte));
+    match ["http", "https"].contains(&scheme.as_str()) && is_plain && !rest.is_empty() {
+        true => Ok(format!("{scheme}://{rest}")),
+        false => Err(Failure::usage(
+            "an endpoint is such as https://s3.example.org or http://192.168.1.5:9000, without keys",
+        )),
+    }
+}
+
+fn is_word(text: &str) -> bool {
+    text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn seen(url: &str, endpoint: Option<&str>) -> Option<String> {
+        let environment = |name: &str| name.contains("KEY").then(|| "k".to_owned());
+        Some(match read(url, endpoint.map(str::to_owned), &environment).ok()? {
+            Place::Directory(dir) => dir.display().to_string(),
+            Place::S3(it) => {
+                format!("{} {} {}", it.endpoint.unwrap_or_default(), it.name, it.prefix)
+            }
+        })
+    }
+
+    #[test]
+    fn place_is_read_as_people_write_it() {
+        assert_eq!(
+            seen("S3://b//a/c/", Some("s3.example.org/")).unwrap(),
+            "https://s3.example.org b a/c"
+        );
+        assert_eq!(seen("s3://b", Some("http://[::1]:9000")).unwrap(), "http://[::1]:9000 b ");
+        assert_eq!(
+            [seen("file:///mnt/a", None), seen("/mnt/a", None)],
+            ["/mnt/a"; 2].map(|it| Some(it.to_owned()))
+        );
+        for url in [
+            "",
+            "s3://",
+            "s3:/b",
+            "s3://k:s@b/a",
+            "s3://b/../c",
+            "https://s3.example.org/b",
+            "gs://b",
+        ] {
+            assert_eq!(seen(url, None), None, "{url}");
+        }
+        for (url, endpoint) in
+            [("b/a", "http://x"), ("s3://b", "ftp://x"), ("s3://b", "http://k:s@x")]
+        {
+            assert_eq!(seen(url, Some(endpoint)), None, "{url} {endpoint}");
+        }
+    }
+}

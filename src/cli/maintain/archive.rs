@@ -1,0 +1,143 @@
+//! `archive push|restore`: a copy of the chain that grows, in a directory or in S3-compatible storage.
+
+use std::path::PathBuf;
+
+use argh::{ArgsInfo, FromArgs};
+
+use super::transfer::{Node, failure, progress};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::archive_url;
+use crate::cli::text::number::{bytes, count, positive};
+use crate::cli::text::output::{Output, note};
+use crate::shell::archive::objects::{self, Pushed};
+
+const OBJECT_KIB: u64 = 8 * 1024;
+const OBJECT_KIB_MAX: u64 = 64 * 1024;
+
+/// Keep a copy of the chain in a directory or in S3-compatible storage, or fill a node from it.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "archive")]
+pub struct Archive {
+    #[argh(subcommand)]
+    pub action: Action,
+}
+
+/// Which way.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand)]
+pub enum Action {
+    Push(Push),
+    Restore(Restore),
+}
+
+/// Add what is new since the last push. The node may run. S3 needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY, and takes AWS_REGION and
+/// AWS_SESSION_TOKEN.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "push")]
+pub struct Push {
+    /// a directory, or s3://BUCKET/PREFIX
+    #[argh(positional)]
+    pub url: String,
+
+    /// configuration of the node
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// the S3 server, such as https://s3.example.org; otherwise AWS_ENDPOINT_URL, or Amazon's
+    #[argh(option)]
+    pub endpoint: Option<String>,
+
+    /// the size of each new object before compression, up to 65536; 8192 otherwise
+    #[argh(option, from_str_fn(positive), default = "OBJECT_KIB")]
+    pub object_kib: u64,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+}
+
+/// Check an archive against the network's seals, and make it the database of a stopped node; exit code 65 when it is damaged or of another
+/// network.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "restore")]
+pub struct Restore {
+    /// a directory, or s3://BUCKET/PREFIX
+    #[argh(positional)]
+    pub url: String,
+
+    /// configuration of the node
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// the S3 server, such as https://s3.example.org; otherwise AWS_ENDPOINT_URL, or Amazon's
+    #[argh(option)]
+    pub endpoint: Option<String>,
+
+    /// also if the node has a database; its file is kept under another name
+    #[argh(switch)]
+    pub replace: bool,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+}
+
+impl Archive {
+    /// Whether errors are to be JSON.
+    pub fn json(&self) -> bool {
+        match self.action {
+            Action::Push(Push { json, .. }) | Action::Restore(Restore { json, .. }) => json,
+        }
+    }
+
+    /// Does it.
+    pub fn run(self, out: &mut Output) -> Outcome {
+        match self.action {
+            Action::Push(push) => push.run(out),
+            Action::Restore(Restore { url, config, endpoint, replace, json }) => {
+                let place = archive_url::place(&url, endpoint)?;
+                Node::read(config.as_deref())?.fill(
+                    (&url, replace),
+                    ("archive.restore", json, out),
+                    |target, progress| objects::restore(&place, target, progress),
+                )
+            }
+        }
+    }
+}
+
+impl Push {
+    fn run(self, out: &mut Output) -> Outcome {
+        let size =
+            usize::try_from(self.object_kib).ok().filter(|_| self.object_kib <= OBJECT_KIB_MAX);
+        let size = size.ok_or_else(|| {
+            Failure::usage(format!("--object-kib: 1 to {OBJECT_KIB_MAX} are possible"))
+        })?;
+        let place = archive_url::place(&self.url, self.endpoint)?;
+        let node = Node::read(self.config.as_deref())?;
+        let snapshot = node.snapshot()?;
+        let pushed = objects::push(
+            (snapshot.reader(), &node.config.network),
+            (&place, size * 1024),
+            &mut progress("pushed"),
+        );
+        let pushed = pushed.map_err(|error| failure(&self.url, error))?;
+        if self.json {
+            return out.json("archive.push", &pushed).map(|()| Exit::Done);
+        }
+        let Pushed { seal, height, objects_sent, bytes_sent, pruned_before, .. } = pushed;
+        let (objects, size) = (count(objects_sent as u64, "object"), bytes(bytes_sent));
+        out.line(format_args!(
+            "{} reaches to seal {seal}, height {height}; sent {objects}, {size}",
+            self.url
+        ))?;
+        out.flush()?;
+        if let Some((first, last)) = pruned_before {
+            note(format_args!(
+                "of blocks {first} to {last} it has only those with records: the others were pruned before this push"
+            ));
+        }
+        Ok(Exit::Done)
+    }
+}

@@ -1,0 +1,131 @@
+//! `db export|import`: a database as one file that every machine can read.
+
+use std::fs::File;
+use std::io::{self, IsTerminal};
+use std::path::{Path, PathBuf};
+
+use argh::{ArgsInfo, FromArgs};
+use hypernode_core::types::clock::Height;
+use serde::Serialize;
+
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::file;
+use crate::cli::maintain::transfer::{Node, failure, progress};
+use crate::cli::text::number::bytes;
+use crate::cli::text::output::{Output, note, shown};
+use crate::shell::archive::file::{export, import};
+use crate::shell::disk::draft::Draft;
+
+/// Write the database into one compressed file that 32-bit and 64-bit machines can import. The node may run. The file holds no key and
+/// no sign state.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "export")]
+pub struct Export {
+    /// a new file; standard output otherwise
+    #[argh(positional)]
+    pub file: Option<PathBuf>,
+
+    /// configuration of the node
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// add what only this node knows: records that wait, open votes and invitations, addresses and contacts of members
+    #[argh(switch)]
+    pub private: bool,
+
+    /// print one JSON object; needs a file
+    #[argh(switch)]
+    pub json: bool,
+}
+
+/// Check an export against the network's seals, and make it the database of a stopped node; exit code 65 when it is damaged or of another
+/// network.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "import")]
+pub struct Import {
+    /// what `db export` has written; standard input otherwise
+    #[argh(positional)]
+    pub file: Option<PathBuf>,
+
+    /// configuration of the node
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// also if the node has a database; its file is kept under another name
+    #[argh(switch)]
+    pub replace: bool,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+}
+
+#[derive(Serialize)]
+struct Exported<'a> {
+    file: &'a Path,
+    bytes: u64,
+    seal: u64,
+    height: Height,
+}
+
+impl Export {
+    /// Writes it.
+    pub fn run(self, out: &mut Output) -> Outcome {
+        let path = self.file.as_deref();
+        if path.is_none() && (self.json || out.is_terminal()) {
+            return Err(Failure::usage("name a file: hypernode db export FILE"));
+        }
+        let node = Node::read(self.config.as_deref())?;
+        let (snapshot, owner) = (node.snapshot()?, if self.private { node.key()? } else { None });
+        let source = (snapshot.reader(), &node.config.network);
+        let Some(path) = path else {
+            let sealed = export(source, owner, io::stdout(), &mut progress("exported"));
+            let sealed = sealed.map_err(|error| failure("standard output", error))?;
+            note(format_args!("exported up to seal {}, height {}", sealed.index, sealed.height));
+            return Ok(Exit::Done);
+        };
+        file::check_place(path, "export")?;
+        let write = || {
+            let mut draft = Draft::beside(path)?;
+            let sealed = export(source, owner, draft.file(), &mut progress("exported"))?;
+            let bytes = draft.file().metadata()?.len();
+            draft.create(path)?;
+            Ok(Exported { file: path, bytes, seal: sealed.index, height: sealed.height })
+        };
+        let done = write().map_err(|error| failure(&shown(path), error))?;
+        match self.json {
+            true => out.json("db.export", &done)?,
+            false => out.line(format_args!(
+                "{}: {}, up to seal {}, height {}",
+                shown(path),
+                bytes(done.bytes),
+                done.seal,
+                done.height
+            ))?,
+        }
+        Ok(Exit::Done)
+    }
+}
+
+impl Import {
+    /// Reads it.
+    pub fn run(self, out: &mut Output) -> Outcome {
+        let path = self.file.as_deref();
+        if path.is_none() && io::stdin().is_terminal() {
+            return Err(Failure::usage("name a file: hypernode db import FILE"));
+        }
+        if path.is_some_and(Path::is_dir) {
+            return Err(Failure::usage("that is a directory")
+                .action("an archive is for `hypernode archive restore`"));
+        }
+        let name = path.map_or("standard input".to_owned(), shown);
+        let node = Node::read(self.config.as_deref())?;
+        node.fill((&name, self.replace), ("db.import", self.json, out), |target, progress| {
+            match path {
+                Some(path) => import(File::open(path)?, target, progress),
+                None => import(io::stdin(), target, progress),
+            }
+        })
+    }
+}

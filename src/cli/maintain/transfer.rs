@@ -1,0 +1,237 @@
+//! What `db export|import` and `archive push|restore` share: the node's database, progress, and the words for what came of it.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use hypernode_core::retention::export::ExportError;
+use hypernode_core::retention::policy::Keep;
+use hypernode_core::types::clock::Height;
+use hypernode_core::types::key::PublicKey;
+use serde::Serialize;
+
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::config::{Config, Layers};
+use crate::cli::input::file;
+use crate::cli::text::output::{Output, note, shown};
+use crate::cli::text::progress::Progress;
+use crate::shell::archive::error::ArchiveError;
+use crate::shell::archive::loader::{Loaded, Target};
+use crate::shell::disk::key_file;
+use crate::shell::disk::mount;
+use crate::shell::disk::sign_state_file::SignStateFile;
+use crate::shell::disk::store::{Snapshot, StoreError};
+use crate::shell::driver::RunError;
+use crate::shell::host::clock::SystemClock;
+
+/// The node whose database is meant.
+pub struct Node {
+    pub config: Config,
+    keep: Keep,
+}
+
+#[derive(Serialize)]
+struct Filled {
+    seal: u64,
+    height: Height,
+    /// Below it there are only blocks with records.
+    first_height: Height,
+    replaced: Option<PathBuf>,
+    /// The newest seal on which the key has voted, if the database lacks one before it.
+    voted_on: Option<u64>,
+}
+
+impl Node {
+    /// The node of `--config`, or the installed one.
+    pub fn read(config: Option<&Path>) -> Result<Node, Failure> {
+        let layers = Layers::read(config)?;
+        Ok(Node { config: layers.validate()?, keep: layers.keep()? })
+    }
+
+    /// Its database, whether it runs or not.
+    pub fn snapshot(&self) -> Result<Snapshot, Failure> {
+        let dir = &self.config.data_dir;
+        if !file::is_there(&dir.join("chain/data.mdb"))? {
+            let message = format!("there is no database in {}", dir.display());
+            return Err(Failure::new(Exit::Missing, "database_missing", message)
+                .action("name the configuration of the node with --config"));
+        }
+        Snapshot::open(dir, self.config.network.id()).map_err(store_failure)
+    }
+
+    /// Its public key, if it has one yet.
+    pub fn key(&self) -> Result<Option<PublicKey>, Failure> {
+        if !file::is_there(&self.config.key)? {
+            return Ok(None);
+        }
+        let key = key_file::read_key(&self.config.key)
+            .map_err(|error| of_run("the key cannot be read", &RunError::Key(error)))?;
+        Ok(Some(key.public()))
+    }
+
+    /// Gives it a new database, and says what came of that. `source` is what people call the export or the archive.
+    pub fn fill(
+        &self,
+        (source, may_replace): (&str, bool),
+        (schema, json, out): (&str, bool, &mut Output),
+        load: impl FnOnce(&Target<'_>, &mut dyn FnMut(Height, Height)) -> Result<Loaded, ArchiveError>,
+    ) -> Outcome {
+        let Config { network, data_dir, sign_dir, bounds, .. } = &self.config;
+        mount::check(sign_dir, data_dir)
+            .map_err(|error| of_run("nothing is imported", &RunError::Unmounted(error)))?;
+        let target = Target {
+            network: Rc::new(network.clone()),
+            data_dir,
+            map_bytes: bounds.map_bytes,
+            keep: self.keep,
+            own: self.key()?,
+            may_replace,
+            now: SystemClock::start().now(),
+        };
+        let loaded = load(&target, &mut progress("checked"));
+        let Loaded { sealed, first_height, replaced } =
+            loaded.map_err(|error| failure(source, error))?;
+        let vote = SignStateFile::look(sign_dir).ok().and_then(|look| look.state.vote);
+        let voted_on = vote.map(|vote| vote.index).filter(|index| *index > sealed.index + 1);
+        let filled =
+            Filled { seal: sealed.index, height: sealed.height, first_height, replaced, voted_on };
+        match json {
+            true => out.json(schema, &filled)?,
+            false => filled.say(out)?,
+        }
+        Ok(Exit::Done)
+    }
+}
+
+impl Filled {
+    fn say(&self, out: &mut Output) -> Result<(), Failure> {
+        let Filled { seal, height, first_height, .. } = self;
+        out.line(format_args!(
+            "The database is checked and in place: seal {seal}, height {height}. Start the node."
+        ))?;
+        if *first_height > Height(1) {
+            out.line(format_args!(
+                "Below height {first_height} it has only the blocks with records."
+            ))?;
+        }
+        if let Some(path) = &self.replaced {
+            out.line(format_args!(
+                "The old database is now {}; delete it when the node runs.",
+                shown(path)
+            ))?;
+        }
+        out.flush()?;
+        if let Some(index) = self.voted_on {
+            note(format_args!(
+                "this key has voted on seal {index} already. The node fetches the seals up to there from other members; if nobody has them, \
+                 see \"If all databases are lost\" in the manual"
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Shows how far the work is.
+pub fn progress(verb: &'static str) -> impl FnMut(Height, Height) {
+    let (mut line, mut shown) = (Progress::new(), None);
+    move |at: Height, end: Height| {
+        let percent = at.0.min(end.0).saturating_mul(100) / end.0.max(1);
+        if shown.replace(percent) != Some(percent) {
+            line.show(format_args!("{verb} {percent} % of {end} blocks"));
+        }
+    }
+}
+
+/// `place` is what people call the export or the archive.
+pub fn failure(place: &str, error: ArchiveError) -> Failure {
+    let refused = |code: &'static str, why: String, action: &str| {
+        Failure::new(Exit::Damaged, code, format!("{place} {why}; nothing was changed"))
+            .action(action)
+    };
+    match error {
+        ArchiveError::Store(error) => store_failure(error),
+        ArchiveError::Export(error) => export_failure(error),
+        ArchiveError::Unproven(why) => {
+            refused("not_proven", format!("cannot be trusted: {why}"), "compare the network file with that of the node that wrote it")
+        }
+        ArchiveError::Damaged(why) => refused("damaged", format!("is damaged: {why}"), "take another copy, or make a new one"),
+        ArchiveError::NoExport => refused(
+            "no_export",
+            "is something else".to_owned(),
+            "`db import` takes the file of `db export`, and `archive` takes a place that only `archive push` writes to",
+        ),
+        ArchiveError::NewerFormat => refused("newer_format", "has a later format".to_owned(), "update hypernode"),
+        ArchiveError::OtherNetwork(id) => {
+            refused("other_network", format!("is of another network, {id}"), "each network needs its own; `hypernode network show` prints the id")
+        }
+        ArchiveError::Missing => Failure::new(Exit::Missing, "archive_missing", format!("there is no archive in {place}"))
+            .action("name the place that `archive push` was given"),
+        ArchiveError::Occupied => Failure::new(Exit::Failed, "exists", "the node has a database already")
+            .action("--replace puts the new one in its place, and keeps the old file"),
+        ArchiveError::Io(error) if error.kind() == ErrorKind::BrokenPipe => {
+            Failure::new(Exit::Failed, "closed_pipe", "the reader has gone before the end").action("export it again")
+        }
+        ArchiveError::Io(error) if error.kind() == ErrorKind::NotFound => {
+            Failure::new(Exit::Missing, "file_missing", place).because(&error).action("look at its name, and whether its disk is mounted")
+        }
+        ArchiveError::Io(error) => file::refused("file", place.to_owned(), &error),
+        ArchiveError::Unreachable(why) => Failure::new(Exit::Unreachable, "archive_unreachable", format!("{place}: {why}"))
+            .action("look at the endpoint, and give the same command again: a push goes on where it stopped"),
+        ArchiveError::Refused(status, code) => server_failure(place, status, &code),
+        ArchiveError::NoCurl(error) => {
+            Failure::new(Exit::Failed, "curl_missing", "S3 needs the program curl").because(&error).action("`sudo apt install curl`")
+        }
+    }
+}
+
+fn export_failure(error: ExportError) -> Failure {
+    let (exit, code, action) = match error {
+        ExportError::Incomplete => (
+            Exit::Later,
+            "not_ready",
+            "let it run until it has all records and another seal, and try again",
+        ),
+        ExportError::Behind => (Exit::Later, "not_ready", "try again when the node has caught up"),
+        ExportError::Unconnected => {
+            (Exit::Damaged, "unconnected", "begin a new archive in another place")
+        }
+        ExportError::Damaged | ExportError::Stopped => {
+            (Exit::Damaged, "damaged", "stop the node, and run `hypernode db check`")
+        }
+    };
+    Failure::new(exit, code, error.to_string()).action(action)
+}
+
+fn server_failure(place: &str, status: u16, code: &str) -> Failure {
+    let (exit, action) = match (status, code) {
+        (_, "NoSuchBucket") => (Exit::Missing, "make the bucket first"),
+        (_, "RequestTimeTooSkewed") => (Exit::Failed, "set the clock"),
+        (301 | 307, _) | (_, "AuthorizationHeaderMalformed") => {
+            (Exit::Configuration, "set AWS_REGION to the region of the bucket")
+        }
+        (401 | 403, _) => (
+            Exit::Permission,
+            "look at AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY; the key must be allowed to list the bucket, and to get and put objects",
+        ),
+        _ => (Exit::Failed, "look at the endpoint: it must be that of the S3 interface"),
+    };
+    Failure::new(
+        exit,
+        "archive_refused",
+        format!("{place}: the server answers {status} {code}").trim_end(),
+    )
+    .action(action)
+}
+
+fn store_failure(error: StoreError) -> Failure {
+    let is_running = matches!(error, StoreError::Locked { .. });
+    let failure = of_run("the database cannot be used", &RunError::Store(error));
+    if is_running { failure.action("stop the node first") } else { failure }
+}
+
+fn of_run(message: &str, error: &RunError) -> Failure {
+    Failure::new(Exit::from_code(error.exit_code()), error.code(), message)
+        .because(error)
+        .action(error.action())
+}

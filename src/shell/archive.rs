@@ -1,0 +1,13 @@
+//! Carries a database elsewhere and back: as one file, or as an archive that grows (`docs/protocol/13-storage.md`). The core says what an
+//! export holds, and checks it. This owns the bytes, and the places where they are kept.
+//!
+//! May import: `host`, `disk`.
+
+mod compression;
+pub mod error;
+pub mod file;
+pub mod loader;
+pub mod objects;
+pub mod place;
+pub mod s3;
+mod stream;

@@ -1,0 +1,71 @@
+//! zstd, in frames of bounded size. The `zstd` program reads what is written here, and what it writes is read here.
+
+use std::io::{self, BufRead, BufReader, Read};
+
+use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
+use ruzstd::encoding::{CompressionLevel, compress_to_vec};
+
+/// What a frame begins with.
+pub const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
+
+/// One frame.
+pub fn frame(plain: &[u8]) -> Vec<u8> {
+    let packed = compress_to_vec(plain, CompressionLevel::Fastest);
+    // A fault of the compressor would show only when the copy is needed, so it is looked for now.
+    let mut unpacked = Vec::with_capacity(plain.len());
+    match Unpacker::new(&packed[..]).read_to_end(&mut unpacked) {
+        Ok(_) if unpacked == plain => packed,
+        Ok(_) | Err(_) => compress_to_vec(plain, CompressionLevel::Uncompressed),
+    }
+}
+
+/// Reads frames, one after another.
+pub struct Unpacker<R> {
+    source: BufReader<R>,
+    decoder: FrameDecoder,
+}
+
+impl<R: Read> Unpacker<R> {
+    /// At the beginning of a frame.
+    pub fn new(source: R) -> Unpacker<R> {
+        let mut decoder = FrameDecoder::new();
+        // Only from its second frame on does a decoder refuse a window above 100 MiB.
+        let empty = compress_to_vec(&[][..], CompressionLevel::Uncompressed);
+        decoder.decode_all(&empty, &mut []).expect("it is a frame without content");
+        Unpacker { source: BufReader::new(source), decoder }
+    }
+}
+
+impl<R: Read> Read for Unpacker<R> {
+    fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
+        let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
+        while self.decoder.can_collect() == 0 {
+            if !self.decoder.is_finished() {
+                let step = BlockDecodingStrategy::UptoBlocks(1);
+                self.decoder.decode_blocks(&mut self.source, step).map_err(invalid)?;
+            } else if self.source.fill_buf()?.is_empty() {
+                return Ok(0);
+            } else {
+                self.decoder.reset(&mut self.source).map_err(invalid)?;
+            }
+        }
+        self.decoder.read(buffer)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frames_are_read_as_one_text_and_a_huge_window_is_refused() {
+        let parts = [vec![7; 300_000], Vec::new(), (0..=255).collect(), vec![1; 128 * 1024]];
+        let packed: Vec<u8> = parts.iter().flat_map(|it| frame(it)).collect();
+        assert!(packed.len() < 2_000);
+        let mut read = Vec::new();
+        Unpacker::new(&packed[..]).read_to_end(&mut read).unwrap();
+        assert_eq!(read, parts.concat());
+        let terabyte = [&MAGIC[..], &[0, 30 << 3, 1, 0, 0]].concat();
+        assert!(Unpacker::new(&terabyte[..]).read_to_end(&mut read).is_err());
+    }
+}

@@ -1,0 +1,49 @@
+//! What goes wrong with an export or an archive.
+
+use std::io;
+
+use hypernode_core::retention::export::ExportError;
+use hypernode_core::retention::import::ImportError;
+use hypernode_core::types::hash::Hash;
+
+use crate::shell::disk::store::StoreError;
+
+/// Told apart as far as an owner has to do different things.
+#[derive(Debug)]
+pub enum ArchiveError {
+    Store(StoreError),
+    Export(ExportError),
+    /// It is as it was written, but seals do not prove it.
+    Unproven(ImportError),
+    /// It is changed or cut off.
+    Damaged(String),
+    /// It is something else.
+    NoExport,
+    /// A later version has written it.
+    NewerFormat,
+    OtherNetwork(Hash),
+    /// There is no archive in this place.
+    Missing,
+    /// The node has a database with blocks, or one that cannot be read.
+    Occupied,
+    /// A file cannot be read or written.
+    Io(io::Error),
+    /// The server does not answer, or fails.
+    Unreachable(String),
+    /// The server refuses: its status, and the code in its answer.
+    Refused(u16, String),
+    /// The program `curl` cannot be started.
+    NoCurl(io::Error),
+}
+
+impl From<StoreError> for ArchiveError {
+    fn from(error: StoreError) -> ArchiveError {
+        ArchiveError::Store(error)
+    }
+}
+
+impl From<io::Error> for ArchiveError {
+    fn from(error: io::Error) -> ArchiveError {
+        ArchiveError::Io(error)
+    }
+}

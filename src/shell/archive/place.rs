@@ -1,0 +1,69 @@
+//! Where the objects of an archive are: in a directory, or in a bucket.
+
+use std::fs::{self, File};
+use std::io::{self, ErrorKind, Read, Write};
+use std::path::{Path, PathBuf};
+
+use super::error::ArchiveError;
+use super::s3::Bucket;
+use crate::shell::disk::directory;
+
+/// The largest object. It is held in memory.
+pub const OBJECT_BYTES_MAX: u64 = 96 * 1024 * 1024;
+
+/// A place for objects.
+pub enum Place {
+    Directory(PathBuf),
+    S3(Bucket),
+}
+
+impl Place {
+    /// An object; nothing if there is none of this name.
+    pub fn get(&self, name: &str) -> Result<Option<Vec<u8>>, ArchiveError> {
+        match self {
+            Place::Directory(dir) => match read(&dir.join(name)) {
+                Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),
+                read => Ok(Some(read?)),
+            },
+            Place::S3(bucket) => bucket.get(name, OBJECT_BYTES_MAX),
+        }
+    }
+
+    /// Whether an object is known to be there.
+    pub fn has(&self, name: &str) -> Result<bool, ArchiveError> {
+        match self {
+            Place::Directory(dir) => Ok(dir.join(name).is_file()),
+            Place::S3(bucket) => bucket.has(name),
+        }
+    }
+
+    /// Stores an object, whole or not at all.
+    pub fn put(&self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
+        if bytes.len() as u64 > OBJECT_BYTES_MAX {
+            return Err(io::Error::other(format!(
+                "{name} would be larger than {} MiB",
+                OBJECT_BYTES_MAX >> 20
+            ))
+            .into());
+        }
+        match self {
+            Place::Directory(dir) => {
+                // What is missing above it may be a disk that is not mounted.
+                fs::metadata(directory::folder_of(dir))?;
+                let path = dir.join(name);
+                directory::make(directory::folder_of(&path))?;
+                Ok(directory::replace(&path, |file| file.write_all(bytes))?)
+            }
+            Place::S3(bucket) => bucket.put(name, bytes),
+        }
+    }
+}
+
+/// What is too long is cut off, and so refused by its reader. A pipe would keep us waiting for ever.
+fn read(path: &Path) -> io::Result<Vec<u8>> {
+    if !fs::metadata(path)?.is_file() {
+        return Err(io::Error::other(format!("{} is no file", path.display())));
+    }
+    let mut bytes = Vec::new();
+    File::open(path)?.take(OBJECT_BYTES_MAX).read_to_end(&mut bytes).map(|_| bytes)
+}

@@ -1,0 +1,229 @@
+//! The bytes of an export, and of each object of an archive: a line that names the format, the network's id, values with their lengths,
+//! a length of 0, and the digest of all that. It is compressed as a whole.
+
+use std::io::{self, ErrorKind, Read, Write};
+
+use blake2::digest::consts::U32;
+use blake2::{Blake2b, Digest};
+use hypernode_core::retention::item::ITEM_BYTES_MAX;
+use hypernode_core::types::codec;
+use hypernode_core::types::hash::Hash;
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+use super::compression::{self, Unpacker};
+use super::error::ArchiveError;
+
+const FORMAT: &[u8; 2] = b"1\n";
+/// Plain bytes in one frame of zstd.
+const FRAME_BYTES: usize = 1024 * 1024;
+
+/// What a stream is. The first line is this name, a space, and the format.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Kind {
+    Export,
+    Segment,
+    Head,
+}
+
+impl Kind {
+    fn name(self) -> &'static str {
+        match self {
+            Kind::Export => "hypernode export ",
+            Kind::Segment => "hypernode archive segment ",
+            Kind::Head => "hypernode archive head ",
+        }
+    }
+}
+
+/// Writes a stream.
+pub struct Writer<W> {
+    out: W,
+    pending: Vec<u8>,
+    digest: Blake2b<U32>,
+    plain_bytes: usize,
+}
+
+impl<W: Write> Writer<W> {
+    /// Nothing is written yet.
+    pub fn new(out: W, kind: Kind, network: Hash) -> Writer<W> {
+        let mut writer =
+            Writer { out, pending: Vec::new(), digest: Blake2b::new(), plain_bytes: 0 };
+        writer.add(&[kind.name().as_bytes(), FORMAT, &network.0].concat());
+        writer
+    }
+
+    /// Adds a value.
+    pub fn put<T: Serialize>(&mut self, value: &T) -> io::Result<()> {
+        let bytes = codec::encode(value);
+        self.add(&u32::try_from(bytes.len()).map_err(io::Error::other)?.to_be_bytes());
+        self.add(&bytes);
+        if self.pending.len() >= FRAME_BYTES {
+            self.out.write_all(&compression::frame(&std::mem::take(&mut self.pending)))?;
+        }
+        Ok(())
+    }
+
+    /// Its size so far, before compression.
+    pub fn plain_bytes(&self) -> usize {
+        self.plain_bytes
+    }
+
+    /// Ends it, and returns its digest.
+    pub fn finish(mut self) -> io::Result<(W, Hash)> {
+        self.add(&[0; 4]);
+        let digest = Hash(self.digest.finalize().into());
+        self.pending.extend(digest.0);
+        self.out.write_all(&compression::frame(&self.pending))?;
+        self.out.flush().map(|()| (self.out, digest))
+    }
+
+    fn add(&mut self, bytes: &[u8]) {
+        self.digest.update(bytes);
+        self.pending.extend(bytes);
+        self.plain_bytes = self.plain_bytes.saturating_add(bytes.len());
+    }
+}
+
+/// Reads a stream, compressed or not.
+pub struct Reader<'a> {
+    plain: Box<dyn Read + 'a>,
+    digest: Blake2b<U32>,
+    /// Once the end is read, and is right.
+    end: Option<Hash>,
+}
+
+impl<'a> Reader<'a> {
+    /// Reads its beginning, which must be of this kind and network.
+    pub fn open(
+        mut source: impl Read + 'a,
+        kind: Kind,
+        network: Hash,
+    ) -> Result<Reader<'a>, ArchiveError> {
+        let mut start = Vec::new();
+        source.by_ref().take(4).read_to_end(&mut start)?;
+        let is_packed = start == compression::MAGIC;
+        let source = io::Cursor::new(start).chain(source);
+        let plain: Box<dyn Read> =
+            if is_packed { Box::new(Unpacker::new(source)) } else { Box::new(source) };
+        let mut reader = Reader { plain, digest: Blake2b::new(), end: None };
+        match reader.bytes(kind.name().len()) {
+            Ok(name) if name == kind.name().as_bytes() => {}
+            Err(error @ ArchiveError::Io(_)) => return Err(error),
+            Err(error) if is_packed => return Err(error),
+            Ok(_) | Err(_) => return Err(ArchiveError::NoExport),
+        }
+        if reader.array()? != *FORMAT {
+            return Err(ArchiveError::NewerFormat);
+        }
+        match Hash(reader.array()?) {
+            found if found == network => Ok(reader),
+            found => Err(reader.unless_damaged(ArchiveError::OtherNetwork(found))),
+        }
+    }
+
+    /// The first value, which every stream of its kind has.
+    pub fn first<T: Serialize + DeserializeOwned>(&mut self) -> Result<T, ArchiveError> {
+        self.next()?.ok_or_else(changed)
+    }
+
+    /// The next value. Nothing at the end, if the digest is right.
+    pub fn next<T: Serialize + DeserializeOwned>(&mut self) -> Result<Option<T>, ArchiveError> {
+        let value = self.raw()?.map(|bytes| codec::decode(&bytes, ITEM_BYTES_MAX));
+        value.transpose().map_err(|_| changed())
+    }
+
+    /// Reads on to the end, and returns the digest.
+    pub fn finish(&mut self) -> Result<Hash, ArchiveError> {
+        while self.raw()?.is_some() {}
+        self.end.ok_or_else(changed)
+    }
+
+    /// What is wrong with the content counts only if the bytes are as they were written.
+    pub fn unless_damaged(&mut self, error: ArchiveError) -> ArchiveError {
+        self.finish().err().unwrap_or(error)
+    }
+
+    fn raw(&mut self) -> Result<Option<Vec<u8>>, ArchiveError> {
+        if self.end.is_some() {
+            return Ok(None);
+        }
+        match usize::try_from(u32::from_be_bytes(self.array()?)) {
+            Ok(0) => {}
+            Ok(length @ ..=ITEM_BYTES_MAX) => return self.bytes(length).map(Some),
+            Ok(_) | Err(_) => return Err(changed()),
+        }
+        let digest = Hash(self.digest.clone().finalize().into());
+        if self.array()? != digest.0 {
+            return Err(changed());
+        }
+        if !matches!(self.plain.read(&mut [0]), Ok(0)) {
+            return Err(ArchiveError::Damaged(
+                "its end is cut off, or something follows it".to_owned(),
+            ));
+        }
+        self.end = Some(digest);
+        Ok(None)
+    }
+
+    fn array<const N: usize>(&mut self) -> Result<[u8; N], ArchiveError> {
+        Ok(self.bytes(N)?.try_into().expect("so many were read"))
+    }
+
+    fn bytes(&mut self, length: usize) -> Result<Vec<u8>, ArchiveError> {
+        let mut bytes = vec![0; length];
+        self.plain.read_exact(&mut bytes).map_err(|error| match error.kind() {
+            ErrorKind::UnexpectedEof => ArchiveError::Damaged("it is cut off".to_owned()),
+            ErrorKind::InvalidData => ArchiveError::Damaged("it is changed or cut off".to_owned()),
+            _ => ArchiveError::Io(error),
+        })?;
+        self.digest.update(&bytes);
+        Ok(bytes)
+    }
+}
+
+fn changed() -> ArchiveError {
+    ArchiveError::Damaged("it is not what was written".to_owned())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const NETWORK: Hash = Hash([1; 32]);
+
+    fn read(bytes: &[u8]) -> Result<Vec<String>, ArchiveError> {
+        let mut reader = Reader::open(bytes, Kind::Export, NETWORK)?;
+        std::iter::from_fn(|| reader.next().transpose()).collect()
+    }
+
+    #[test]
+    fn no_changed_bit_and_no_cut_gives_other_values() {
+        let values = vec!["one".repeat(50), "two".to_owned()];
+        let mut writer = Writer::new(Vec::new(), Kind::Export, NETWORK);
+        values.iter().for_each(|value| writer.put(value).unwrap());
+        let (packed, mut plain) = (writer.finish().unwrap().0, Vec::new());
+        Unpacker::new(&packed[..]).read_to_end(&mut plain).unwrap();
+        for bytes in [packed, plain] {
+            assert_eq!(read(&bytes).unwrap(), values);
+            for at in 0..bytes.len() {
+                assert!(read(&bytes[..at]).is_err(), "cut at {at}");
+                for bit in 0..8 {
+                    let mut changed = bytes.clone();
+                    changed[at] ^= 1 << bit;
+                    assert!(
+                        read(&changed).ok().is_none_or(|it| it == values),
+                        "bit {bit} of byte {at}"
+                    );
+                }
+            }
+            assert!(read(&[&bytes[..], &bytes[..]].concat()).is_err());
+            assert!(matches!(
+                Reader::open(&bytes[..], Kind::Head, NETWORK),
+                Err(ArchiveError::NoExport)
+            ));
+            let foreign = Reader::open(&bytes[..], Kind::Export, Hash([2; 32]));
+            assert!(matches!(foreign, Err(ArchiveError::OtherNetwork(NETWORK))));
+        }
+    }
+}

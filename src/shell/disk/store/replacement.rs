@@ -1,0 +1,84 @@
+//! A database that is built beside the node's, and takes its place in one step when it is whole.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::{Path, PathBuf};
+
+use hypernode_core::types::hash::Hash;
+
+use super::{DATA, Store, StoreError, make};
+use crate::shell::disk::directory::{self, Lock};
+use crate::shell::host::crash;
+
+/// Where it is built, inside the directory of the database.
+const STAGE: &str = "incoming";
+/// The name under which the old file stays.
+const REPLACED: &str = "replaced.mdb";
+
+/// It holds the lock of the node's database, and is deleted when it is dropped unfinished.
+pub struct Replacement {
+    pub store: Store,
+    place: Place,
+}
+
+struct Place {
+    dir: PathBuf,
+    _lock: Lock,
+}
+
+impl Replacement {
+    /// An empty one for the database in `<dir>/chain`.
+    pub fn begin(dir: &Path, network_id: Hash, map_bytes: u64) -> Result<Replacement, StoreError> {
+        let dir = dir.join("chain");
+        directory::make(&dir).map_err(|error| StoreError::io(&dir, "make", error))?;
+        let lock = Lock::acquire(&dir.join("lock")).map_err(|e| StoreError::lock(&dir, e))?;
+        delete_unfinished(&dir).map_err(|error| StoreError::io(&dir, "make", error))?;
+        let place = Place { dir, _lock: lock };
+        Ok(Replacement {
+            store: Store::open(&place.dir.join(STAGE), network_id, map_bytes)?,
+            place,
+        })
+    }
+
+    /// Puts it in place. With `keep_old` the old file stays under the name that is returned.
+    pub fn finish(self, keep_old: bool) -> Result<Option<PathBuf>, StoreError> {
+        let Replacement { store, place } = self;
+        let (new, dir) = (store.dir.join(DATA), &place.dir);
+        store.close()?;
+        let replace = || {
+            let kept = keep_old.then(|| set_aside(dir)).transpose()?;
+            // A snapshot of the old file may still use that table.
+            unless_missing(fs::remove_file(dir.join(make::READERS)))?;
+            crash::point();
+            fs::rename(new, dir.join(DATA))?;
+            crash::point();
+            directory::sync(dir).map(|()| kept)
+        };
+        replace().map_err(|error| StoreError::io(dir, "replace", error))
+    }
+}
+
+impl Drop for Place {
+    fn drop(&mut self) {
+        // It only takes room, and the node deletes it too.
+        let _ = delete_unfinished(&self.dir);
+    }
+}
+
+/// Deletes what an interrupted import has left. The caller holds the lock.
+pub(super) fn delete_unfinished(dir: &Path) -> io::Result<()> {
+    let stage = dir.join(STAGE);
+    if stage.exists() { fs::remove_dir_all(stage) } else { Ok(()) }
+}
+
+/// Gives the old file a second name, so that there is a database at every moment.
+fn set_aside(dir: &Path) -> io::Result<PathBuf> {
+    let names = [REPLACED.to_owned()].into_iter().chain((2..).map(|it| format!("{REPLACED}.{it}")));
+    let free = names.map(|name| dir.join(name)).find(|it| it.symlink_metadata().is_err());
+    let (data, name) = (dir.join(DATA), free.expect("there are more names than files"));
+    fs::hard_link(&data, &name).or_else(|_| fs::rename(&data, &name)).map(|()| name)
+}
+
+fn unless_missing(result: io::Result<()>) -> io::Result<()> {
+    result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
+}

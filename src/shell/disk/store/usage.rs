@@ -1,0 +1,104 @@
+//! How large the database is, and how much larger it can get.
+
+use hypernode_core::contract::status::DiskLimit;
+use hypernode_core::retention::policy::Room;
+
+use super::{Store, StoreError};
+
+/// A disk with so much left is not short, however large it is.
+const PLENTY_BYTES: u64 = 8 << 30;
+/// Room counts as exhausted below this, unless the database is smaller than what is left.
+const EXHAUSTED_BYTES: u64 = 128 << 20;
+
+/// The sizes at one moment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Usage {
+    /// Of the pages that hold rows.
+    pub used_bytes: u64,
+    pub file_bytes: u64,
+    pub map_max_bytes: u64,
+    pub disk_bytes: u64,
+    pub disk_free_bytes: u64,
+}
+
+impl Store {
+    /// Measures the database and its disk.
+    pub(crate) fn usage(&self) -> Result<Usage, StoreError> {
+        let open = self.opened()?;
+        let failed = |error| StoreError::io(&self.dir, "measure", error);
+        let tree = open.env.read_txn().and_then(|txn| open.tree.stat(&txn));
+        let tree = tree.map_err(|error| StoreError::heed(&self.dir, "measure", error))?;
+        let disk = rustix::fs::fstatvfs(&open.file).map_err(|error| failed(error.into()))?;
+        let pages = tree.branch_pages + tree.leaf_pages + tree.overflow_pages;
+        Ok(Usage {
+            used_bytes: pages as u64 * open.page_bytes,
+            file_bytes: open.file.metadata().map_err(failed)?.len(),
+            map_max_bytes: self.map_max_bytes,
+            disk_bytes: disk.f_blocks.saturating_mul(disk.f_frsize),
+            disk_free_bytes: disk.f_bavail.saturating_mul(disk.f_frsize),
+        })
+    }
+}
+
+impl Usage {
+    /// How much more the database can take, and what sets that bound.
+    pub fn room_bytes(&self) -> (u64, DiskLimit) {
+        match self.map_room() < self.disk_room() {
+            true => (self.map_room(), DiskLimit::Map),
+            false => (self.disk_room(), DiskLimit::Disk),
+        }
+    }
+
+    /// What that means for pruning.
+    pub fn room(&self) -> Room {
+        let (map, disk) = (self.map_room(), self.disk_room());
+        if map.min(disk) < EXHAUSTED_BYTES.min(self.map_max_bytes / 8).min(self.used_bytes) {
+            Room::Exhausted
+        } else if map < self.map_max_bytes / 4 || disk < (self.disk_bytes / 4).min(PLENTY_BYTES) {
+            Room::Short
+        } else if map < self.map_max_bytes / 2 {
+            Room::Low
+        } else {
+            Room::Ample
+        }
+    }
+
+    fn map_room(&self) -> u64 {
+        self.map_max_bytes.saturating_sub(self.used_bytes)
+    }
+
+    /// Free pages of the file count. Some file systems tell no size at all.
+    fn disk_room(&self) -> u64 {
+        let free = if self.disk_bytes == 0 { u64::MAX } else { self.disk_free_bytes };
+        free.saturating_add(self.file_bytes.saturating_sub(self.used_bytes))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn room_follows_the_map_and_the_disk() {
+        let room = |used: u64, (disk, free): (u64, u64)| {
+            let usage = Usage {
+                used_bytes: used << 20,
+                file_bytes: used << 20,
+                map_max_bytes: 1 << 30,
+                disk_bytes: disk << 20,
+                disk_free_bytes: free << 20,
+            };
+            (usage.room(), usage.room_bytes().1)
+        };
+        let card = (32_000, 20_000);
+        assert_eq!(room(500, card), (Room::Ample, DiskLimit::Map));
+        assert_eq!(room(520, card), (Room::Low, DiskLimit::Map));
+        assert_eq!(room(780, card), (Room::Short, DiskLimit::Map));
+        assert_eq!(room(1_030, card), (Room::Exhausted, DiskLimit::Map));
+        assert_eq!(room(10, (32_000, 7_900)), (Room::Short, DiskLimit::Map));
+        assert_eq!(room(10, (32_000, 100)), (Room::Short, DiskLimit::Disk));
+        assert_eq!(room(200, (32_000, 100)), (Room::Exhausted, DiskLimit::Disk));
+        assert_eq!(room(10, (2_000_000, 100_000)).0, Room::Ample, "a large disk");
+        assert_eq!(room(10, (0, 0)).0, Room::Ample, "a disk that tells no size");
+    }
+}

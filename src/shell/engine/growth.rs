@@ -1,0 +1,121 @@
+//! How fast the database grows, from its sizes in the last two days.
+
+use std::collections::VecDeque;
+
+use hypernode_core::types::clock::{DAY_MS, Monotonic, Round};
+
+const HOUR_MS: u64 = 3_600_000;
+/// The rate is told after so many rounds, or after an hour if that has two.
+const ROUNDS_MIN: u64 = 20;
+/// Samples are taken each round at first, and thinned out when there are so many.
+const SAMPLES_MAX: usize = 256;
+/// When more rounds were sealed than have passed, by so many, the node has caught up. That is no growth.
+const CATCH_UP_ROUNDS: u64 = 3;
+
+/// The size at one moment, and the round of the newest seal then.
+#[derive(Debug, Clone, Copy)]
+pub struct Sample {
+    pub at: Monotonic,
+    pub bytes: u64,
+    pub sealed: Round,
+}
+
+/// The samples, the oldest first.
+#[derive(Default)]
+pub struct Growth {
+    samples: VecDeque<Sample>,
+    step_ms: u64,
+}
+
+impl Growth {
+    /// Whether it is time for a sample.
+    pub fn is_due(&self, now: Monotonic, round_ms: u64) -> bool {
+        let step_ms = self.step_ms.max(round_ms.min(HOUR_MS / 4));
+        self.samples.back().is_none_or(|last| now.since(last.at) >= step_ms)
+    }
+
+    /// Adds one.
+    pub fn add(&mut self, sample: Sample, round_ms: u64) {
+        let has_caught_up = |last: &Sample| {
+            sample.sealed.0 > last.sealed.0 + sample.at.since(last.at) / round_ms + CATCH_UP_ROUNDS
+        };
+        if self.samples.back().is_some_and(has_caught_up) {
+            *self = Growth::default();
+        }
+        while self.samples.get(1).is_some_and(|it| sample.at.since(it.at) >= 2 * DAY_MS) {
+            self.samples.pop_front();
+        }
+        if self.samples.len() == SAMPLES_MAX {
+            self.samples = self.samples.iter().copied().step_by(2).collect();
+            self.step_ms = sample.at.since(self.samples[0].at) / self.samples.len() as u64;
+        }
+        self.samples.push_back(sample);
+    }
+
+    /// Bytes in a day. `pass_ms` is the time between two passes of pruning, if there are any.
+    pub fn per_day(&self, round_ms: u64, pass_ms: Option<u64>) -> Option<u64> {
+        let (first, last) = (self.samples.front()?, self.samples.back()?);
+        let measured = last.at.since(first.at);
+        if measured < (ROUNDS_MIN * round_ms).min(HOUR_MS).max(2 * pass_ms.unwrap_or(round_ms)) {
+            return None;
+        }
+        let aged = |from: u64, to: u64| {
+            self.samples.iter().filter(move |it| (from..=to).contains(&last.at.since(it.at)))
+        };
+        let (before, after, span) = match pass_ms {
+            None => {
+                aged(0, DAY_MS).next().map(|it| (it.bytes, last.bytes, last.at.since(it.at)))?
+            }
+            // The size rises and falls. So the lowest sizes are compared.
+            Some(_) => {
+                let span = (measured / 2).min(DAY_MS);
+                let lowest = |from: u64| aged(from, from + span).map(|it| it.bytes).min();
+                (lowest(span)?, lowest(0)?, span)
+            }
+        };
+        let grown = u128::from(after.saturating_sub(before)) * u128::from(DAY_MS);
+        u64::try_from(grown.checked_div(u128::from(span))?).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const ROUND_MS: u64 = 60_000;
+
+    fn after(minutes: u64, pass_ms: Option<u64>, size: impl Fn(u64) -> (u64, u64)) -> Option<u64> {
+        let mut growth = Growth::default();
+        for minute in 0..=minutes {
+            let (at, (bytes, sealed)) = (Monotonic(minute * ROUND_MS), size(minute));
+            if growth.is_due(at, ROUND_MS) {
+                growth.add(Sample { at, bytes, sealed: Round(sealed) }, ROUND_MS);
+            }
+            assert!(growth.samples.len() <= SAMPLES_MAX);
+        }
+        growth.per_day(ROUND_MS, pass_ms)
+    }
+
+    #[test]
+    fn steady_growth_is_told_after_twenty_rounds() {
+        let steady = |minute| (1_000 * minute, minute);
+        assert_eq!(after(19, None, steady), None);
+        assert_eq!([20, 20_000].map(|it| after(it, None, steady)), [Some(1_440_000); 2]);
+    }
+
+    #[test]
+    fn catching_up_is_no_growth() {
+        let late = |minute| if minute < 2 { (0, 0) } else { ((1 << 30) + minute, 5_000 + minute) };
+        assert_eq!(after(40, None, late), Some(1_440));
+    }
+
+    #[test]
+    fn what_pruning_takes_back_is_no_growth() {
+        let saw = |minute| (1_000 * (minute % 1_440) + 100 * minute, minute);
+        assert_eq!(after(2_000, Some(DAY_MS), saw), None);
+        for minutes in [3_000, 5_000, 20_000] {
+            let rate = after(minutes, Some(DAY_MS), saw).unwrap();
+            assert!((110_000..180_000).contains(&rate), "{rate} after {minutes} min");
+        }
+    }
+}

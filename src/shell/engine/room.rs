@@ -1,0 +1,82 @@
+//! Watches the room that the database has left, and tells the core.
+
+use hypernode_core::contract::status::DiskStatus;
+use hypernode_core::node::Node;
+use hypernode_core::retention::policy::{Keep, Retention};
+use hypernode_core::types::clock::{DAY_MS, Monotonic, Now};
+
+use super::growth::{Growth, Sample};
+use crate::shell::disk::store::{Store, Usage};
+
+const LOOK_MS: u64 = 5_000;
+/// A date further off than this says nothing.
+const FORECAST_DAYS_MAX: u64 = 100 * 365;
+
+/// The setting, and what was measured last.
+#[derive(Default)]
+pub struct RoomWatch {
+    keep: Keep,
+    usage: Option<Usage>,
+    growth: Growth,
+    next_look: Monotonic,
+}
+
+impl RoomWatch {
+    /// Takes the owner's setting.
+    pub fn set_keep(&mut self, keep: Keep) {
+        self.keep = keep;
+        self.look_soon();
+    }
+
+    /// A new core knows nothing of the room yet.
+    pub fn look_soon(&mut self) {
+        self.next_look = Monotonic(0);
+    }
+
+    /// Measures, if it is time.
+    pub fn look(&mut self, now: Now, store: &mut Store, node: &mut Node, round_ms: u64) {
+        if now.mono < self.next_look {
+            return;
+        }
+        self.next_look = now.mono.plus(LOOK_MS);
+        // A disk that fails shows in the next read or write.
+        self.usage = store.usage().ok();
+        let retention = self.retention();
+        store.allow_headroom(retention.keep_ms().is_some());
+        node.set_retention(retention, store.has_snapshot());
+        let Some(usage) = self.usage.filter(|_| self.growth.is_due(now.mono, round_ms)) else {
+            return;
+        };
+        if node.is_fetching_past() {
+            self.growth = Growth::default();
+        }
+        let sample =
+            Sample { at: now.mono, bytes: usage.used_bytes, sealed: node.sealed_state().round };
+        self.growth.add(sample, round_ms);
+    }
+
+    /// What `status` shows.
+    pub fn status(&self, now: Now, round_ms: u64) -> Option<DiskStatus> {
+        let (usage, retention) = (self.usage?, self.retention());
+        let (room_bytes, limit) = usage.room_bytes();
+        let growth = self.growth.per_day(round_ms, retention.pass_ms(round_ms));
+        let hours = growth.and_then(|growth| room_bytes.saturating_mul(24).checked_div(growth));
+        let hours = hours.filter(|hours| hours / 24 <= FORECAST_DAYS_MAX);
+        Some(DiskStatus {
+            used_bytes: usage.used_bytes,
+            file_bytes: usage.file_bytes,
+            room_bytes,
+            limit,
+            growth_bytes_per_day: growth,
+            full_at: hours.map(|hours| now.wall.plus(hours * (DAY_MS / 24))),
+            will_prune: self.keep == Keep::Auto && retention.keep_ms().is_none(),
+        })
+    }
+
+    fn retention(&self) -> Retention {
+        Retention {
+            keep: self.keep,
+            room: self.usage.map(|usage| usage.room()).unwrap_or_default(),
+        }
+    }
+}

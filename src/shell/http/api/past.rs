@@ -1,0 +1,79 @@
+//! The answers for what is pruned, or has not been fetched yet.
+
+use std::ops::Range;
+
+use hyper::StatusCode;
+use hypernode_core::contract::pruned::{self, Floor};
+use hypernode_core::contract::status::Fetching;
+use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::types::clock::{Height, Round};
+
+use super::answer::{failed, unreadable};
+use super::error::ApiError;
+use crate::shell::engine::Engine;
+
+/// So many members that have a block are named.
+const HOLDERS_MAX: usize = 3;
+
+/// Fails if one of these blocks is pruned.
+pub fn require_blocks(engine: &Engine, heights: Range<u64>) -> Result<(), ApiError> {
+    let missing = |db: &dyn Reader| {
+        let below = heights.start.max(1)..heights.end.min(Floor::of(db).height.0);
+        below.map(Height).find(|height| tables::main_hash(db, *height).is_none())
+    };
+    match engine.read(missing).map_err(unreadable)? {
+        Some(height) => Err(gone(engine, &format!("block {height}"), height)),
+        None => Ok(()),
+    }
+}
+
+/// Fails if blocks of this round may be pruned.
+pub fn require_round(engine: &Engine, round: Round) -> Result<(), ApiError> {
+    match engine.read(|db| pruned::is_round_below(db, round)).map_err(unreadable)? {
+        true => Err(gone(engine, &format!("round {round}"), Height(1))),
+        false => Ok(()),
+    }
+}
+
+/// Fails if records from this height on are still being fetched.
+pub fn require_records(engine: &Engine, from: Height) -> Result<(), ApiError> {
+    let missing = engine.read(pruned::missing_records).map_err(unreadable)?;
+    let Some((until, Fetching { have, all })) = missing.filter(|(until, _)| from <= *until) else {
+        return Ok(());
+    };
+    let error = ApiError::new(
+        StatusCode::SERVICE_UNAVAILABLE,
+        "fetching_records",
+        format!(
+            "the records up to block {until} are still being fetched: {have} of {all} are here"
+        ),
+        format!(
+            "try again when `hypernode status` no longer says so, or read from block {} on",
+            until.next()
+        ),
+    );
+    Err(ApiError { retry_after: Some(5), ..error })
+}
+
+/// Says that something is pruned, and who has all blocks from a height on.
+pub fn gone(engine: &Engine, what: &str, height: Height) -> ApiError {
+    let (node, floor) = match (engine.node(), engine.read(Floor::of)) {
+        (Ok(node), Ok(floor)) => (node, floor),
+        (Err(failure), _) => return failed(failure),
+        (_, Err(error)) => return unreadable(error),
+    };
+    let Floor { height: first, seal, .. } = floor;
+    let message = format!(
+        "{what} is pruned: this node has everything from block {first} and seal {seal} on, and of older blocks those with records"
+    );
+    let holders: Vec<String> = node.holders(height).take(HOLDERS_MAX).collect();
+    let archive = "an archive that was pushed in time has it (`hypernode archive restore`)";
+    let action = match holders.is_empty() {
+        true => format!("no connected member has all blocks; {archive}"),
+        false => format!(
+            "ask {}; with keep = \"all\" this node fetches it from there",
+            holders.join(" or ")
+        ),
+    };
+    ApiError::new(StatusCode::GONE, "pruned", message, action)
+}

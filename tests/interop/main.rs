@@ -1,0 +1,48 @@
+//! Pruning and archives beside other programs: MinIO, and the last release. `tests/system/interop` provides them, and runs this.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "what fails here fails the test")]
+#![allow(
+    clippy::disallowed_methods,
+    reason = "processes are waited for, and the script names the programs"
+)]
+
+use std::process::Output;
+use std::time::{Duration, Instant};
+
+use serde_json::{Value, json};
+
+use mesh::Mesh;
+
+#[path = "../it/mesh.rs"]
+#[allow(dead_code, reason = "others use the rest")]
+mod mesh;
+mod release;
+mod s3;
+
+const PATIENCE: Duration = Duration::from_secs(180);
+
+fn program(variable: &str) -> String {
+    std::env::var(variable)
+        .unwrap_or_else(|_| panic!("{variable} is not set: run tests/system/interop"))
+}
+
+fn wait_until(what: &str, mut is_so: impl FnMut() -> bool) {
+    let start = Instant::now();
+    while !is_so() {
+        assert!(start.elapsed() < PATIENCE, "{what}: not within {PATIENCE:?}");
+        std::thread::sleep(Duration::from_millis(50));
+    }
+}
+
+fn json(output: &Output) -> Value {
+    serde_json::from_slice(&output.stdout)
+        .unwrap_or_else(|_| json!(String::from_utf8_lossy(&output.stderr)))
+}
+
+fn status(mesh: &Mesh, node: usize) -> Value {
+    mesh.get(node, "/v1/status").map(|(_, status)| status).unwrap_or_default()
+}
+
+fn seal(mesh: &Mesh, node: usize) -> u64 {
+    status(mesh, node)["seal"]["adopted"].as_u64().unwrap_or(0)
+}
