@@ -92,7 +92,7 @@ fn delete(dir: &Path) {
 
 #[test]
 fn network_seals_again_from_an_archive_of_more_than_a_thousand_objects() {
-    let (mesh, minio) = (past(600), Minio::new());
+    let (mesh, minio) = (past(1_100), Minio::new());
     let (server, nodes) = (minio.start(&mesh), start_all(&mesh));
     let push = ["push", URL, "--object-kib", "1"];
     let wrong =
@@ -137,7 +137,7 @@ fn network_seals_again_from_an_archive_of_more_than_a_thousand_objects() {
     wait_until("new seals", || {
         (0..NODES).all(|node| seal(&mesh, node) > last["seal"].as_u64().unwrap() + 2)
     });
-    assert!(mesh.run(NODES - 1, &["read", "--from", "1"]).stdout.len() > 590_000);
+    assert!(mesh.run(NODES - 1, &["read", "--from", "1"]).stdout.len() > 1_090_000);
 }
 
 #[test]

@@ -122,7 +122,7 @@ fn pruned_node_keeps_records_and_says_what_is_gone() {
     assert_eq!(shared["rewards"][0]["rounds"], to + 1 - from);
     let screen = String::from_utf8(mesh.run(0, &["status"]).stdout).unwrap();
     assert!(
-        screen.contains(&format!("has blocks from {first} on"))
+        screen.contains(&format!("has all blocks from {first} on"))
             && screen.contains("left on the disk"),
         "{screen}"
     );

@@ -29,6 +29,9 @@ fn read(
         "file" if rest.trim().is_empty() || rest.to_ascii_lowercase().starts_with("s3:") => {
             Err(wrong())
         }
+        "file" if !url.contains("://") && rest.split('/').next().is_some_and(|it| it.contains(':')) => {
+            Err(wrong().action("mount another machine's directory first; for a local name with a colon, begin with ./"))
+        }
         "file" if endpoint.is_some() => {
             Err(wrong().action("with --endpoint, write s3:// before the bucket"))
         }
@@ -135,6 +138,7 @@ mod tests {
             "s3://b/../c",
             "https://s3.example.org/b",
             "gs://b",
+            "pi@host:backup",
         ] {
             assert_eq!(seen(url, None), None, "{url}");
         }

@@ -3,6 +3,8 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::types::checkpoint::Checkpoint;
+use serde_json::json;
 
 use super::transfer::{Node, failure, progress};
 use crate::cli::exit::Exit;
@@ -10,6 +12,7 @@ use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::archive_url;
 use crate::cli::text::number::{bytes, count, positive};
 use crate::cli::text::output::{Output, note};
+use crate::cli::text::progress::Progress;
 use crate::shell::archive::objects::{self, Pushed};
 
 const OBJECT_KIB: u64 = 8 * 1024;
@@ -23,11 +26,12 @@ pub struct Archive {
     pub action: Action,
 }
 
-/// Which way.
+/// What to do with it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 pub enum Action {
     Push(Push),
+    Check(Check),
     Restore(Restore),
 }
 
@@ -51,6 +55,27 @@ pub struct Push {
     /// the size of each new object before compression, up to 65536; 8192 otherwise
     #[argh(option, from_str_fn(positive), default = "OBJECT_KIB")]
     pub object_kib: u64,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+}
+
+/// Read all of an archive, and compare it with its digests; exit code 65 when it is damaged. Nothing is written.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "check")]
+pub struct Check {
+    /// a directory, or s3://BUCKET/PREFIX
+    #[argh(positional)]
+    pub url: String,
+
+    /// configuration of a node of its network
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// the S3 server, such as https://s3.example.org; otherwise AWS_ENDPOINT_URL, or Amazon's
+    #[argh(option)]
+    pub endpoint: Option<String>,
 
     /// print one JSON object
     #[argh(switch)]
@@ -87,7 +112,9 @@ impl Archive {
     /// Whether errors are to be JSON.
     pub fn json(&self) -> bool {
         match self.action {
-            Action::Push(Push { json, .. }) | Action::Restore(Restore { json, .. }) => json,
+            Action::Push(Push { json, .. })
+            | Action::Check(Check { json, .. })
+            | Action::Restore(Restore { json, .. }) => json,
         }
     }
 
@@ -95,6 +122,7 @@ impl Archive {
     pub fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::Push(push) => push.run(out),
+            Action::Check(check) => check.run(out),
             Action::Restore(Restore { url, config, endpoint, replace, json }) => {
                 let place = archive_url::place(&url, endpoint)?;
                 Node::read(config.as_deref())?.fill(
@@ -104,6 +132,26 @@ impl Archive {
                 )
             }
         }
+    }
+}
+
+impl Check {
+    fn run(self, out: &mut Output) -> Outcome {
+        let place = archive_url::place(&self.url, self.endpoint)?;
+        let (node, mut line) = (Node::read(self.config.as_deref())?, Progress::new());
+        let sealed = objects::check(&place, &node.config.network, &mut |done, all| {
+            line.show(format_args!("read {done} of {all} objects"))
+        });
+        drop(line);
+        let Checkpoint { index, height, .. } = sealed.map_err(|error| failure(&self.url, error))?;
+        match self.json {
+            true => out.json("archive.check", &json!({"seal": index, "height": height}))?,
+            false => out.line(format_args!(
+                "{} is whole, and reaches to seal {index}, height {height}",
+                self.url
+            ))?,
+        }
+        Ok(Exit::Done)
     }
 }
 
@@ -135,7 +183,8 @@ impl Push {
         out.flush()?;
         if let Some((first, last)) = pruned_before {
             note(format_args!(
-                "of blocks {first} to {last} it has only those with records: the others were pruned before this push"
+                "from height {first} on it lacks up to {} without records: the node has pruned before this push",
+                count(last.0 + 1 - first.0, "block")
             ));
         }
         Ok(Exit::Done)

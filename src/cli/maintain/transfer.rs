@@ -1,6 +1,6 @@
 //! What `db export|import` and `archive push|restore` share: the node's database, progress, and the words for what came of it.
 
-use std::io::ErrorKind;
+use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
@@ -112,7 +112,7 @@ impl Filled {
         ))?;
         if *first_height > Height(1) {
             out.line(format_args!(
-                "Below height {first_height} it has only the blocks with records."
+                "Below height {first_height} it lacks some blocks, but none with records."
             ))?;
         }
         if let Some(path) = &self.replaced {
@@ -152,36 +152,104 @@ pub fn failure(place: &str, error: ArchiveError) -> Failure {
     match error {
         ArchiveError::Store(error) => store_failure(error),
         ArchiveError::Export(error) => export_failure(error),
-        ArchiveError::Unproven(why) => {
-            refused("not_proven", format!("cannot be trusted: {why}"), "compare the network file with that of the node that wrote it")
-        }
-        ArchiveError::Damaged(why) => refused("damaged", format!("is damaged: {why}"), "take another copy, or make a new one"),
-        ArchiveError::NoExport => refused(
-            "no_export",
-            "is something else".to_owned(),
-            "`db import` takes the file of `db export`, and `archive` takes a place that only `archive push` writes to",
+        ArchiveError::Unproven(why) => refused(
+            "not_proven",
+            format!("cannot be trusted: {why}"),
+            "compare the network file with that of the node that wrote it",
         ),
-        ArchiveError::NewerFormat => refused("newer_format", "has a later format".to_owned(), "update hypernode"),
-        ArchiveError::OtherNetwork(id) => {
-            refused("other_network", format!("is of another network, {id}"), "each network needs its own; `hypernode network show` prints the id")
+        ArchiveError::Damaged(why) => refused(
+            "damaged",
+            format!("is damaged: {why}"),
+            "take another copy, or make a new one in another place",
+        ),
+        ArchiveError::NoExport(start) => {
+            let (what, action) = what_else(&start);
+            refused("no_export", format!("is {what}"), action)
         }
-        ArchiveError::Missing => Failure::new(Exit::Missing, "archive_missing", format!("there is no archive in {place}"))
-            .action("name the place that `archive push` was given"),
-        ArchiveError::Occupied => Failure::new(Exit::Failed, "exists", "the node has a database already")
-            .action("--replace puts the new one in its place, and keeps the old file"),
-        ArchiveError::Io(error) if error.kind() == ErrorKind::BrokenPipe => {
-            Failure::new(Exit::Failed, "closed_pipe", "the reader has gone before the end").action("export it again")
+        ArchiveError::WindowTooLarge => refused(
+            "no_export",
+            "is packed with too large a window".to_owned(),
+            "unpack it first: `zstd -d --long=31`",
+        ),
+        ArchiveError::NotEmpty => {
+            Failure::new(Exit::Failed, "exists", format!("{place} has other files"))
+                .action("give the archive a directory of its own")
         }
-        ArchiveError::Io(error) if error.kind() == ErrorKind::NotFound => {
-            Failure::new(Exit::Missing, "file_missing", place).because(&error).action("look at its name, and whether its disk is mounted")
+        ArchiveError::NewerFormat => {
+            refused("newer_format", "has a later format".to_owned(), "update hypernode")
         }
-        ArchiveError::Io(error) => file::refused("file", place.to_owned(), &error),
-        ArchiveError::Unreachable(why) => Failure::new(Exit::Unreachable, "archive_unreachable", format!("{place}: {why}"))
-            .action("look at the endpoint, and give the same command again: a push goes on where it stopped"),
+        ArchiveError::OtherNetwork(id) => refused(
+            "other_network",
+            format!("is of another network, {id}"),
+            "each network needs its own; `hypernode network show` prints the id",
+        ),
+        ArchiveError::Missing => Failure::new(
+            Exit::Missing,
+            "archive_missing",
+            format!("there is no archive in {place}"),
+        )
+        .action("name the place that `archive push` was given"),
+        ArchiveError::Occupied => {
+            Failure::new(Exit::Failed, "exists", "the node has a database already")
+                .action("--replace puts the new one in its place, and keeps the old file")
+        }
+        ArchiveError::Io(error) => file_failure(place, &error),
+        ArchiveError::Unreachable(why) => {
+            let action = match why.contains("wrong version number") {
+                true => "this server speaks no TLS: write http:// before the endpoint",
+                false => {
+                    "look at the endpoint, and give the same command again: a push goes on where it stopped"
+                }
+            };
+            Failure::new(Exit::Unreachable, "archive_unreachable", format!("{place}: {why}"))
+                .action(action)
+        }
         ArchiveError::Refused(status, code) => server_failure(place, status, &code),
         ArchiveError::NoCurl(error) => {
-            Failure::new(Exit::Failed, "curl_missing", "S3 needs the program curl").because(&error).action("`sudo apt install curl`")
+            Failure::new(Exit::Failed, "curl_missing", "S3 needs the program curl")
+                .because(&error)
+                .action("`sudo apt install curl`")
         }
+    }
+}
+
+/// What a file that begins so may be, and what to do.
+fn what_else(start: &[u8]) -> (&'static str, &'static str) {
+    match start {
+        [] => ("empty", "export it again, and look at the exit code"),
+        [0x1f, 0x8b, ..] | [0xfd, b'7', ..] | [b'B', b'Z', ..] | [b'P', b'K', ..] => {
+            ("packed with another program", "unpack it first")
+        }
+        _ => (
+            "something else",
+            "`db import` takes the file of `db export`, and `archive restore` the place of `archive push`",
+        ),
+    }
+}
+
+fn file_failure(place: &str, error: &io::Error) -> Failure {
+    let failure =
+        |exit, code, action| Failure::new(exit, code, place).because(error).action(action);
+    match error.kind() {
+        ErrorKind::BrokenPipe => {
+            failure(Exit::Failed, "closed_pipe", "its reader has gone before the end")
+        }
+        ErrorKind::NotFound => failure(
+            Exit::Missing,
+            "file_missing",
+            "look at its name, and whether its disk is mounted",
+        ),
+        ErrorKind::NotADirectory => failure(
+            Exit::Usage,
+            "usage",
+            "an archive is a directory; one file is for `db export` and `db import`",
+        ),
+        ErrorKind::ReadOnlyFilesystem => failure(
+            Exit::Storage,
+            "storage",
+            "mount it for writing; a service needs it in ReadWritePaths",
+        ),
+        _ => file::refused("file", place.to_owned(), error),
     }
 }
 
@@ -205,7 +273,7 @@ fn export_failure(error: ExportError) -> Failure {
 
 fn server_failure(place: &str, status: u16, code: &str) -> Failure {
     let (exit, action) = match (status, code) {
-        (_, "NoSuchBucket") => (Exit::Missing, "make the bucket first"),
+        (_, "NoSuchBucket") => (Exit::Missing, "look at the name of the bucket; a push makes none"),
         (_, "RequestTimeTooSkewed") => (Exit::Failed, "set the clock"),
         (301 | 307, _) | (_, "AuthorizationHeaderMalformed") => {
             (Exit::Configuration, "set AWS_REGION to the region of the bucket")

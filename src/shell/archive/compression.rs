@@ -1,7 +1,8 @@
 //! zstd, in frames of bounded size. The `zstd` program reads what is written here, and what it writes is read here.
 
-use std::io::{self, BufRead, BufReader, Read};
+use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 
+use ruzstd::decoding::errors::FrameDecoderError;
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
@@ -38,7 +39,13 @@ impl<R: Read> Unpacker<R> {
 
 impl<R: Read> Read for Unpacker<R> {
     fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
-        let invalid = |error| io::Error::new(io::ErrorKind::InvalidData, error);
+        let invalid = |error| {
+            let is_large = matches!(error, FrameDecoderError::WindowSizeTooBig { .. });
+            io::Error::new(
+                if is_large { ErrorKind::Unsupported } else { ErrorKind::InvalidData },
+                error,
+            )
+        };
         while self.decoder.can_collect() == 0 {
             if !self.decoder.is_finished() {
                 let step = BlockDecodingStrategy::UptoBlocks(1);

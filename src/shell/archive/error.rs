@@ -17,8 +17,12 @@ pub enum ArchiveError {
     Unproven(ImportError),
     /// It is changed or cut off.
     Damaged(String),
-    /// It is something else.
-    NoExport,
+    /// It is something else, which begins with these bytes.
+    NoExport(Vec<u8>),
+    /// zstd would need more memory for it than a board has.
+    WindowTooLarge,
+    /// The directory for a new archive has other files.
+    NotEmpty,
     /// A later version has written it.
     NewerFormat,
     OtherNetwork(Hash),

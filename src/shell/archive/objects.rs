@@ -20,7 +20,14 @@ use super::stream::{Kind, Reader, Writer};
 use crate::shell::disk::store::StoreReader;
 
 /// The name of the head.
-pub const HEAD: &str = "head.zst";
+const HEAD: &str = "head.zst";
+/// It is written after the first head. So a head that is lost shows, and no push begins anew over what is left.
+const README: (&str, &str) = (
+    "README.txt",
+    "An archive of hypernode. Change nothing here. See `hypernode archive --help`.\n",
+);
+/// A push asks a server for so many of the older segments, each time for others.
+const SAMPLED_MAX: usize = 16;
 
 /// The first value of the head.
 #[derive(Serialize, Deserialize)]
@@ -60,10 +67,16 @@ pub fn push(
     (place, segment_bytes): (&Place, usize),
     progress: &mut Progress<'_>,
 ) -> Result<Pushed, ArchiveError> {
-    let Index { end: since, segments } = match place.get(HEAD)? {
+    let Index { end: since, segments } = match head_of(place)? {
         Some(head) => index_in(&head, network)?,
+        None if place.has_other_files()? => return Err(ArchiveError::NotEmpty),
         None => Index { end: Position::genesis(network), segments: Vec::new() },
     };
+    let step = if place.is_remote() { segments.len().div_ceil(SAMPLED_MAX).max(1) } else { 1 };
+    for (number, digest) in segments.iter().enumerate().skip(segments.len() % step).step_by(step) {
+        let name = name_of(number, digest);
+        place.has(&name)?.then_some(()).ok_or_else(|| missing(&name))?;
+    }
     let (first, floor) = (since.checkpoint.height.next(), Floor::of(&db));
     let mut upload = Upload { place, network: network.id(), segments, open: None, sent: (0, 0) };
     let head = upload.all((&db, network), (since, segment_bytes), progress);
@@ -71,6 +84,9 @@ pub fn push(
     db.finish()?;
     let (head, sealed) = head?;
     upload.send(HEAD, &head)?;
+    if !place.has(README.0)? {
+        place.put(README.0, README.1.as_bytes())?;
+    }
     Ok(Pushed {
         seal: sealed.index,
         height: sealed.height,
@@ -133,23 +149,60 @@ pub fn restore(
     target: &Target<'_>,
     progress: &mut Progress<'_>,
 ) -> Result<Loaded, ArchiveError> {
-    let (head, network) = (place.get(HEAD)?.ok_or(ArchiveError::Missing)?, target.network.id());
+    let (head, network) = (head_of(place)?.ok_or(ArchiveError::Missing)?, target.network.id());
     let Index { end, segments } = index_in(&head, &target.network)?;
     let mut loader = Loader::begin(target)?;
     for (number, digest) in segments.iter().enumerate() {
-        let name = name_of(number, digest);
-        let damaged = |why: &str| ArchiveError::Damaged(format!("{name}: {why}"));
-        let bytes = place.get(&name)?.ok_or_else(|| damaged("it is missing"))?;
-        let open = || Reader::open(&bytes[..], Kind::Segment, network);
-        if open().and_then(|mut segment| segment.finish()).ok() != Some(*digest) {
-            return Err(damaged("it is changed or cut off"));
-        }
-        loader.take(&mut open()?, (&end.checkpoint, None), progress)?;
+        let bytes = segment(place, network, (number, digest))?;
+        let mut stream = Reader::open(&bytes[..], Kind::Segment, network)?;
+        loader.take(&mut stream, (&end.checkpoint, None), progress)?;
     }
     let mut rest = Reader::open(&head[..], Kind::Head, network)?;
     rest.first::<Index>()?;
     loader.take(&mut rest, (&end.checkpoint, None), progress)?;
     loader.finish()
+}
+
+/// Reads all objects, and compares them with their digests. Returns the newest seal. `progress` is told how many are read, and of how many.
+pub fn check(
+    place: &Place,
+    network: &Network,
+    progress: &mut dyn FnMut(usize, usize),
+) -> Result<Checkpoint, ArchiveError> {
+    let Index { end, segments } =
+        index_in(&head_of(place)?.ok_or(ArchiveError::Missing)?, network)?;
+    for (number, digest) in segments.iter().enumerate() {
+        progress(number, segments.len());
+        segment(place, network.id(), (number, digest))?;
+    }
+    Ok(end.checkpoint)
+}
+
+fn head_of(place: &Place) -> Result<Option<Vec<u8>>, ArchiveError> {
+    match place.get(HEAD)? {
+        None if place.get(README.0)?.is_some_and(|text| text == README.1.as_bytes()) => {
+            Err(missing(HEAD))
+        }
+        head => Ok(head),
+    }
+}
+
+fn segment(
+    place: &Place,
+    network: Hash,
+    (number, digest): (usize, &Hash),
+) -> Result<Vec<u8>, ArchiveError> {
+    let name = name_of(number, digest);
+    let bytes = place.get(&name)?.ok_or_else(|| missing(&name))?;
+    let found = Reader::open(&bytes[..], Kind::Segment, network).and_then(|mut it| it.finish());
+    match found.is_ok_and(|found| found == *digest) {
+        true => Ok(bytes),
+        false => Err(ArchiveError::Damaged(format!("{name} is changed or cut off"))),
+    }
+}
+
+fn missing(name: &str) -> ArchiveError {
+    ArchiveError::Damaged(format!("{name} is missing"))
 }
 
 fn index_in(head: &[u8], network: &Network) -> Result<Index, ArchiveError> {

@@ -29,6 +29,21 @@ impl Place {
         }
     }
 
+    /// Whether each question costs a request.
+    pub fn is_remote(&self) -> bool {
+        matches!(self, Place::S3(_))
+    }
+
+    /// Whether it is a directory with more than an interrupted push leaves.
+    pub fn has_other_files(&self) -> io::Result<bool> {
+        let Place::Directory(dir) = self else { return Ok(false) };
+        let is_other = |entry: fs::DirEntry| {
+            let name = entry.file_name().to_string_lossy().into_owned();
+            !name.starts_with('.') && !["segments", "lost+found"].contains(&&*name)
+        };
+        Ok(dir.exists() && fs::read_dir(dir)?.flatten().any(is_other))
+    }
+
     /// Whether an object is known to be there.
     pub fn has(&self, name: &str) -> Result<bool, ArchiveError> {
         match self {

@@ -103,7 +103,7 @@ impl<'a> Reader<'a> {
         let mut start = Vec::new();
         source.by_ref().take(4).read_to_end(&mut start)?;
         let is_packed = start == compression::MAGIC;
-        let source = io::Cursor::new(start).chain(source);
+        let source = io::Cursor::new(start.clone()).chain(source);
         let plain: Box<dyn Read> =
             if is_packed { Box::new(Unpacker::new(source)) } else { Box::new(source) };
         let mut reader = Reader { plain, digest: Blake2b::new(), end: None };
@@ -111,7 +111,7 @@ impl<'a> Reader<'a> {
             Ok(name) if name == kind.name().as_bytes() => {}
             Err(error @ ArchiveError::Io(_)) => return Err(error),
             Err(error) if is_packed => return Err(error),
-            Ok(_) | Err(_) => return Err(ArchiveError::NoExport),
+            Ok(_) | Err(_) => return Err(ArchiveError::NoExport(start)),
         }
         if reader.array()? != *FORMAT {
             return Err(ArchiveError::NewerFormat);
@@ -175,6 +175,7 @@ impl<'a> Reader<'a> {
         self.plain.read_exact(&mut bytes).map_err(|error| match error.kind() {
             ErrorKind::UnexpectedEof => ArchiveError::Damaged("it is cut off".to_owned()),
             ErrorKind::InvalidData => ArchiveError::Damaged("it is changed or cut off".to_owned()),
+            ErrorKind::Unsupported => ArchiveError::WindowTooLarge,
             _ => ArchiveError::Io(error),
         })?;
         self.digest.update(&bytes);
@@ -220,7 +221,7 @@ mod tests {
             assert!(read(&[&bytes[..], &bytes[..]].concat()).is_err());
             assert!(matches!(
                 Reader::open(&bytes[..], Kind::Head, NETWORK),
-                Err(ArchiveError::NoExport)
+                Err(ArchiveError::NoExport(_))
             ));
             let foreign = Reader::open(&bytes[..], Kind::Export, Hash([2; 32]));
             assert!(matches!(foreign, Err(ArchiveError::OtherNetwork(NETWORK))));

@@ -131,6 +131,7 @@ fn archive_grows_by_what_is_new_and_keeps_what_the_node_has_pruned() {
         code(&mesh, 1, &["archive", "restore", "../nothing"]),
         (Some(66), "archive_missing".to_owned())
     );
+    assert_eq!(code(&mesh, 1, &["archive", "check", "../archive"]).0, Some(0));
     assert_eq!(code(&mesh, 1, &["archive", "restore", "../archive"]).0, Some(0));
     assert!(
         mesh.command(2, &["archive", "restore", "../archive"])
@@ -154,10 +155,15 @@ fn archive_grows_by_what_is_new_and_keeps_what_the_node_has_pruned() {
         code(&mesh, 3, &["archive", "restore", "../archive"]),
         (Some(65), "damaged".to_owned())
     );
+    assert_eq!(code(&mesh, 3, &["archive", "check", "../archive"]).0, Some(65));
     fs::remove_file(one).unwrap();
+    assert_eq!(push(&mesh)["error"]["code"], "damaged");
     assert_eq!(
         code(&mesh, 3, &["archive", "restore", "../archive"]),
         (Some(65), "damaged".to_owned())
     );
     assert!(!mesh.dir(3).join("data/chain/data.mdb").exists());
+    fs::remove_file(mesh.dir(0).join("../archive/head.zst")).unwrap();
+    assert_eq!(push(&mesh)["error"]["code"], "damaged");
+    assert_eq!(code(&mesh, 0, &["archive", "push", "."]).1, "exists");
 }

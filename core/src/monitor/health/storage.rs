@@ -20,7 +20,7 @@ pub fn reasons(status: &Status) -> Vec<Reason> {
     let blocks = kept.fetching_blocks.map(|Fetching { have, all }| {
         let percent = have * 100 / all.max(1);
         let text = format!(
-            "old blocks are being fetched from members that keep them: {percent} % are here"
+            "{percent} % of the old blocks are here; the others are fetched whenever a peer that has kept them is connected"
         );
         hint("fetching_blocks", text)
     });

@@ -35,7 +35,7 @@ fn size(disk: &DiskStatus, now: Timestamp) -> String {
 fn blocks(kept: &KeptStatus, will_prune: bool) -> String {
     let here = match kept.first_height {
         Height(0 | 1) => "has all blocks".to_owned(),
-        first => format!("has blocks from {first} on, and older ones with records"),
+        first => format!("has all blocks from {first} on, and all with records"),
     };
     let plan = match kept.keep_ms {
         _ if kept.jump == Some(JumpState::Asking) => "asks peers for the newest seal".to_owned(),

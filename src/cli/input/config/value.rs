@@ -181,6 +181,11 @@ pub(crate) fn keep(text: &str) -> Result<Keep, String> {
             let time = time.map_err(|_| {
                 format!("{text:?}: write {AUTO}, all, or a time such as 30d or 12h")
             })?;
+            if time.is_zero() {
+                return Err(format!(
+                    "{text:?} may mean nothing or no limit: write all, or a time such as 1d"
+                ));
+            }
             Ok(Keep::For(u64::try_from(time.as_millis()).unwrap_or(u64::MAX)))
         }
     }
@@ -271,7 +276,7 @@ mod tests {
             [keep("ALL"), keep("auto"), keep("5min")],
             [Keep::All, Keep::Auto, Keep::For(300_000)].map(Ok)
         );
-        for bad in ["30", "6m", "6 M", "off", "never", "true", "-1d", "1GiB"] {
+        for bad in ["0", "30", "6m", "6 M", "off", "never", "true", "-1d", "1GiB"] {
             assert!(keep(bad).is_err(), "{bad}");
         }
     }

@@ -72,9 +72,14 @@ struct Exported<'a> {
 impl Export {
     /// Writes it.
     pub fn run(self, out: &mut Output) -> Outcome {
-        let path = self.file.as_deref();
+        let path = self.file.as_deref().filter(|path| *path != Path::new("/dev/stdout"));
         if path.is_none() && (self.json || out.is_terminal()) {
-            return Err(Failure::usage("name a file: hypernode db export FILE"));
+            let why = if self.json {
+                "--json needs standard output"
+            } else {
+                "an export is not for a terminal"
+            };
+            return Err(Failure::usage(why).action("name a file: hypernode db export FILE"));
         }
         let node = Node::read(self.config.as_deref())?;
         let (snapshot, owner) = (node.snapshot()?, if self.private { node.key()? } else { None });

@@ -269,7 +269,12 @@ fn seal(context: &ApiContext, name: &str) -> Answered {
     match found.map_err(unreadable)? {
         Ok(document) => ok("hypernode.seal/1", document),
         Err(newest) if wanted.is_none_or(|index| index <= newest) => {
-            Err(past::gone(&engine, &format!("seal {}", wanted.unwrap_or(newest)), Height(1)))
+            let error =
+                past::gone(&engine, &format!("seal {}", wanted.unwrap_or(newest)), Height(1));
+            Err(ApiError {
+                action: error.action + "; `hypernode stamp --renew` ties a proof to a newer seal",
+                ..error
+            })
         }
         Err(newest) => {
             Err(ApiError::not_found(format!("there is no seal {name} yet, the newest is {newest}")))
