@@ -16,6 +16,8 @@ use crate::types::network::Network;
 
 /// No further block is read after so many bytes. The last one may bring twice as many, with its registry.
 const PAGE_BYTES: usize = 256 * 1024;
+/// So many blocks with records are one page. Each needs a path, and the peer waits for new blocks until it has paid for the page.
+const PATHS_MAX: usize = 32;
 
 /// What answers are made of.
 pub struct Sources<'a> {
@@ -73,7 +75,7 @@ impl Sources<'_> {
             bytes += codec::encode(&block).len();
             blocks.extend(is_wanted.then_some(block));
             next = point.height.next();
-            if bytes >= PAGE_BYTES {
+            if bytes >= PAGE_BYTES || !all && blocks.len() == PATHS_MAX {
                 break;
             }
         }
