@@ -1,4 +1,4 @@
-//! What sealing costs: `cargo bench --bench seals [-- NODES… [short|day]]` prints a table. Delays and bytes are virtual and the same on
+//! What sealing costs: `cargo bench --bench seals [-- NODES… [short|day|lossy]]` prints a table. Delays and bytes are virtual and the same on
 //! every machine; the time to check a certificate is CPU time beside as many bare verifications.
 
 #![allow(
@@ -19,7 +19,7 @@ use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::{SecretKey, Verifier};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::seal::{Quorum, Step, Vote};
-use hypernode_sim::scenario::{Sealing, Trial, sealing};
+use hypernode_sim::scenario::{Sealing, Trial, sealing_with_loss};
 use rustix::time::{ClockId, clock_gettime};
 
 /// One way, in milliseconds.
@@ -46,6 +46,7 @@ fn main() {
     let wants_few = is_wanted("short");
     // To see what nodes hold after a day.
     let day = is_wanted("day");
+    let loss = if is_wanted("lossy") { 50 } else { 0 };
     println!("| HNs | first | half | last | views | votes | bytes of votes | of all |");
     println!("|---|---|---|---|---|---|---|---|");
     for nodes in &sizes {
@@ -65,7 +66,7 @@ fn main() {
             tests_per_slot,
             has_exact_clocks: false,
         };
-        let found = sealing("delay", trial, &mut |percent| {
+        let found = sealing_with_loss("delay", (trial, loss), &mut |percent| {
             if told.replace(percent) != Some(percent) && (many || day) {
                 let held = anonymous_kib() / *nodes as u64;
                 eprintln!("{nodes} HNs: {percent} %, {held} KiB for each");

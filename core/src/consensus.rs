@@ -25,6 +25,7 @@
 
 pub mod algorithm;
 mod conditions;
+mod gossip;
 pub mod instance;
 mod open_instance;
 mod outgoing_votes;

@@ -4,6 +4,7 @@
 
 pub(crate) mod balances;
 pub mod beacon;
+pub mod beats;
 pub mod chain;
 pub mod decisions;
 mod figure_counter;

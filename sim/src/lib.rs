@@ -11,6 +11,7 @@ mod faults;
 mod forgery;
 mod host;
 mod host_view;
+mod load;
 mod network;
 mod oracle;
 mod participants;

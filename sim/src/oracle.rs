@@ -3,6 +3,7 @@
 //! Written from `docs/protocol.md` §6 to §10 and nothing else; it shares types, hashes and signatures with the core, and
 //! none of its rules. Every block seen is judged once, on its chain; every seal from genesis.
 
+mod beats;
 mod blocks;
 mod decisions;
 mod draw;
@@ -17,6 +18,7 @@ use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use hypernode_core::rules::beats::{Beats, BlockBeats};
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::block::genesis;
@@ -51,10 +53,12 @@ pub struct Judged {
     pub reveal: Option<Hash>,
     /// Distinct forgers summed over rounds.
     pub weight: u64,
+    /// Whether its round is a beat.
+    is_beat: bool,
     pub keys: Vec<TxKey>,
     /// Who sent them.
     pub senders: BTreeSet<PublicKey>,
-    /// Commitments made in heartbeats, by the round of the heartbeat and its sender.
+    /// Commitments made in heartbeats, by the round in which the secret is due and the sender.
     pub commitments: Vec<(Round, PublicKey, Hash)>,
     /// In the order of the messages, with round and sender.
     pub ballots: Vec<(Round, PublicKey, Vec<Decision>)>,
@@ -67,6 +71,15 @@ pub struct Judged {
     draw: Option<Rc<Draw>>,
     /// Why it is not valid, or the first below it that is not.
     pub fault: Option<&'static str>,
+}
+
+impl Judged {
+    /// Its beats, as the core takes them.
+    pub fn beats(&self) -> BlockBeats {
+        let [present, before] = [&self.draw, &self.draw_before]
+            .map(|it| Beats::every(it.as_ref().map_or(1, |it| it.beat_rounds)));
+        BlockBeats { round: self.round, present, before }
+    }
 }
 
 /// What is true of the blocks of a network.
@@ -126,6 +139,12 @@ impl Oracle {
         *hash == self.genesis.hash
     }
 
+    /// How many seals follow one that has rules 2.
+    pub fn seals_of_rules_2(&self) -> u64 {
+        let before = self.seals.values().filter_map(|seal| self.seals.get(&seal.before));
+        before.filter(|seal| Beats::decided(&seal.state, &self.network).is_some()).count() as u64
+    }
+
     /// The start of all chains.
     pub fn genesis(&self) -> Point {
         self.genesis
@@ -149,6 +168,16 @@ impl Oracle {
                 std::iter::repeat(tx.sender_address(&self.network)).zip(reports(tx).to_vec())
             };
             let reports = messages.iter().flat_map(with_sender).collect();
+            let [draw, draw_before] = [header.round, header.round.previous()]
+                .map(|round| self.draw_on(&header.previous, round, self.is_renamed(header)));
+            let beat_rounds = |round: Round| {
+                let draw = if round == header.round { &draw } else { &draw_before };
+                draw.as_ref().map_or(1, |draw| draw.beat_rounds)
+            };
+            let is_beat = header.round.0 % beat_rounds(header.round) == 0;
+            let due = |(round, key, commitment)| {
+                Some((beats::due(round, beat_rounds(round))?, key, commitment))
+            };
             let judged = Judged {
                 point,
                 previous: header.previous,
@@ -157,19 +186,16 @@ impl Oracle {
                 forger: header.forger,
                 seal: header.seal,
                 reveal: header.reveal,
-                weight: below + u64::from(!again),
+                weight: below + u64::from(is_beat && !again),
+                is_beat,
                 keys: messages.iter().map(Tx::key).collect(),
                 senders: messages.iter().map(|message| message.sender).collect(),
-                commitments: messages.iter().filter_map(commitment).collect(),
+                commitments: messages.iter().filter_map(commitment).filter_map(due).collect(),
                 ballots: messages.iter().filter_map(ballot).collect(),
                 records: messages.iter().filter_map(written).collect(),
-                draw: self.draw_on(&header.previous, header.round, self.is_renamed(header)),
+                draw,
                 reports,
-                draw_before: self.draw_on(
-                    &header.previous,
-                    header.round.previous(),
-                    self.is_renamed(header),
-                ),
+                draw_before,
                 fault,
             };
             self.blocks.insert(point.hash, judged);

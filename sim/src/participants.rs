@@ -51,6 +51,8 @@ pub struct Shape {
     pub record_bytes: u32,
     /// Whether a PoW ledger says who is registered, two blocks deep.
     pub ledger: bool,
+    /// Whether the hosts know rules 2.
+    pub knows_rules_2: bool,
 }
 
 impl Shape {
@@ -71,6 +73,7 @@ impl Shape {
             tests_per_slot: 10,
             record_bytes: 1_000,
             ledger: false,
+            knows_rules_2: false,
         }
     }
 
@@ -104,7 +107,9 @@ impl Participants {
         let keys: Vec<SecretKey> = (0..shape.nodes + shape.strangers).map(|_| seed()).collect();
         let founders = keys.iter().zip(weights).enumerate();
         let founders = founders.map(|(host, (key, weight))| (key.public(), weight, endpoint(host)));
-        let network = Rc::new(network(shape, founders));
+        let mut network = network(shape, founders);
+        network.parameters_known += u16::from(shape.knows_rules_2);
+        let network = Rc::new(network);
         let anchor = Rc::new(Anchor::genesis(&network));
         Participants {
             plans: Plans::new(network.clone(), anchor.clone()),

@@ -10,6 +10,7 @@ use hypernode_core::types::rng::Rng;
 
 use super::checks::{ByzantineVotes, Violation};
 use super::faults::{Fault, FaultKind, FaultScope, Mix, draw, may_break};
+use super::load::{Switch, submit};
 use super::participants::{Participants, Shape};
 use super::pruning::{self, PRUNING_ROUNDS};
 use super::traffic::Traffic;
@@ -26,8 +27,6 @@ const DRAWN_ROUNDS: (u32, u32) = (4, 40);
 const DRAWS: (u32, u32) = (4, 3);
 /// Faults in them, in percent of the usual number.
 const DRAWN_FAULTS: [u32; 6] = [25, 50, 100, 100, 200, 300];
-/// Clients submit to so many hosts in a round, at most.
-const SUBMISSIONS_MAX: usize = 24;
 /// Virtual time before round 0, in which hosts find each other.
 const LEAD_MS: u64 = 60_000;
 /// In networks of so many nodes each may be needed for a seal.
@@ -76,6 +75,8 @@ pub struct Report {
     /// How often hosts have pruned, and jumped to the newest seal.
     pub prunings: u64,
     pub jumps: u64,
+    /// Seals that were decided under rules 2.
+    pub seals_of_rules_2: u64,
     pub traffic: Traffic,
 }
 
@@ -222,6 +223,10 @@ pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
     let mut shape = shape(options);
     let strangers = plan.iter().filter(|fault| fault.kind == FaultKind::Stranger);
     shape.strangers = strangers.map(|fault| fault.host + 1 - shape.nodes).max().unwrap_or(0);
+    let rounds = u64::from(options.rounds);
+    let healed = rounds - options.healed_rounds();
+    let switch = Switch::draw((healed, rounds), &mut options.rng().fork("switch"));
+    shape.knows_rules_2 = switch.is_some();
     let mut rng = options.rng();
     let participants = Rc::new(Participants::new(&shape, &mut rng.fork("cast")));
     let start = Timestamp(participants.network.clock.origin.0 - LEAD_MS);
@@ -237,12 +242,10 @@ pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
     let bad = plan.iter().filter(|fault| fault.kind.is_byzantine());
     let bad: BTreeSet<usize> = bad.map(|fault| fault.host).collect();
     world.checks.seals.may_break = may_break(&scope.weights, scope.voters_go, &bad);
-    let rounds = u64::from(options.rounds);
-    let healed = rounds - options.healed_rounds();
     let heal = world.start_of(healed);
     world.add(heal, Task::Heal);
     world.add(LEAD_MS, Task::Inspect);
-    submit(&mut world, rounds, &mut rng.fork("load"));
+    submit(&mut world, rounds, switch.as_ref(), &mut rng.fork("load"));
     let ahead = plan.iter().filter(|fault| fault.kind == FaultKind::Ahead);
     let ahead: BTreeSet<usize> = ahead.map(|fault| fault.host).collect();
     // Villains may say nothing at all.
@@ -301,28 +304,6 @@ fn judge(world: &mut World, healed: u64, rounds: u64, waits_for_ahead: bool) {
     world.check_broken();
 }
 
-/// Clients submit reports of tests to the HNs that are in them, and write; and operators vote.
-fn submit(world: &mut World, rounds: u64, rng: &mut Rng) {
-    let clock = world.participants.network.clock;
-    for round in 0..rounds {
-        for _ in 0..world.participants.nodes.min(SUBMISSIONS_MAX) {
-            let draw = rng.next_u64();
-            // At about the time at which nodes send their own reports.
-            let at = world.start_of(round + 1) + rng.below(clock.slot_ms / 10);
-            world.add(at, Task::Submit { round: Round(round), draw });
-        }
-        for host in 0..world.participants.nodes {
-            let draw = rng.next_u64();
-            let at = world.start_of(round) + rng.below(clock.round_ms());
-            world.add(at, Task::Vote { host, round: Round(round), draw });
-            if rng.one_in(2) {
-                let at = world.start_of(round) + rng.below(clock.round_ms());
-                world.add(at, Task::Write { host, round: Round(round), draw });
-            }
-        }
-    }
-}
-
 fn report(options: &Options, plan: Vec<Fault>, world: &World) -> Report {
     let mut missed: BTreeMap<&'static str, u64> = BTreeMap::new();
     let mut forged = 0;
@@ -352,6 +333,7 @@ fn report(options: &Options, plan: Vec<Fault>, world: &World) -> Report {
             as u64,
         prunings: world.checks.prunings,
         jumps: world.checks.jumps,
+        seals_of_rules_2: world.checks.oracle.seals_of_rules_2(),
         traffic: Traffic::sum(&world.traffic),
     }
 }

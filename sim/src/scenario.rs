@@ -5,6 +5,8 @@ pub mod attack;
 pub mod fault;
 pub(super) mod honest_network;
 pub mod membership;
+#[cfg(test)]
+mod quiet;
 mod runner;
 mod sealing;
 mod stored;
@@ -49,7 +51,7 @@ pub use membership::homes::Homes;
 pub use membership::outdated::{Outdated, outdated};
 pub use membership::registry::{LateRegistry, late_registry};
 pub use membership::vanish::{Vanished, vanish};
-pub use sealing::{Sealing, Trial, sealing};
+pub use sealing::{Sealing, Trial, sealing, sealing_with_loss};
 pub use stored::stored;
 
 /// How a newcomer caught up.

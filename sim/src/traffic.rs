@@ -6,9 +6,8 @@ use hypernode_core::types::message::Message;
 
 use super::network::Frame;
 
-/// Kinds of frames of the open instance (`docs/protocol.md` §11), and among them a single vote.
+/// Kinds of frames of the open instance (`docs/protocol.md` §11).
 pub const VOTING_KINDS: std::ops::RangeInclusive<u8> = 17..=21;
-pub const VOTE_KIND: u8 = 18;
 
 /// Frames and their bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -24,6 +23,8 @@ pub struct Traffic {
     pub received: BTreeMap<u8, Count>,
     /// Messages received with their bodies, alone or in blocks.
     pub bodies_received: u64,
+    /// Votes received, alone or in an answer.
+    pub votes_received: u64,
 }
 
 fn add(counts: &mut BTreeMap<u8, Count>, frame: &Frame) {
@@ -50,6 +51,7 @@ impl Traffic {
                 }
             }
             sum.bodies_received += host.bodies_received;
+            sum.votes_received += host.votes_received;
         }
         sum
     }
@@ -62,6 +64,7 @@ impl Traffic {
     /// A frame has come.
     pub fn received(&mut self, frame: &Frame) {
         add(&mut self.received, frame);
+        self.votes_received += frame.message.votes().len() as u64;
         self.bodies_received += match &*frame.message {
             Message::Messages(list) => list.len() as u64,
             Message::Bodies { bodies, .. } => bodies.iter().map(|body| body.len() as u64).sum(),

@@ -218,6 +218,9 @@ impl World {
         let Some(tip) = self.best_honest() else { return };
         for round in rounds.clone().map(Round) {
             let Some(draw) = self.checks.oracle.draw(&tip.hash, round) else { continue };
+            if round.0 % draw.beat_rounds > 0 {
+                continue;
+            }
             for (slot, juror) in draw.jurors.iter().enumerate() {
                 let slot = Slot(u32::try_from(slot).expect("few slots"));
                 let is_juror = |host: &Host| {
@@ -394,7 +397,7 @@ fn replay(host: &Host, chain: &[&Judged], genesis: &Anchor) -> Option<String> {
             // For those above it, it is as if it named the checkpoint.
             header.seal = seal;
         }
-        let undo = state.apply(&header, &body);
+        let undo = state.apply_in(block.beats(), &header, &body);
         if undo != record.undo && !sealed.contains(&block.previous) {
             return Some(format!("would undo the block at height {height} wrongly"));
         }

@@ -95,6 +95,12 @@ pub enum Task {
         round: Round,
         draw: u64,
     },
+    /// The operator of a host votes for a beat in so many rounds.
+    VoteOnBeats {
+        host: usize,
+        round: Round,
+        rounds: u64,
+    },
     /// The operator of a host votes on what is talked about in this round.
     Vote {
         host: usize,
@@ -324,6 +330,7 @@ impl World {
             Task::Impulse(host) => self.impulse(host),
             Task::Plot(host) => self.show_plot(host),
             Task::Submit { round, draw } => self.submit(round, draw),
+            Task::VoteOnBeats { host, round, rounds } => self.vote_on_beats(host, round, rounds),
             Task::Vote { host, round, draw } => self.vote_on_a_name(host, round, draw),
             Task::Write { host, round, draw } => self.write(host, round, draw),
             Task::Operate => self.operate(),

@@ -119,6 +119,10 @@ fn hundred_voters_seal_each_round_within_two_seconds() {
     // Virtual time: the same on every machine.
     let half = scenario::Sealing::median(&sealing.half_ms);
     assert!(half.is_some_and(|ms| ms <= 2_000), "{sealing:?}");
+    assert!(
+        sealing.votes <= 4 * 2 * 100,
+        "four copies of each prepare and each commit: {sealing:?}"
+    );
     // Genesis closes no round, so that its own is sealed with the first of these.
     assert_eq!(sealing.views, sealing.seals, "each in its first view: {sealing:?}");
 }

@@ -21,6 +21,7 @@
 mod adopt;
 mod advance;
 mod conflicts;
+mod demand;
 mod early;
 mod finality;
 mod listed;
@@ -328,8 +329,10 @@ impl Chain {
         db: &dyn Reader,
     ) {
         let fields = &header.header;
-        let weight = parent.weight + u64::from(!self.has_forged(parent, fields, db));
         let anchor = parent.as_parent().anchor_of(fields.round);
+        let counts =
+            self.beats_by(&anchor).has(fields.round) && !self.has_forged(parent, fields, db);
+        let weight = parent.weight + u64::from(counts);
         let (stored, full) = (false, false);
         self.revision += 1;
         self.tree.insert(Entry { point, header, weight, anchor, proven, stored, full, seen });

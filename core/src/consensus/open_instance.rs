@@ -21,6 +21,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
+use super::gossip::Gossip;
 use super::instance::{Input, Instance, Output, timeout_ms};
 use super::outgoing_votes::{OutgoingVotes, UnsignedVote};
 use super::proposal_check::{Basis, Candidate, ProposalCheck};
@@ -46,7 +47,7 @@ use crate::types::seal::{Proposal, Quorum, Step, Vote};
 use crate::types::sign::VoteRecord;
 
 use admission::PROPOSALS_MAX;
-use broadcast::pass_on;
+use broadcast::masternodes;
 
 /// Checkpoints remembered: those of the views that still matter, and a few of liars.
 const CHECKPOINTS_MAX: usize = 256;
@@ -86,8 +87,7 @@ pub struct OpenInstance {
     /// Voters whose equivocation we have reported. One report for each is enough.
     equivocators: BTreeSet<u16>,
     outgoing: OutgoingVotes,
-    /// The peer that we asked last for the votes we lack.
-    asked: Option<PeerId>,
+    gossip: Gossip,
 }
 
 impl OpenInstance {
@@ -102,7 +102,7 @@ impl OpenInstance {
         db: &dyn Reader,
     ) -> OpenInstance {
         let index = sealed.seal.index + 1;
-        let votes = own.is_some();
+        let (votes, gossip) = (own.is_some(), Gossip::new(index, own));
         let own = own.and_then(|own| electorate.position(&own));
         let mut open = OpenInstance {
             index,
@@ -125,7 +125,7 @@ impl OpenInstance {
             rate_limit: RateLimit::default(),
             equivocators: BTreeSet::new(),
             outgoing: OutgoingVotes::default(),
-            asked: None,
+            gossip,
             electorate,
         };
         let stored = db.get(Table::Prepared, &tables::index_key(index));
@@ -168,8 +168,8 @@ impl OpenInstance {
         self.proposals.get(&self.instance.view()?)
     }
 
-    /// Takes in what a peer has sent, after its signatures were checked. New votes and proposals are passed on to the other
-    /// masternodes at once. A new prepare quorum is sent when we repeat our own votes (`repeat`).
+    /// Takes in what a peer has sent, after its signatures were checked. New votes and proposals are passed on
+    /// at once. A new prepare quorum is sent when we repeat our own votes (`repeat`).
     pub fn take(
         &mut self,
         ctx: &mut EventContext,
@@ -190,7 +190,8 @@ impl OpenInstance {
                 }
                 self.input(ctx.now, Input::Vote(indexed), outcomes);
                 if self.instance.holds(&indexed) {
-                    pass_on(ctx, inputs, checked.from, Message::Vote(vote));
+                    let drawn = self.gossip.draw(inputs.peers, checked.from, &vote.voter);
+                    ctx.out.broadcast(drawn, Message::Vote(vote));
                 }
             }
             Item::Proposal(proposal) => {
@@ -251,7 +252,8 @@ impl OpenInstance {
             }
         }
         if !was_held || is_fuller {
-            pass_on(ctx, inputs, from, Message::Proposal(Box::new(proposal)));
+            ctx.out
+                .broadcast(masternodes(inputs, Some(from)), Message::Proposal(Box::new(proposal)));
         }
     }
 
@@ -321,7 +323,7 @@ impl OpenInstance {
         if self.outgoing.is_waiting() && inputs.may_sign || self.proposal_check.is_computing() {
             return now.mono;
         }
-        let timers = self.timers.values().copied();
+        let timers = self.timers.values().copied().chain(self.gossip.due());
         let due = timers.chain(self.outgoing.again_at().filter(|_| self.started.is_some())).min();
         due.unwrap_or(Monotonic(u64::MAX))
     }

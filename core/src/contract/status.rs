@@ -19,9 +19,11 @@ use crate::types::seal::Step;
 use crate::types::sign::{BlockRecord, UnprovenReason, VoteRecord};
 
 mod owner;
+mod rules;
 mod storage;
 
 pub use owner::{AlertStatus, Standing};
+pub use rules::BeatStatus;
 pub use storage::{DiskLimit, DiskStatus, Fetching, JumpState, KeptStatus};
 
 /// The state of a node at a moment. In JSON, what is not known is null.
@@ -62,6 +64,9 @@ pub struct Status {
     /// Null on a network that has no PoW ledger: there, the network file lists the masternodes.
     pub ledger: Option<LedgerStatus>,
     pub sync: SyncStatus,
+    /// Only there under rules 2.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub beats: Option<BeatStatus>,
     /// Null if the node is of a version that does not tell it.
     #[serde(default)]
     pub kept: Option<KeptStatus>,

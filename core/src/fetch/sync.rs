@@ -271,7 +271,9 @@ impl Sync {
         let is_lighter = theirs < inputs.chain.tip().chain_weight();
         // After a jump our weights are only as true as the peers that told them, so a tip that seems lighter is looked at, too.
         let is_unsealed = tip.point.height > inputs.chain.sealed().checkpoint.height;
-        let may_be_better = !is_lighter || is_unsealed && Floor::of(&ctx.db).is_weight_borrowed;
+        // So it is under rules 2, where the weight of proven headers can be off.
+        let is_off = || inputs.chain.has_rules_2() || Floor::of(&ctx.db).is_weight_borrowed;
+        let may_be_better = !is_lighter || is_unsealed && is_off();
         if !may_be_better || inputs.chain.knows(&tip.point, &ctx.db) {
             self.unknown_since.remove(&peer);
             return false;

@@ -22,7 +22,10 @@ use crate::types::clock::words;
 use crate::types::name::title;
 use crate::types::sign::UnprovenReason;
 
+use quiet::tip_age;
+
 mod hints;
+mod quiet;
 mod standing;
 mod storage;
 #[cfg(test)]
@@ -202,13 +205,8 @@ fn is_fetching(status: &Status) -> bool {
 
 /// Whether our newest block is recent, and our newest seal is several rounds older than that block.
 fn grows_without_seals(status: &Status) -> bool {
-    let ages = tip_age(status).zip(status.seal.age_rounds);
+    let ages = tip_age(status).zip(quiet::seal_age(status));
     ages.is_some_and(|(tip, seal)| tip < SEAL_AGE_MAX && seal >= tip + SEAL_AGE_MAX)
-}
-
-/// How many rounds ago our newest block was forged. Nothing before the first block.
-fn tip_age(status: &Status) -> Option<u64> {
-    Some(status.round?.0.saturating_sub(status.tip.round?.0))
 }
 
 fn halted(status: &Status) -> Option<Reason> {
@@ -418,7 +416,7 @@ fn prepared_ahead(status: &Status) -> Option<Reason> {
 /// Whether rounds are sealed. A node whose network stands still is degraded even if it does everything right itself.
 fn progress(status: &Status) -> Option<Reason> {
     let seal = &status.seal;
-    let age = status.round.and(seal.age_rounds)?;
+    let age = quiet::seal_age(status)?;
     // Votes go to masternodes only, so an observer cannot say who is missing.
     let open = seal.open.as_ref().filter(|open| status.masternode && open.late);
     if let Some(open) = open.filter(|open| open.voted_percent < open.needed_percent) {

@@ -9,6 +9,7 @@ use crate::contract::event_context::EventContext;
 use crate::contract::note::MissReason;
 use crate::contract::tables::{self, Reader, Table};
 use crate::finality::halt::{HaltReason, HaltRecord};
+use crate::rules::beats::Beats;
 use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Voter;
 use crate::types::clock::Round;
@@ -97,6 +98,7 @@ impl Node {
         let is_behind = self.chain.is_behind();
         let (built, distrust) = (self.built, self.timekeeper.distrust());
         let inputs = ListeningInputs { built, distrust, is_listening, is_behind };
+        self.double_sign.set_beats(Beats::of(&self.chain.sealed().state, &self.network));
         self.double_sign.tick(ctx, &inputs, &mut self.signed);
     }
 

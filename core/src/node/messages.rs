@@ -6,7 +6,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::note::Note;
 use crate::contract::tables::{self, Reader, Table};
-use crate::rules::beacon::{COMMITMENT_ROUNDS, commitment_to};
+use crate::rules::beacon::commitment_to;
 use crate::rules::refusal::Refusal;
 use crate::types::clock::{Now, Round};
 use crate::types::decision::Decision;
@@ -105,6 +105,12 @@ impl Node {
         if self.duty.has_sent(round) || round < self.network.first_round {
             return;
         }
+        // Between beats one is sent after a start, and to become active.
+        let is_known =
+            self.duty.has_sent_any() && self.chain.sealed().state.active_at(&self.own).is_some();
+        if is_known && !self.chain.beats(round).has(round) {
+            return;
+        }
         let may_sign =
             self.signed.protection == ProtectionState::Proven && self.knows_rules_of(round);
         if !self.may_send() || !may_sign || self.timekeeper.distrust().is_some() {
@@ -119,8 +125,12 @@ impl Node {
     /// Sends our heartbeat, the message which says that we run. It also contains the hash of a secret. If we forge a block two
     /// rounds later, that block reveals the secret (§6).
     pub(super) fn send_heartbeat(&mut self, ctx: &mut EventContext, round: Round) {
-        let due = Round(round.0.saturating_add(COMMITMENT_ROUNDS));
-        let commitment = commitment_to(&self.key.secret_of(&self.network.id(), due));
+        let secret = self
+            .chain
+            .beats(round)
+            .due_of(round)
+            .map(|due| self.key.secret_of(&self.network.id(), due));
+        let commitment = secret.as_ref().map(commitment_to).unwrap_or_default();
         let body = Body::Heartbeat { version: version::OWN, commitment, capacity: CAPACITY };
         let tx = Tx::sign(round, body, &self.key, &self.network, &self.verifier);
         // We must remember this heartbeat, whatever happens to the database. If our clock is ahead now, it is for a round that is still to come. In

@@ -4,6 +4,7 @@ use std::rc::Rc;
 
 use super::Node;
 use crate::contract::event::PeerId;
+use crate::contract::status::BeatStatus;
 use crate::contract::status::{
     BannedPeer, ClockStatus, EndedPeer, PeerCounts, PeerStatus, PoolEntry, Standing, Status,
     TipStatus, UnreachedMember, UpdateStatus,
@@ -12,6 +13,7 @@ use crate::contract::tables::{self, Reader};
 use crate::p2p::peers::MemberAddresses;
 use crate::records::index::RecordIndex;
 use crate::records::proofs;
+use crate::rules::beats::Beats;
 use crate::rules::decisions::{self, Ballots};
 use crate::rules::names::Names;
 use crate::rules::plan::Plan;
@@ -41,6 +43,8 @@ pub(super) struct Progress {
     apart_since: Option<Monotonic>,
     /// `Peers::changes` when we last compared our tip with theirs: most events change neither, and this runs after each.
     compared: Option<u64>,
+    /// The round of the first block that we have held without a seal.
+    unsealed_since: Option<Round>,
 }
 
 impl Progress {
@@ -50,6 +54,7 @@ impl Progress {
             moved_at: now,
             apart_since: None,
             compared: None,
+            unsealed_since: None,
         }
     }
 }
@@ -102,6 +107,7 @@ impl Node {
                 self.is_behind(now.mono),
                 now.mono.since(self.progress.moved_at),
             ),
+            beats: self.beat_status(),
             kept: Some(self.kept_status()),
             disk: None,
             peers: self.peer_counts(now.mono),
@@ -288,10 +294,26 @@ impl Node {
             || self.sync.is_running()
     }
 
+    fn beat_status(&self) -> Option<BeatStatus> {
+        let beat_rounds = Beats::decided(&self.chain.sealed().state, &self.network)?.rounds();
+        let waiting = self.mempool.waiting().filter_map(|id| Some(self.mempool.get(&id)?.round));
+        let unsealed = self.progress.unsealed_since;
+        Some(BeatStatus { beat_rounds, waiting_since: waiting.chain(unsealed).min() })
+    }
+
     /// Keeps track of when our chain has last moved, and since when half of the others or more have been on another tip. Runs
     /// after each event.
     pub(super) fn track_progress(&mut self, now: Monotonic) {
         let tip = self.chain.tip().point;
+        let round = self
+            .chain
+            .tip()
+            .at
+            .map(|(round, _)| round)
+            .filter(|_| tip.height > self.sealed_height());
+        let is_open =
+            |since: &Round| round.is_some() && !self.chain.sealed().checkpoint.closes(*since);
+        self.progress.unsealed_since = self.progress.unsealed_since.filter(is_open).or(round);
         let position = (tip, self.chain.certified_index(), self.is_behind(now));
         if self.progress.position != position {
             (self.progress.position, self.progress.moved_at) = (position, now);

@@ -6,9 +6,11 @@ use crate::contract::event::{WriteOrder, WriteRefusal};
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::tables;
 use crate::records::own_records;
+use crate::rules::beats::Beats;
 use crate::types::clock::{Now, Round};
 use crate::types::point::Point;
 use crate::types::tx::{Body, Tx, TxKey};
+use crate::validator::duty::seals_alone;
 
 /// A chain whose last block is older than so many rounds may lack records of ours.
 const ROUNDS_BEHIND_MAX: u64 = 2;
@@ -132,10 +134,18 @@ impl Node {
         let present = self.network.clock.at(now.wall).map_or(Round(0), |(round, _)| round);
         let start = Round(self.network.first_round.0.saturating_sub(1));
         let last = self.chain.tip().at.map_or(start, |(round, _)| round);
+        let beats = self.chain.beats(present);
         !self.is_signing_blocked()
             && self.timekeeper.distrust().is_none()
             && self.knows_rules_of(present)
             && present >= self.network.first_round
-            && present.0 <= last.0.saturating_add(ROUNDS_BEHIND_MAX)
+            && present.0 < beats.from(last.next()).0.saturating_add(ROUNDS_BEHIND_MAX)
+            && (self.has_caught_up || beats == Beats::ALWAYS || self.has_common_tip())
+    }
+
+    /// Between beats the age of our last block says little, so peers have to confirm it.
+    fn has_common_tip(&self) -> bool {
+        let (connected, sharing) = self.peers.dial_list_sharing(&self.chain.tip().point);
+        2 * sharing > connected || seals_alone(&self.chain.sealed().state, &self.key.public())
     }
 }

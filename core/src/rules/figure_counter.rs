@@ -50,6 +50,17 @@ impl Counter {
         }
     }
 
+    /// The same for a round that is no beat. Its blocks are not added.
+    pub fn skip_round(
+        &mut self,
+        round: Round,
+        network: &Network,
+        weight_of: impl Fn(&Address) -> u64,
+    ) {
+        self.end_round(network, weight_of);
+        self.round = round;
+    }
+
     /// Counts a block of the present round.
     pub fn add(&mut self, header: &Header, messages: &[Tx], network: &Network) {
         self.member(network.address_of(&header.forger)).blocks += 1;

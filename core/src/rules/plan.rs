@@ -12,6 +12,7 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
+use crate::rules::beats::Beats;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
@@ -46,10 +47,16 @@ impl Plan {
     /// Draws the plan of a round from the state of its anchor.
     pub fn new(network: &Network, state: &SealedState, round: Round) -> Plan {
         let jurors = jurors(state, round, network.clock.slots as usize);
+        // Their reports are for the blocks of the next round.
+        let has_tests = Beats::of(state, network).has(round.next());
         let tests = (0..network.clock.slots)
             .map(|slot| {
                 let forger = jurors.get(slot as usize);
-                tests(network, state, round, Slot(slot), forger)
+                if has_tests {
+                    tests(network, state, round, Slot(slot), forger)
+                } else {
+                    Vec::new()
+                }
             })
             .collect();
         Plan { round, jurors, tests }

@@ -33,6 +33,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
 use crate::rules::beacon::Beacon;
+use crate::rules::beats::{Beats, BlockBeats};
 use crate::rules::decisions::{self, Ballot, Ballots, Decided};
 use crate::rules::figure_counter::Counter;
 use crate::rules::figures::Figures;
@@ -60,6 +61,9 @@ pub struct SealedStateBuilder {
     before: Rc<Anchor>,
     /// Round of the last block added.
     round: Round,
+    beats: BlockBeats,
+    /// Whether one of the blocks is of a beat.
+    has_beat: bool,
     /// The tree over the hashes of all blocks so far.
     history: GrowingTree,
     /// The seal that the last block names. It tells how old an equivocation is: two votes of one key for seal i can be proven
@@ -91,6 +95,8 @@ impl SealedStateBuilder {
         let commitments = state.commitments.iter();
         SealedStateBuilder {
             round: state.round,
+            beats: BlockBeats::always(state.round),
+            has_beat: false,
             history: state.history.clone(),
             named: before.seal,
             first_round: None,
@@ -119,20 +125,34 @@ impl SealedStateBuilder {
 
     /// Prepares for the first block of the round that has this plan. The plan of the round before says which tests its blocks report on.
     pub fn begin_round(&mut self, network: &Network, plan: &Plan, plan_before: Rc<Plan>) {
-        self.round = plan.round;
+        self.begin_round_in(BlockBeats::always(plan.round), network, (plan, plan_before));
+    }
+
+    /// The same under either rules.
+    pub(crate) fn begin_round_in(
+        &mut self,
+        beats: BlockBeats,
+        network: &Network,
+        (plan, plan_before): (&Plan, Rc<Plan>),
+    ) {
+        (self.round, self.beats) = (plan.round, beats);
         self.forget_before(plan.round);
-        self.figures.begin_round(plan, plan_before, network, weights(&self.before));
+        match beats.is_beat() {
+            true => self.figures.begin_round(plan, plan_before, network, weights(&self.before)),
+            false => self.figures.skip_round(plan.round, network, weights(&self.before)),
+        }
     }
 
     /// Adds the next block of the chain. The block must be valid: nothing is checked here.
     pub fn apply(&mut self, network: &Network, hash: &BlockHash, header: &Header, messages: &[Tx]) {
         self.history.push(hash.0);
-        self.figures.add(header, messages, network);
         self.named = header.seal;
         self.first_round.get_or_insert(header.round);
         self.seen.insert(header.forger, header.round);
-        if let Some(secret) = &header.reveal {
-            self.beacon.reveal(secret);
+        if self.beats.is_beat() {
+            self.has_beat = true;
+            self.figures.add(header, messages, network);
+            header.reveal.iter().for_each(|secret| self.beacon.reveal(secret));
         }
         for message in messages {
             self.seen.insert(message.sender, header.round);
@@ -146,7 +166,7 @@ impl SealedStateBuilder {
                 }
                 TxKey::Record { sender, .. } => *self.written.entry(sender).or_default() += 1,
             }
-            if let Some((key, commitment)) = commitment_of(message) {
+            if let Some((key, commitment)) = commitment_of(message, &self.beats) {
                 self.commitments.insert(key, commitment);
             }
             if let Body::Ballot(decisions) = &message.body {
@@ -211,7 +231,7 @@ impl SealedStateBuilder {
             heard: Vec::new(),
             active_since,
             full_seals,
-            beacon: self.beacon.finish(),
+            beacon: if self.is_quiet() { before.beacon } else { self.beacon.finish() },
             commitments: commitments.map(|(key, value)| Commitment::from((*key, *value))).collect(),
             statements: statements.copied().collect(),
             offences: self.offences.iter().filter(provable).copied().collect(),
@@ -230,6 +250,11 @@ impl SealedStateBuilder {
         let members = state.members().map(|member| member.address);
         state.figures = self.figures.read(network, weights(&self.before), members);
         state
+    }
+
+    /// Whether all blocks are of rounds between two beats.
+    fn is_quiet(&self) -> bool {
+        self.first_round.is_some() && !self.has_beat
     }
 
     /// All members that have written records, and of the former ones as many as a registry may have: those who have written most.
@@ -256,7 +281,7 @@ impl SealedStateBuilder {
     /// The last `window` full seals, each as the round of its first block. By these the absence of members is measured. The seal of
     /// the last block is added if it is full.
     fn full_seals(&self, window: usize) -> Vec<Round> {
-        let is_full = self.are_two_thirds_heard(&self.before.state.voters);
+        let is_full = !self.is_quiet() && self.are_two_thirds_heard(&self.before.state.voters);
         let mut rounds = self.before.state.full_seals.clone();
         rounds.extend(self.first_round.filter(|_| is_full));
         rounds.split_off(rounds.len().saturating_sub(window))
@@ -316,12 +341,13 @@ impl SealedStateBuilder {
     }
 
     /// The penalties that are still in force in the next round, those for new offences included. Who has a penalty draws no
-    /// tickets, but keeps its vote. A new one ends `OFFENCE_SPAN` rounds after the round of the sealed block.
+    /// tickets, but keeps its vote. A new one ends `OFFENCE_SPAN` beats after the round of the sealed block.
     fn penalties(&self, network: &Network) -> Vec<Penalty> {
         let old = self.before.state.penalties.iter().filter(|it| it.last_round > self.round);
         let mut last: BTreeMap<Address, Round> =
             old.map(|it| (it.address, it.last_round)).collect();
-        let until = Round(self.round.0.saturating_add(OFFENCE_SPAN));
+        let span = OFFENCE_SPAN * Beats::of(&self.before.state, network).rounds();
+        let until = Round(self.round.0.saturating_add(span));
         last.extend(self.offenders.iter().map(|key| (network.address_of(key), until)));
         last.into_iter().map(|(address, last_round)| Penalty { address, last_round }).collect()
     }

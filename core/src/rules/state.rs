@@ -19,7 +19,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use crate::rules::beacon::{COMMITMENT_ROUNDS, is_commitment};
+use crate::rules::beacon::is_commitment;
+use crate::rules::beats::BlockBeats;
 use crate::rules::sealed::{Anchor, Commitment, SealedState};
 use crate::rules::written::Written;
 use crate::types::clock::Round;
@@ -44,7 +45,7 @@ pub struct ChainState {
     statements: BTreeSet<Statement>,
     /// Proven equivocations that a later block could otherwise prove again.
     offences: BTreeSet<Offence>,
-    /// Commitments to secrets that are due in the present round or the next two.
+    /// Commitments to secrets that are due in the present round or later.
     commitments: BTreeMap<(Round, PublicKey), Hash>,
     /// Who has forged in the present round: only the first block of a forger reveals its secret.
     forgers: BTreeSet<PublicKey>,
@@ -172,6 +173,11 @@ impl ChainState {
 
     /// Adds a valid block to the chain, and drops what no later block can need. The result takes the block back.
     pub fn apply(&mut self, header: &Header, messages: &[Tx]) -> Undo {
+        self.apply_in(BlockBeats::always(header.round), header, messages)
+    }
+
+    /// The same under either rules.
+    pub fn apply_in(&mut self, beats: BlockBeats, header: &Header, messages: &[Tx]) -> Undo {
         let mut undo = self.nothing_to_undo();
         if header.round > self.round {
             self.begin_round(header.round, &mut undo);
@@ -188,9 +194,13 @@ impl ChainState {
                 }
                 TxKey::Record { .. } => self.written.add(message),
             }
-            if let Some((key, commitment)) = commitment_of(message) {
-                self.commitments.insert(key, commitment);
-            }
+        }
+        // When `beat_rounds` has changed, two heartbeats of a member can commit for the same round. The later one counts.
+        let made: BTreeMap<_, _> =
+            messages.iter().filter_map(|it| commitment_of(it, &beats)).collect();
+        for (key, commitment) in made {
+            let replaced = self.commitments.insert(key, commitment);
+            undo.commitments.extend(replaced.map(|old| Commitment::from((key, old))));
         }
         let over = |offence: &Offence| !may_be_proven(&offence.kind, header.round, &header.seal);
         undo.offences = self.offences.iter().copied().filter(over).collect();
@@ -202,6 +212,16 @@ impl ChainState {
 
     /// Takes the last block back.
     pub fn undo(&mut self, header: &Header, messages: &[Tx], undo: Undo) {
+        self.undo_in(BlockBeats::always(header.round), (header, messages), undo);
+    }
+
+    /// The same under either rules.
+    pub(crate) fn undo_in(
+        &mut self,
+        beats: BlockBeats,
+        (header, messages): (&Header, &[Tx]),
+        undo: Undo,
+    ) {
         self.offences.extend(undo.offences);
         for message in messages {
             match message.key() {
@@ -213,7 +233,7 @@ impl ChainState {
                 }
                 TxKey::Record { .. } => self.written.take_back(message),
             }
-            if let Some((key, _)) = commitment_of(message) {
+            if let Some((key, _)) = commitment_of(message, &beats) {
                 self.commitments.remove(&key);
             }
         }
@@ -270,10 +290,13 @@ impl From<((Round, PublicKey), Hash)> for Commitment {
 }
 
 /// The commitment in a heartbeat, with the round in which its secret is due and the key of the sender.
-pub(super) fn commitment_of(message: &Tx) -> Option<((Round, PublicKey), Hash)> {
+pub(super) fn commitment_of(
+    message: &Tx,
+    beats: &BlockBeats,
+) -> Option<((Round, PublicKey), Hash)> {
     match &message.body {
         Body::Heartbeat { commitment, .. } => {
-            let due = Round(message.round.0.saturating_add(COMMITMENT_ROUNDS));
+            let due = beats.of(message.round).due_of(message.round)?;
             is_commitment(commitment).then_some(((due, message.sender), *commitment))
         }
         Body::TestReports(_) | Body::Equivocation(_) | Body::Ballot(_) | Body::Record(_) => None,

@@ -36,6 +36,7 @@ use crate::contract::event_context::{Consumer, EventContext, SIGNATURES_PER_EVEN
 use crate::contract::note::{ForeignSignature, Note};
 use crate::contract::status::{SignProtection, SignStatus};
 use crate::contract::tables::Reader;
+use crate::rules::beats::Beats;
 use crate::rules::quorum::Electorate;
 use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::header::SignedHeader;
@@ -71,6 +72,7 @@ pub struct DoubleSignProtection {
     since: Option<(Round, Timestamp)>,
     /// The round in which we began to listen; a break starts it over. We heard only a part of this round, so it does not count.
     listening: Option<Round>,
+    beats: Beats,
     /// The sign state has changed here and is not on disk yet.
     changed: bool,
     /// The state that the last note told.
@@ -111,6 +113,7 @@ impl DoubleSignProtection {
             begins: true,
             since: None,
             listening: None,
+            beats: Beats::ALWAYS,
             changed: false,
             told: ProtectionState::Proven,
             shown: None,

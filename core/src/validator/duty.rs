@@ -149,6 +149,11 @@ impl DutyKeeper {
         self.heartbeat_sent == Some(round)
     }
 
+    /// Whether we have sent any.
+    pub fn has_sent_any(&self) -> bool {
+        self.heartbeat_sent.is_some()
+    }
+
     /// Whether the heartbeat of this round is due. If so, it counts as sent, and the caller has to send it. Not in an event that `is_guarded`:
     /// it has written to the sign state already, and the next event is soon enough.
     pub fn heartbeat(
@@ -202,6 +207,14 @@ impl DutyKeeper {
         }
         let start = clock.start_of(round, slot);
         let until = start.plus(clock.slot_ms * UNTIL_PERCENT / 100);
+        // Between beats a slot is a duty only if a block is needed while there is time to forge it.
+        let is_in_time = ctx.now.wall < until || self.open.is_some();
+        if !inputs.chain.beats(round).has(round)
+            && !(is_in_time && is_needed(inputs, round, &ctx.db))
+        {
+            (self.open, self.why) = (None, None);
+            return None;
+        }
         // We ask about this very slot. If our clock was ahead for a while, later ones may be over already, which says nothing
         // about this one.
         if self.open != Some((round, slot)) && is_over(ctx, (round, slot), until) {
@@ -359,6 +372,15 @@ fn is_over(ctx: &EventContext, (round, slot): (Round, Slot), until: Timestamp) -
         Some(DutyRecord::Forged(_)) | None => true,
     };
     is_final || ctx.now.wall >= until
+}
+
+/// Whether there is a reason for a block outside a beat.
+fn is_needed(inputs: &ForgeInputs, round: Round, db: &dyn Reader) -> bool {
+    let chain = inputs.chain;
+    inputs.mempool.waiting().next().is_some()
+        || inputs.evidence.due(chain.state(), round, chain.sealed().seal).next().is_some()
+        || chain.has_unnamed_change()
+        || chain.has_unsealed_message(db)
 }
 
 /// Whether we may forge now, or what stands against it.

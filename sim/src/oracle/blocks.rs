@@ -143,16 +143,17 @@ impl Oracle {
         require(juror == Some(forger), "by someone who is not the juror")
     }
 
-    /// The secret that the forger's heartbeat of two rounds before committed to, in its first block of the round.
+    /// The secret that the forger's last heartbeat for this round committed to, in its first block of the round.
     fn reveal(&self, header: &Header) -> Result<(), &'static str> {
         let mine = |key: &PublicKey| *key == header.forger;
         let forged = self.round_of(&header.previous, header.round);
         let again = forged.iter().any(|block| mine(&block.forger));
+        let longest = self.draws.values().map(|draw| draw.beat_rounds).max().unwrap_or(1);
         let committed = self
             .down(&header.previous)
-            .take_while(|block| block.round.0 + 2 >= header.round.0)
-            .flat_map(|block| &block.commitments)
-            .find(|(round, key, _)| round.0 + 2 == header.round.0 && mine(key));
+            .take_while(|block| block.round.0 + longest + 2 >= header.round.0)
+            .flat_map(|block| block.commitments.iter().rev())
+            .find(|(round, key, _)| *round == header.round && mine(key));
         match (committed.filter(|_| !again), header.reveal) {
             (None, None) => Ok(()),
             (None, Some(_)) => Err("with a reveal that is not due"),

@@ -23,6 +23,7 @@ pub struct Draw {
     /// Of each forging slot; none when nobody is active.
     pub jurors: Vec<Address>,
     pub tests: Vec<Vec<Test>>,
+    pub beat_rounds: u64,
 }
 
 impl Draw {
@@ -31,8 +32,9 @@ impl Draw {
         let jurors = jurors(network, state, round);
         let slots = (0..network.clock.slots).map(Slot);
         let of = |slot: Slot| tests(network, state, round, slot, jurors.get(slot.0 as usize));
-        let tests = slots.map(of).collect();
-        Draw { jurors, tests }
+        let beat_rounds = super::beats::beat_rounds(network, state);
+        let tests = slots.filter(|_| (round.0 + 1) % beat_rounds == 0).map(of).collect();
+        Draw { jurors, tests, beat_rounds }
     }
 
     /// All tests of the round, in their order.

@@ -22,7 +22,8 @@ pub fn figures(
     let (mut rounds, mut members) = (0, BTreeMap::new());
     for (at, before) in seals.iter().enumerate() {
         let blocks = span(chain, seals, at);
-        let numbers: BTreeSet<Round> = blocks.iter().map(|block| block.round).collect();
+        let numbers: BTreeSet<Round> =
+            blocks.iter().filter(|it| it.is_beat).map(|block| block.round).collect();
         rounds += numbers.len() as u64;
         for number in numbers {
             let of_round = blocks.iter().filter(|block| block.round == number);

@@ -17,6 +17,7 @@ use hypernode_core::types::point::Point;
 use hypernode_core::types::pow::PowAddress;
 use hypernode_core::types::tx::{Statement, TxKey};
 
+use super::beats::beat_rounds;
 use super::decisions::{Decided, decided};
 use super::figures::figures;
 use super::records::writers;
@@ -171,7 +172,7 @@ fn full_seals(chain: &[&Judged], seals: &[&Sealed], after: Option<Round>) -> Vec
         let all: u32 = voters.iter().map(|voter| u32::from(voter.weight)).sum();
         let there = voters.iter().filter(|voter| is_in(&blocks, &voter.public_key));
         let there: u32 = there.map(|voter| u32::from(voter.weight)).sum();
-        if there * 3 > all * 2 {
+        if there * 3 > all * 2 && blocks.iter().any(|block| block.is_beat) {
             full.push(blocks[0].round);
         }
         // What a seal has forgotten does not come back when `voting_rounds` grows.
@@ -224,25 +225,24 @@ fn voters(
 /// Of the seal before and the reveals since.
 fn beacon(network: &Network, chain: &[&Judged], seals: &[&Sealed]) -> Hash {
     let Some(before) = seals.last() else { return hash("beacon", &[&network.id().0]) };
-    let since = chain.iter().filter(|block| block.point.height > before.checkpoint.height);
+    let since =
+        chain.iter().filter(|block| block.is_beat && block.point.height > before.checkpoint.height);
+    if since.clone().next().is_none() {
+        return before.state.beacon;
+    }
     let mut bytes = before.state.beacon.0.to_vec();
     since.filter_map(|block| block.reveal).for_each(|secret| bytes.extend(secret.0));
     hash("beacon", &[&bytes])
 }
 
-/// Those for the two rounds after this one.
+/// Those for the rounds after this one. Of two for one round the later counts.
 fn commitments(chain: &[&Judged], round: Round) -> Vec<Commitment> {
-    let all = chain.iter().flat_map(|block| &block.commitments);
-    let due = all.filter(|(of, ..)| of.0 + 2 > round.0);
-    let mut list: Vec<Commitment> = due
-        .map(|(of, key, commitment)| Commitment {
-            round: Round(of.0 + 2),
-            public_key: *key,
-            commitment: *commitment,
-        })
-        .collect();
-    list.sort();
-    list
+    let all = chain.iter().flat_map(|block| &block.commitments).filter(|(due, ..)| *due > round);
+    let last: BTreeMap<_, _> =
+        all.map(|(due, key, commitment)| ((*due, *key), *commitment)).collect();
+    last.into_iter()
+        .map(|((round, public_key), commitment)| Commitment { round, public_key, commitment })
+        .collect()
 }
 
 /// What was said for this round.
@@ -288,7 +288,9 @@ fn penalties(
         let taken_in = seals.iter().find(|seal| seal.checkpoint.height >= block.point.height);
         let of = taken_in.map_or(round, |seal| seal.checkpoint.round);
         for offence in proven(block) {
-            last.insert(network.address_of(&offence.offender), Round(of.0 + SPAN));
+            let before = seals.iter().rfind(|seal| seal.checkpoint.height < block.point.height);
+            let beat_rounds = before.map_or(1, |seal| beat_rounds(network, &seal.state));
+            last.insert(network.address_of(&offence.offender), Round(of.0 + SPAN * beat_rounds));
         }
     }
     last.retain(|_, last_round| *last_round > round);

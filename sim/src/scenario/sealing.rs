@@ -12,7 +12,7 @@ use hypernode_core::types::rng::Rng;
 use crate::checks::Violation;
 use crate::clock::HostClock;
 use crate::participants::{Participants, Shape};
-use crate::traffic::{Traffic, VOTE_KIND, VOTING_KINDS};
+use crate::traffic::{Traffic, VOTING_KINDS};
 use crate::world::World;
 
 /// Time is looked at in steps of this.
@@ -70,6 +70,15 @@ pub struct Trial {
 
 /// Simulates it. `tell` hears now and then how much of the time is over, in percent.
 pub fn sealing(seed: &str, trial: Trial, tell: &mut dyn FnMut(u64)) -> Sealing {
+    sealing_with_loss(seed, (trial, 0), tell)
+}
+
+/// The same on links that lose so many frames of a thousand.
+pub fn sealing_with_loss(
+    seed: &str,
+    (trial, loss): (Trial, u64),
+    tell: &mut dyn FnMut(u64),
+) -> Sealing {
     let Trial { nodes, rounds, slots, link_ms, tests_per_slot, has_exact_clocks } = trial;
     let mut rng = Rng::from_text(seed);
     let shape = Shape { slots, tests_per_slot, ..Shape::new(nodes) };
@@ -79,6 +88,8 @@ pub fn sealing(seed: &str, trial: Trial, tell: &mut dyn FnMut(u64)) -> Sealing {
     let mut world = World::new(participants, Vec::new(), start, rng.fork("world"));
     world.net.level(link_ms);
     for host in 0..nodes {
+        // Both ends of a link count.
+        world.net.trouble[host].loss = loss / 2;
         if has_exact_clocks {
             world.hosts[host].clock = HostClock::exact(start);
         }
@@ -118,18 +129,13 @@ pub fn sealing(seed: &str, trial: Trial, tell: &mut dyn FnMut(u64)) -> Sealing {
     }
     pass(&mut world, last);
     let after = Traffic::sum(&world.traffic);
-    let count = |traffic: &Traffic, of: fn(u8) -> bool| {
-        let of_kinds = traffic.received.iter().filter(|(kind, _)| of(**kind));
-        of_kinds.fold((0, 0), |(frames, bytes), (_, it)| (frames + it.frames, bytes + it.bytes))
-    };
-    let per_host = |of: fn(u8) -> bool| {
-        let (was, is) = (count(&before, of), count(&after, of));
-        let host_rounds = nodes as u64 * rounds;
-        ((is.0 - was.0) / host_rounds, (is.1 - was.1) / host_rounds)
-    };
-    found.votes = per_host(|kind| kind == VOTE_KIND).0;
-    found.vote_bytes = per_host(|kind| VOTING_KINDS.contains(&kind)).1;
-    found.bytes = per_host(|_| true).1;
+    let per_host =
+        |of: &dyn Fn(&Traffic) -> u64| (of(&after) - of(&before)) / (nodes as u64 * rounds);
+    let of_voting =
+        |traffic: &Traffic| traffic.received.range(VOTING_KINDS).map(|(_, it)| it.bytes).sum();
+    found.votes = per_host(&|traffic| traffic.votes_received);
+    found.vote_bytes = per_host(&of_voting);
+    found.bytes = per_host(&Traffic::bytes_received);
     found.views = world.checks.seals.views();
     found.seals = world.seals();
     found.violations = world.checks.violations;

@@ -86,8 +86,10 @@ impl World {
         }
         // Written and read again, as an operator would have it.
         let text = network.to_toml();
-        let network = Network::parse(&text).expect("the file of a network that lists a checkpoint");
-        self.hosts[host].network = Some(Rc::new(network));
+        let mut parsed =
+            Network::parse(&text).expect("the file of a network that lists a checkpoint");
+        parsed.parameters_known = network.parameters_known;
+        self.hosts[host].network = Some(Rc::new(parsed));
         self.restart(host, 3_000);
     }
 

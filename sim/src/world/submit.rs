@@ -1,10 +1,12 @@
 //! Clients that submit reports of tests to the HNs that are in them, and that write; and operators who vote.
 
 use hypernode_core::contract::event::{Event, Request, RequestId, WriteOrder};
+use hypernode_core::rules::beats::BEAT_ROUNDS;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::member_test::{Outcome, TestReport, TestRole};
 use hypernode_core::types::name::Name;
+use hypernode_core::types::network::Setting;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::tx::{Body, Tx};
 
@@ -41,6 +43,9 @@ impl World {
             let (outcome, took_ms) = say(role)?;
             Some(TestReport { test: id, outcome, took_ms })
         });
+        if plan.tests.is_empty() {
+            return;
+        }
         let tx =
             Tx::sign(round, Body::TestReports(reports.collect()), &keys[host], network, verifier);
         self.request(host, round, Request::Submit(Box::new(tx)));
@@ -49,6 +54,11 @@ impl World {
     /// The operator of a host votes on a decision, or takes a vote back.
     pub fn vote(&mut self, host: usize, round: Round, decision: Decision, is_for: bool) {
         self.request(host, round, Request::Vote { decision, is_for });
+    }
+
+    /// The operator of a host votes for a beat in so many rounds, and so for rules 2.
+    pub fn vote_on_beats(&mut self, host: usize, round: Round, value: u64) {
+        self.vote(host, round, Decision::Set(Setting { parameter: BEAT_ROUNDS, value }), true);
     }
 
     /// The operator of a host votes for a new name of a member. Nearly all agree on who it is and on the name.

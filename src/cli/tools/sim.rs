@@ -60,6 +60,7 @@ struct Summary<'a> {
     /// How often nodes have pruned, and jumped to the newest seal.
     prunings: u64,
     jumps: u64,
+    seals_of_rules_2: u64,
     trace_hash: String,
     violations: usize,
     faults: BTreeMap<&'static str, u32>,
@@ -117,6 +118,7 @@ fn summarise(report: &Report, elapsed_ms: u64, out: &mut Output) -> Result<(), F
         halted: report.halted,
         prunings: report.prunings,
         jumps: report.jumps,
+        seals_of_rules_2: report.seals_of_rules_2,
         trace_hash: report.trace_hash.to_string(),
         violations: report.violations.len(),
         faults: report.faults().into_iter().map(|(kind, count)| (kind.name(), count)).collect(),

@@ -153,7 +153,7 @@ impl Chain {
         body: Rc<BlockBody>,
         db: &mut Overlay,
     ) -> Moved {
-        let undo = self.state.apply(header, &body.messages);
+        let undo = self.state.apply_in(self.block_beats(header.round), header, &body.messages);
         let record = MainRecord { hash: tip.point.hash, undo };
         db.put(Table::Main, tables::height_key(tip.point.height), &record);
         history::add(db, tip.point.height);
@@ -171,7 +171,11 @@ impl Chain {
         let record = tables::main_record(db, point.height)?;
         let (header, body) = (self.header_at(&point, db)?, db.body(&point)?);
         let parent = self.parent_of(&header.header, db)?;
-        self.state.undo(&header.header, &body.messages, record.undo);
+        self.state.undo_in(
+            self.block_beats(header.header.round),
+            (&header.header, &body.messages),
+            record.undo,
+        );
         db.delete(Table::Main, tables::height_key(point.height));
         history::remove(db, point.height);
         self.tip = parent;

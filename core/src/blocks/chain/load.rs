@@ -167,7 +167,7 @@ impl Chain {
             let point = Point { height, hash: record.hash };
             let (signed, body) = self.read_block(&point, db).ok_or("a block of the best chain")?;
             let header = &signed.header;
-            self.state.apply(header, &body);
+            self.state.apply_in(self.block_beats(header.round), header, &body);
             // The first question will be about the end of a finished round, and the builder cannot go back. So the last round,
             // which may still go on, is left out.
             //

@@ -13,6 +13,7 @@ use std::rc::Rc;
 
 use super::{Chain, ChainTip};
 use crate::contract::tables::{self, Reader};
+use crate::rules::beats::BlockBeats;
 use crate::rules::plan::Plan;
 use crate::rules::sealed::{Anchor, Heard, SealedState};
 use crate::rules::sealed_state_builder::SealedStateBuilder;
@@ -52,11 +53,16 @@ impl CachedBuilder {
         db: &dyn Reader,
     ) -> Option<()> {
         if !self.builder.is_in_round(header.round) {
-            let plan = chain.plans.at(&chain.tip_at(&point, db)?.anchor, header.round)?;
-            let (parent, before) =
-                (chain.parent_of(header, db)?.as_parent(), header.round.previous());
-            let plan_before = chain.plans.at(&parent.anchor_of(before), before)?;
-            self.builder.begin_round(&chain.network, &plan, plan_before);
+            let (round, parent) = (header.round, chain.parent_of(header, db)?.as_parent());
+            let anchors = [chain.tip_at(&point, db)?.anchor, parent.anchor_of(round.previous())];
+            let plan = chain.plans.at(&anchors[0], round)?;
+            let plan_before = chain.plans.at(&anchors[1], round.previous())?;
+            let [present, before] = anchors.map(|anchor| chain.beats_by(&anchor));
+            self.builder.begin_round_in(
+                BlockBeats { round, present, before },
+                &chain.network,
+                (&plan, plan_before),
+            );
         }
         self.builder.apply(&chain.network, &point.hash, header, messages);
         self.end = point;

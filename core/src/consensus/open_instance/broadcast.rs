@@ -1,5 +1,4 @@
-//! How our votes leave this node: signed, written to disk, sent, and sent again while nothing goes on. The votes of others are
-//! passed on here, too.
+//! How our votes leave this node: signed, written to disk, sent, and sent again while nothing goes on.
 
 use super::{OpenInstance, Outcome, VoterInputs};
 use crate::consensus::instance::Input;
@@ -10,6 +9,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::tables::{self, Reader, Table};
+use crate::types::clock::Monotonic;
 use crate::types::key::{SecretKey, Verifier};
 use crate::types::message::Message;
 use crate::types::network::Network;
@@ -90,6 +90,11 @@ impl OpenInstance {
             self.input(ctx.now, Input::Proposal { vote: indexed, prepared, verdict }, outcomes);
         } else {
             self.outgoing.voted(vote);
+            self.gossip.voted(
+                ctx.now.mono,
+                self.base_ms(),
+                peers.len() + 1 < self.electorate.voters().len(),
+            );
             ctx.out.broadcast(peers, Message::Vote(vote));
             if let Some(indexed) = indexed {
                 self.input(ctx.now, Input::Vote(indexed), outcomes);
@@ -132,18 +137,21 @@ impl OpenInstance {
     }
 
     /// If nothing has gone on for a while, messages may have got lost. Then we send our votes again, and ask one peer for the
-    /// votes that we lack, each time another one.
+    /// votes that we lack, which we also do earlier (`gossip.rs`).
     pub fn repeat(&mut self, ctx: &mut EventContext, inputs: &VoterInputs) {
-        let due = self.outgoing.again_at().is_some_and(|at| ctx.now.mono >= at);
-        if self.is_decided() || self.started.is_none() || !due {
+        let is_due = |at: Option<Monotonic>| at.is_some_and(|at| ctx.now.mono >= at);
+        let (repeats, asks) = (is_due(self.outgoing.again_at()), is_due(self.gossip.due()));
+        if self.is_decided() || self.started.is_none() || !repeats && !asks {
             return;
         }
-        self.outgoing.rest_until(ctx.now.mono.plus(self.base_ms()));
         let peers = masternodes(inputs, None);
-        self.resend(ctx, peers.clone());
-        let next = peers.iter().find(|peer| Some(**peer) > self.asked).or(peers.first());
-        self.asked = next.copied();
-        if let (Some(peer), Some(at)) = (self.asked, self.instance.view()) {
+        if repeats {
+            self.outgoing.rest_until(ctx.now.mono.plus(self.base_ms()));
+            self.resend(ctx, peers.clone());
+        }
+        if let (Some(peer), Some(at)) =
+            (self.gossip.ask(&peers, self.base_ms()), self.instance.view())
+        {
             let votes = self.instance.votes();
             let (prepares, commits) = (votes.bitmap(Step::Prepare), votes.bitmap(Step::Commit));
             let message = Message::WantVotes { index: self.index, view: at, prepares, commits };
@@ -156,14 +164,4 @@ impl OpenInstance {
 pub(super) fn masternodes(inputs: &VoterInputs, except: Option<PeerId>) -> Vec<PeerId> {
     let of_use = inputs.peers.ready().filter(|peer| peer.masternode && Some(peer.id) != except);
     of_use.map(|peer| peer.id).collect()
-}
-
-/// Passes a message on to all masternodes except the one that it came from.
-pub(super) fn pass_on(
-    ctx: &mut EventContext,
-    inputs: &VoterInputs,
-    from: PeerId,
-    message: Message,
-) {
-    ctx.out.broadcast(masternodes(inputs, Some(from)), message);
 }

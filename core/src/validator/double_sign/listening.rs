@@ -2,6 +2,7 @@
 
 use super::DoubleSignProtection;
 use crate::contract::note::ClockDistrust;
+use crate::rules::beats::Beats;
 use crate::types::clock::{Now, Round, Slot, Timestamp};
 use crate::types::network::ClockSource;
 use crate::types::sign::{ProtectionState, SignState};
@@ -27,9 +28,14 @@ pub struct ListeningInputs {
 
 impl DoubleSignProtection {
     /// The first round in which we have listened long enough; nothing while we do not listen. A node that begins in round 100
-    /// hears rounds 101 and 102 in full, and is ready in 103.
+    /// hears rounds 101 and 102 in full, and is ready in 103. The first of the two must be a beat, since a second node signs nothing between beats.
     pub(super) fn ready_in(&self) -> Option<Round> {
-        self.listening.map(|round| Round(round.0 + LISTEN_ROUNDS + 1))
+        self.listening.map(|round| Round(self.beats.from(round.next()).0 + LISTEN_ROUNDS))
+    }
+
+    /// Says which rounds are beats.
+    pub(crate) fn set_beats(&mut self, beats: Beats) {
+        self.beats = beats;
     }
 
     /// Whether we have listened for two full rounds without a break.

@@ -34,7 +34,9 @@ impl Expected {
         let passed = self.slots.iter().copied().filter(|slot| *slot < now).collect();
         self.at = Some(now);
         self.slots.clear();
-        for round in [now.0, now.0.next()].into_iter().filter(|it| *it >= network.first_round) {
+        let is_due =
+            |round: &Round| *round >= network.first_round && chain.beats(*round).has(*round);
+        for round in [now.0, now.0.next()].into_iter().filter(is_due) {
             let plan = chain.plan(round);
             let slots = (0..network.clock.slots).map(Slot);
             let ours = slots.filter(|slot| plan.juror(*slot) == Some(own));

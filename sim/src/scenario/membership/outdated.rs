@@ -6,8 +6,10 @@ use std::rc::Rc;
 use hypernode_core::contract::status::Status;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
-use hypernode_core::types::network::{Network, Parameter, Setting};
+use hypernode_core::types::network::{Network, Setting};
 
+/// A parameter that means nothing to any version.
+const PARAMETER: u16 = 60;
 use crate::checks::Violation;
 use crate::scenario::honest_network::{all_sealed_round, honest_network, round_ms, small};
 use crate::world::World;
@@ -43,13 +45,12 @@ pub struct Outdated {
 pub fn outdated(seed: &str) -> Outdated {
     let mut world = honest_network(seed, &small(HOSTS));
     let mut newer = Network::clone(&world.participants.network);
-    newer.parameters_known += 1;
+    newer.parameters_known = PARAMETER + 1;
     let newer = Rc::new(newer);
     for host in (0..HOSTS).filter(|host| *host != OLD) {
         world.hosts[host].network = Some(newer.clone());
     }
-    let parameter = u16::try_from(Parameter::ALL.len()).expect("few");
-    let decision = Decision::Set(Setting { parameter, value: 7 });
+    let decision = Decision::Set(Setting { parameter: PARAMETER, value: 7 });
     run_to_middle(&mut world, VOTED);
     (OLD + 1..HOSTS).for_each(|host| world.vote(host, Round(VOTED), decision, true));
 

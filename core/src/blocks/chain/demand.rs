@@ -1,0 +1,71 @@
+//! Whether the best chain needs a block outside a beat (`docs/protocol/19-rules-2.md`).
+
+use super::Chain;
+use crate::contract::tables::Reader;
+use crate::rules::beats::{Beats, BlockBeats};
+use crate::rules::sealed::SealedState;
+use crate::types::block::messages_root;
+use crate::types::clock::Round;
+use crate::types::point::SealRef;
+
+/// Unsealed blocks of so many rounds are looked at. A longer chain without a seal needs blocks in any case.
+const LOOKED_AT_ROUNDS: usize = 3;
+
+impl Chain {
+    /// The beats by the anchor of a round on the best chain.
+    pub fn beats(&self, round: Round) -> Beats {
+        self.beats_by(&self.state.anchor_of(round))
+    }
+
+    /// Whether the newest adopted seal has rules 2.
+    pub fn has_rules_2(&self) -> bool {
+        Beats::decided(&self.sealed().state, &self.network).is_some()
+    }
+
+    /// For the last block of the best chain, or one that follows it.
+    pub(super) fn block_beats(&self, round: Round) -> BlockBeats {
+        BlockBeats { round, present: self.beats(round), before: self.beats(round.previous()) }
+    }
+
+    /// The beats by a seal. A proven header can name one that is not adopted yet. Then the newest state stands in, and the weight of all
+    /// chains above that header may be off by the same number.
+    pub(super) fn beats_by(&self, seal: &SealRef) -> Beats {
+        let anchor = self.plans.anchor(seal);
+        Beats::of(&anchor.as_ref().unwrap_or(self.sealed()).state, &self.network)
+    }
+
+    /// Whether an unsealed block has a message. Blocks go on until it is sealed, so that forks end.
+    pub fn has_unsealed_message(&self, db: &dyn Reader) -> bool {
+        let (sealed, empty) = (self.sealed().checkpoint.height, messages_root(&[]));
+        let mut at = self.tip;
+        for _ in 0..LOOKED_AT_ROUNDS * self.network.clock.slots as usize {
+            let Some(header) = self.header_at(&at.point, db).filter(|_| at.point.height > sealed)
+            else {
+                return false;
+            };
+            match self
+                .parent_of(&header.header, db)
+                .filter(|_| header.header.messages_root == empty)
+            {
+                Some(parent) => at = parent,
+                None => break,
+            }
+        }
+        true
+    }
+
+    /// Whether the newest seal has changed something that comes into force only when a block names it.
+    pub fn has_unnamed_change(&self) -> bool {
+        let (newest, named) = (self.sealed(), self.plans.anchor(&self.tip.seal));
+        newest.seal != self.tip.seal
+            && named.is_none_or(|named| differ(&named.state, &newest.state))
+    }
+}
+
+fn differ(old: &SealedState, new: &SealedState) -> bool {
+    old.registry != new.registry
+        || old.voids != new.voids
+        || (old.parameters, &old.later_parameters) != (new.parameters, &new.later_parameters)
+        || old.penalties != new.penalties
+        || old.active().map(|it| it.address).ne(new.active().map(|it| it.address))
+}

@@ -1,0 +1,166 @@
+//! Networks that have decided on beats. The oracle judges each block and each seal of them.
+//!
+//! May import: `honest_network`.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use hypernode_core::contract::event::Effect;
+use hypernode_core::monitor::health::{Health, judge};
+use hypernode_core::types::clock::Round;
+use hypernode_core::types::rng::Rng;
+use hypernode_core::types::sign::ProtectionState;
+
+use super::honest_network::{adopted, honest_network, state_of};
+use crate::participants::Shape;
+use crate::world::World;
+
+const NODES: usize = 5;
+const BEAT: u64 = 10;
+
+/// Five members, who have decided by round 10.
+fn quiet(seed: &str) -> World {
+    let mut shape = Shape::new(NODES);
+    (shape.slots, shape.slot_seconds, shape.knows_rules_2) = (5, 10, true);
+    (shape.activity_rounds, shape.voting_rounds) = (1, 3);
+    let mut world = honest_network(seed, &shape);
+    run_to(&mut world, 2);
+    decide(&mut world, BEAT);
+    run_to(&mut world, BEAT + 2);
+    world
+}
+
+/// Into the second slot of a round.
+fn run_to(world: &mut World, round: u64) {
+    world.run_until(world.start_of(round) + 15_000);
+}
+
+fn decide(world: &mut World, value: u64) {
+    let round = world.round().unwrap();
+    (0..NODES).for_each(|host| world.vote_on_beats(host, round, value));
+}
+
+fn health(world: &World, host: usize) -> Health {
+    judge(&world.status(host).unwrap()).health
+}
+
+fn rounds_with_blocks(world: &World, from: u64) -> Vec<u64> {
+    let chain = world.checks.oracle.chain(&world.checks.tips[0].hash);
+    let mut rounds: Vec<u64> =
+        chain.iter().map(|block| block.round.0).filter(|it| *it >= from).collect();
+    rounds.dedup();
+    rounds
+}
+
+fn assert_sound(mut world: World) {
+    world.check_disks();
+    assert_eq!(world.checks.violations, []);
+}
+
+#[test]
+fn idle_network_writes_nothing_between_beats_and_is_healthy() {
+    let (mut world, writes) = (quiet("idle"), Rc::new(RefCell::new(Vec::new())));
+    let (seen, clock, start) =
+        (writes.clone(), world.participants.network.clock, world.start_of(0));
+    world.event_observer = Some(Box::new(move |event| {
+        let written =
+            event.effects.iter().filter(|it| matches!(it, Effect::Persist(_) | Effect::Guard(_)));
+        seen.borrow_mut().extend(written.map(|_| (event.time + 1_000 - start) / clock.round_ms()));
+    }));
+    for round in BEAT + 3..=5 * BEAT + 2 {
+        run_to(&mut world, round);
+        assert!((0..NODES).all(|host| health(&world, host) == Health::Healthy), "round {round}");
+    }
+    writes.borrow_mut().dedup();
+    assert_eq!(*writes.borrow(), [20, 30, 40, 50]);
+    assert_eq!(rounds_with_blocks(&world, BEAT + 1), [20, 30, 40, 50]);
+    let (status, figures) = (world.status(0).unwrap(), state_of(&world, 0).unwrap().figures);
+    assert_eq!((status.duties.missed, status.seal.round), (0, Round(50)));
+    assert!(figures.members.iter().all(|it| it.rounds == figures.rounds && it.tests.passed > 0));
+    let beat = world.checks.oracle.down(&world.checks.tips[0].hash).take(5);
+    assert!(
+        beat.filter(|block| block.reveal.is_some()).count() == 5,
+        "secrets outlast the silence"
+    );
+    assert_sound(world);
+}
+
+#[test]
+fn record_between_beats_is_sealed_in_its_round_and_earns_nothing() {
+    let mut world = quiet("record");
+    let (before, weight) = (state_of(&world, 0).unwrap(), world.status(0).unwrap().tip.weight);
+    run_to(&mut world, 17);
+    world.write_texts(3, Round(17), 1);
+    run_to(&mut world, 19);
+    let after = state_of(&world, 0).unwrap();
+    assert_eq!(
+        (after.round, after.writers.len(), rounds_with_blocks(&world, 11)),
+        (Round(17), 1, vec![17])
+    );
+    assert_eq!(
+        (after.beacon, after.figures, after.full_seals),
+        (before.beacon, before.figures, before.full_seals)
+    );
+    assert_eq!(world.status(0).unwrap().tip.weight, weight);
+    assert_sound(world);
+}
+
+#[test]
+fn seal_is_late_when_a_beat_or_a_record_has_none() {
+    for writes in [false, true] {
+        let mut world = quiet("late");
+        (1..NODES).skip(2).for_each(|host| world.switch_off(host));
+        writes.then(|| world.write_texts(0, Round(12), 1));
+        let is_late = |world: &World| {
+            judge(&world.status(0).unwrap())
+                .reasons
+                .iter()
+                .any(|it| ["votes_missing", "no_seal"].contains(&&*it.code))
+        };
+        run_to(&mut world, 16);
+        assert_eq!(is_late(&world), writes);
+        run_to(&mut world, 23);
+        assert!(is_late(&world));
+    }
+}
+
+#[test]
+fn node_that_may_have_a_twin_listens_through_a_beat() {
+    let mut world = quiet("twin");
+    world.switch_off(1);
+    world.hosts[1].disk.signed.protection = ProtectionState::Waiting;
+    world.start_at(1, world.now);
+    for (round, is_proven) in [(21, false), (22, true)] {
+        run_to(&mut world, round);
+        assert_eq!(world.status(1).unwrap().sign_state.proven, is_proven);
+    }
+}
+
+#[test]
+fn members_come_and_go_and_write_while_the_beat_changes() {
+    for seed in 0..4 {
+        let (mut world, mut rng) = (quiet(&seed.to_string()), Rng::from_text(&seed.to_string()));
+        let mut away = None;
+        for round in BEAT + 3..80 {
+            world.run_until(world.start_of(round) + rng.below(60_000));
+            match (rng.below(12), away) {
+                (0, None) => {
+                    away = Some(1 + rng.index(NODES - 1)).inspect(|host| world.switch_off(*host))
+                }
+                (1, Some(_)) => {
+                    away.take().into_iter().for_each(|host| world.start_at(host, world.now))
+                }
+                (2, _) => decide(&mut world, [1, 2, 3, 7, 10][rng.index(5)]),
+                (3 | 4, _) => world.write_texts(0, Round(round), 1),
+                _ => {}
+            }
+        }
+        away.into_iter().for_each(|host| world.start_at(host, world.now));
+        run_to(&mut world, 104);
+        assert!((0..NODES).all(|host| adopted(&world, host) == adopted(&world, 0)
+            && health(&world, host) == Health::Healthy));
+        assert_eq!(state_of(&world, 0).unwrap().active().count(), NODES, "seed {seed}");
+        world.check_records(Round(100));
+        assert_sound(world);
+    }
+}
