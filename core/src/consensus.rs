@@ -38,6 +38,7 @@ mod verification_queue;
 pub mod voter_votes;
 pub mod votes;
 
+use std::ops::Range;
 use std::rc::Rc;
 
 use crate::blocks::chain::Chain;
@@ -49,9 +50,10 @@ use crate::finality::certificates::Certificates;
 use crate::membership::ledger::LedgerFollower;
 use crate::p2p::peers::Peers;
 use crate::rules::names::Names;
+use crate::rules::pace::LATE_VIEW;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{Monotonic, Now};
-use crate::types::key::{SecretKey, Verifier};
+use crate::types::key::{PublicKey, SecretKey, Verifier};
 use crate::types::message::{Message, VOTES_MAX};
 use crate::types::network::Network;
 use crate::types::point::Point;
@@ -71,6 +73,8 @@ pub(crate) struct VoterInputs<'a> {
     pub certificates: &'a Certificates,
     /// Whether our clock, our sign state and our halt allow a signature.
     pub may_sign: bool,
+    /// Whether a member is known to be away (§15).
+    pub is_away: &'a dyn Fn(&PublicKey) -> bool,
 }
 
 /// What the node is to do about it.
@@ -94,6 +98,10 @@ pub(crate) struct Consensus {
     key: SecretKey,
     open: Option<OpenInstance>,
     verification_queue: VerificationQueue,
+    /// Votes and proposals for an instance that is about to open here, and the indices for which they are kept. Quick seals follow
+    /// each other faster than lost votes are repeated.
+    upcoming: VerificationQueue,
+    upcoming_indices: Range<u64>,
     /// The last seal decided here: its index, and the milliseconds from the round's last forging slot until the decision.
     delay: Option<(u64, u64)>,
     /// How often peers asked for votes and were answered.
@@ -111,6 +119,8 @@ impl Consensus {
             key,
             open: None,
             verification_queue,
+            upcoming: VerificationQueue::default(),
+            upcoming_indices: 0..0,
             delay: None,
             served: 0,
             due: Monotonic(0),
@@ -127,6 +137,8 @@ impl Consensus {
         if self.open.as_ref().is_some_and(|open| open.is_of_use(now, vote)) {
             self.verification_queue.push(from, Item::Vote(*vote));
             self.wake();
+        } else if self.upcoming_indices.contains(&vote.index) {
+            self.upcoming.push(from, Item::Vote(*vote));
         }
     }
 
@@ -136,6 +148,10 @@ impl Consensus {
         if self.open.as_ref().is_some_and(of_use) {
             self.verification_queue.push(from, Item::Proposal(Box::new(proposal.clone())));
             self.wake();
+        } else if self.upcoming_indices.contains(&proposal.vote.index)
+            && proposal.prepared.is_none()
+        {
+            self.upcoming.push(from, Item::Proposal(Box::new(proposal.clone())));
         }
     }
 
@@ -184,15 +200,21 @@ impl Consensus {
         }
     }
 
-    /// The block that has the highest prepare quorum in the open instance. Voters may be locked on it, so the chain must fetch and keep
-    /// it, even if no better chain leads through it.
-    pub fn prepared_block(&self) -> Option<Point> {
-        self.open.as_ref()?.prepared().map(|quorum| quorum.checkpoint.point())
+    /// The block that the chain must fetch and keep, even if no better chain leads through it: the one that is proposed as the
+    /// step of a late view, or else the one with the highest prepare quorum, since voters may be locked on it. A step comes with its
+    /// proposer, who has the block.
+    pub fn wanted_block(&self, chain: &Chain) -> Option<(Point, Option<PublicKey>)> {
+        let open = self.open.as_ref()?;
+        let late = open.proposal().filter(|it| it.vote.view >= LATE_VIEW && chain.has_rules_2());
+        let step = late.filter(|it| it.checkpoint.height == chain.adopted().height.next());
+        let step = step.map(|it| (it.checkpoint.point(), Some(it.vote.voter)));
+        step.or(open.prepared().map(|quorum| (quorum.checkpoint.point(), None)))
     }
 
     /// A connection is over: drops what the peer has sent and what is not verified yet.
     pub fn disconnected(&mut self, peer: PeerId) {
         self.verification_queue.forget(peer);
+        self.upcoming.forget(peer);
     }
 
     /// Does everything that has become possible in the open instance. Called after each event.
@@ -229,6 +251,7 @@ impl Consensus {
         }
         outcomes.extend(open.decided());
         open.repeat(ctx, inputs);
+        open.end_useless_wait(ctx.now.mono, inputs);
         self.due = if self.verification_queue.is_empty() {
             open.due(ctx.now, inputs)
         } else {
@@ -255,7 +278,7 @@ impl Consensus {
 
     /// For people: where sealing stands.
     pub fn status(&self, now: Now, chain: &Chain) -> SealStatus {
-        let certified = chain.newest_certified();
+        let certified = chain.newest_round_seal();
         let names = Names { network: &self.network, state: Some(&chain.sealed().state) };
         let round = self.network.clock.at(now.wall).map(|(round, _)| round);
         SealStatus {
@@ -272,8 +295,8 @@ impl Consensus {
     /// Opens the instance of the next seal when we have adopted the newest one, and closes it when that is no longer so. What we
     /// signed in it before a restart is taken into account.
     fn reopen(&mut self, ctx: &mut EventContext, inputs: &VoterInputs, signed: &SignState) {
-        let sealed = inputs.chain.sealed();
-        let index = sealed.seal.index + 1;
+        let sealed = (inputs.chain.adopted(), &**inputs.chain.sealed());
+        let index = sealed.0.index + 1;
         let ready = !inputs.chain.awaits_seal();
         // Two changes of the sign state open the same instance anew. It may have become proven or unproven, and with it we may
         // vote or only look on. Or peers have shown us votes of ours that an old copy of the sign state lacked: then we must go
@@ -296,6 +319,22 @@ impl Consensus {
             let own = votes.then(|| self.key.public());
             OpenInstance::new(&self.network, sealed, electorate, own, signed.vote, ctx.now, &ctx.db)
         });
+        let next = inputs.chain.certified_index() + 1;
+        let kept = if inputs.chain.is_paced() { next + u64::from(ready)..next + 2 } else { 0..0 };
+        if std::mem::replace(&mut self.upcoming_indices, kept.clone()) != kept {
+            self.take_upcoming(ctx.now.mono);
+        }
+    }
+
+    /// Treats what was kept for later instances as if it came now.
+    fn take_upcoming(&mut self, now: Monotonic) {
+        for (from, item) in std::mem::take(&mut self.upcoming).into_items() {
+            match item {
+                Item::Vote(vote) => self.vote(now, from, &vote),
+                Item::Proposal(proposal) => self.proposal(now, from, &proposal),
+                Item::Prepared(quorum) => self.prepared(from, &quorum),
+            }
+        }
     }
 
     fn wake(&mut self) {

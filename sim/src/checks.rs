@@ -19,7 +19,7 @@ use hypernode_core::contract::status::Status;
 use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::block::genesis;
-use hypernode_core::types::clock::{Round, Slot};
+use hypernode_core::types::clock::{Height, Round, Slot};
 use hypernode_core::types::evidence::{Offence, OffenceKind};
 use hypernode_core::types::hash::{BlockHash, TxId};
 use hypernode_core::types::header::SignedHeader;
@@ -73,8 +73,8 @@ pub struct Checks {
     registered: BTreeSet<PublicKey>,
     pub oracle: Oracle,
     pub violations: Vec<Violation>,
-    /// Signed blocks on the wire, by signer and slot.
-    signed: BTreeMap<(PublicKey, Round, Slot), BlockHash>,
+    /// Signed blocks on the wire, by signer and slot, and further ones by their height.
+    signed: BTreeMap<(PublicKey, Round, Slot, Option<Height>), BlockHash>,
     /// Headers on the wire whose signatures were looked at.
     looked_at: BTreeSet<BlockHash>,
     /// Blocks that each host holds whole and may follow.
@@ -209,7 +209,8 @@ impl Checks {
             return;
         }
         let place = (header.round, header.slot);
-        let other = *self.signed.entry((header.forger, place.0, place.1)).or_insert(hash);
+        let height = header.is_further().then_some(header.height);
+        let other = *self.signed.entry((header.forger, place.0, place.1, height)).or_insert(hash);
         let name = format!("block {hash} of round {} slot {}", place.0, place.1);
         if other != hash {
             self.violation(time, Some(index), format!("{name} is the second, after {other}"));
@@ -222,6 +223,9 @@ impl Checks {
         let guarded = !forger.disk.signed.is_free(place.0, place.1);
         if !guarded {
             self.violation(time, Some(index), format!("{name} is sent and was not guarded"));
+        }
+        if header.is_further() && !self.seals.is_certified(&header.previous) {
+            self.violation(time, Some(index), format!("{name} is on an unsealed one of its slot"));
         }
         if tables::header(&hosts[index].disk, &signed.point()).is_none() {
             self.violation(time, Some(index), format!("{name} is sent before it is on disk"));

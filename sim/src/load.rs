@@ -2,7 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use hypernode_core::rules::beats::BEAT_ROUNDS;
+use hypernode_core::rules::pace::PACE_MS;
 use hypernode_core::types::clock::Round;
+use hypernode_core::types::network::Setting;
 use hypernode_core::types::rng::Rng;
 
 use super::world::{Task, World};
@@ -14,8 +17,8 @@ const SWITCH_ROUNDS: u64 = 10;
 
 /// How a network goes over to rules 2.
 pub struct Switch {
-    /// When the operators vote for which `beat_rounds`.
-    votes: Vec<(u64, u64)>,
+    /// When the operators vote for which `beat_rounds` and which pace.
+    votes: Vec<(u64, Setting)>,
     /// Rounds in which no client and no operator does anything.
     idle: BTreeSet<u64>,
     healed: u64,
@@ -26,8 +29,17 @@ impl Switch {
     pub fn draw((healed, rounds): (u64, u64), rng: &mut Rng) -> Option<Switch> {
         (rounds >= SWITCH_ROUNDS && rng.one_in(2)).then_some(())?;
         let first = rng.below(healed / 2);
-        let votes =
-            vec![(first, 2 + rng.below(4)), (first + 4 + rng.below(rounds), 1 + rng.below(4))];
+        let beats = |value| Setting { parameter: BEAT_ROUNDS, value };
+        let pace = |rng: &mut Rng| Setting {
+            parameter: PACE_MS,
+            value: [0, 1, 1_000, 30_000][rng.index(4)],
+        };
+        let votes = vec![
+            (first, beats(2 + rng.below(4))),
+            (first + 4 + rng.below(rounds), beats(1 + rng.below(4))),
+            (first + rng.below(2), pace(rng)),
+            (first + 6 + rng.below(rounds), pace(rng)),
+        ];
         Some(Switch {
             votes,
             idle: (first + 2..healed).filter(|_| !rng.one_in(3)).collect(),
@@ -38,10 +50,11 @@ impl Switch {
     /// Has the operators vote. Clients keep the healed rounds awake, in which the checks expect blocks and seals.
     fn schedule(&self, world: &mut World, rounds: u64) {
         for host in 0..world.participants.nodes {
-            for (round, rounds) in self.votes.iter().copied().filter(|(round, _)| *round < rounds) {
+            for (round, setting) in self.votes.iter().copied().filter(|(round, _)| *round < rounds)
+            {
                 world.add(
                     world.start_of(round) + 1_000,
-                    Task::VoteOnBeats { host, round: Round(round), rounds },
+                    Task::VoteOnSetting { host, round: Round(round), setting },
                 );
             }
             for round in self.healed..rounds {

@@ -9,6 +9,7 @@ mod decisions;
 mod draw;
 mod figures;
 mod listed;
+mod quick;
 mod records;
 mod seals;
 mod span;
@@ -47,6 +48,9 @@ pub struct Judged {
     pub previous: BlockHash,
     pub round: Round,
     pub slot: Slot,
+    pub timestamp: Timestamp,
+    /// Whether its parent is of the same slot.
+    pub is_further: bool,
     pub forger: PublicKey,
     /// The seal that it names.
     pub seal: SealRef,
@@ -183,10 +187,13 @@ impl Oracle {
                 previous: header.previous,
                 round: header.round,
                 slot: header.slot,
+                timestamp: header.timestamp,
+                is_further: self.is_further(header),
                 forger: header.forger,
                 seal: header.seal,
-                reveal: header.reveal,
-                weight: below + u64::from(is_beat && !again),
+                reveal: header.reveal.filter(|_| !self.is_further(header)),
+                weight: below
+                    + u64::from(is_beat && !again && header.slot.0 < self.network.clock.slots),
                 is_beat,
                 keys: messages.iter().map(Tx::key).collect(),
                 senders: messages.iter().map(|message| message.sender).collect(),

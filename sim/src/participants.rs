@@ -108,7 +108,7 @@ impl Participants {
         let founders = keys.iter().zip(weights).enumerate();
         let founders = founders.map(|(host, (key, weight))| (key.public(), weight, endpoint(host)));
         let mut network = network(shape, founders);
-        network.parameters_known += u16::from(shape.knows_rules_2);
+        network.parameters_known += 3 * u16::from(shape.knows_rules_2);
         let network = Rc::new(network);
         let anchor = Rc::new(Anchor::genesis(&network));
         Participants {

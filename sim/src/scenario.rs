@@ -6,7 +6,11 @@ pub mod fault;
 pub(super) mod honest_network;
 pub mod membership;
 #[cfg(test)]
+mod quick;
+#[cfg(test)]
 mod quiet;
+#[cfg(test)]
+mod rules_2;
 mod runner;
 mod sealing;
 mod stored;

@@ -221,7 +221,9 @@ impl World {
             if round.0 % draw.beat_rounds > 0 {
                 continue;
             }
-            for (slot, juror) in draw.jurors.iter().enumerate() {
+            for (slot, juror) in
+                draw.jurors.iter().enumerate().take(self.participants.network.clock.slots as usize)
+            {
                 let slot = Slot(u32::try_from(slot).expect("few slots"));
                 let is_juror = |host: &Host| {
                     host.honest && self.participants.network.address_of(&host.public()) == *juror

@@ -23,6 +23,7 @@ use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostName;
+use hypernode_core::types::network::Setting;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::rng::Rng;
 
@@ -95,11 +96,11 @@ pub enum Task {
         round: Round,
         draw: u64,
     },
-    /// The operator of a host votes for a beat in so many rounds.
-    VoteOnBeats {
+    /// The operator of a host votes for a value of a parameter.
+    VoteOnSetting {
         host: usize,
         round: Round,
-        rounds: u64,
+        setting: Setting,
     },
     /// The operator of a host votes on what is talked about in this round.
     Vote {
@@ -330,7 +331,9 @@ impl World {
             Task::Impulse(host) => self.impulse(host),
             Task::Plot(host) => self.show_plot(host),
             Task::Submit { round, draw } => self.submit(round, draw),
-            Task::VoteOnBeats { host, round, rounds } => self.vote_on_beats(host, round, rounds),
+            Task::VoteOnSetting { host, round, setting } => {
+                self.vote_on_setting(host, round, setting)
+            }
             Task::Vote { host, round, draw } => self.vote_on_a_name(host, round, draw),
             Task::Write { host, round, draw } => self.write(host, round, draw),
             Task::Operate => self.operate(),

@@ -16,7 +16,7 @@
 //!
 //! Beside that: `path.rs` compares chains and finds ways between blocks; `sealed.rs` computes the state that a seal of a block
 //! would have; `listed.rs` forgets certificates that lose against the network file; `early.rs` takes back blocks
-//! from the future; `surplus.rs` limits the blocks of one slot; `load.rs` reads all of it at start.
+//! from the future; `surplus.rs` limits the blocks of one slot; `quick.rs` has what quick seals need; `load.rs` reads all of it at start.
 
 mod adopt;
 mod advance;
@@ -27,6 +27,7 @@ mod finality;
 mod listed;
 mod load;
 mod path;
+mod quick;
 mod sealed;
 mod surplus;
 #[cfg(test)]
@@ -90,11 +91,12 @@ pub enum HeaderVerdict {
     Added,
     /// In the tree already.
     Known,
-    /// Its parent is missing here; or a sealed block is, and we cannot tell yet whether this one conflicts with it.
+    /// Its parent is missing here; or a sealed block is, and we cannot tell yet whether this one conflicts with it; or it is a
+    /// further block (§19), and its parent is not sealed here.
     Orphan,
     /// Its slot has not begun by our clock.
     Future,
-    /// We have taken two other blocks of this forger for this slot.
+    /// We have taken two other blocks of this forger for this slot; or the chain is too long without a seal (§19).
     Surplus,
     /// We had it before, and its messages were not valid.
     Invalid,
@@ -287,15 +289,23 @@ impl Chain {
         if let Some(verdict) = self.check_final(&point, fields, &parent.point, db) {
             return verdict;
         }
+        if self.is_beyond_bound(point.height) && self.last_ancestor != Some(point.hash) {
+            return HeaderVerdict::Surplus;
+        }
         if let Err(why) = self.rules().check_header(&header, &parent.as_parent()) {
             return HeaderVerdict::Refused(why);
+        }
+        if let Some(verdict) = self.check_further(fields, &parent, db) {
+            return verdict;
         }
         if self.is_surplus(&header) && !is_wanted {
             return HeaderVerdict::Surplus;
         }
-        self.first_headers.note(fields, point.hash);
+        let slot = self.forged_slot(fields);
+        self.first_headers.note(slot, point.hash);
+        let same_slot = self.tree.of_slot(&fields.forger, fields.round, fields.slot);
         let same_slot: Vec<&Entry> =
-            self.tree.of_slot(&fields.forger, fields.round, fields.slot).collect();
+            same_slot.filter(|entry| self.forged_slot(&entry.header.header) == slot).collect();
         if let [first] = same_slot[..] {
             self.equivocations.extend(Evidence::of_blocks(&first.header, &header));
         }
@@ -330,8 +340,9 @@ impl Chain {
     ) {
         let fields = &header.header;
         let anchor = parent.as_parent().anchor_of(fields.round);
-        let counts =
-            self.beats_by(&anchor).has(fields.round) && !self.has_forged(parent, fields, db);
+        let is_duty =
+            self.beats_by(&anchor).has(fields.round) && self.network.clock.is_forging(fields.slot);
+        let counts = is_duty && !self.has_forged(parent, fields, db);
         let weight = parent.weight + u64::from(counts);
         let (stored, full) = (false, false);
         self.revision += 1;

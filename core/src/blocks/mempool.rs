@@ -272,6 +272,12 @@ impl Mempool {
         (count, bytes)
     }
 
+    /// Whether a record waits for a block.
+    pub(crate) fn has_waiting_record(&self) -> bool {
+        self.waiting()
+            .any(|id| self.get(&id).is_some_and(|tx| matches!(tx.key(), TxKey::Record { .. })))
+    }
+
     /// Number and bytes of the messages that wait for a block.
     pub fn status(&self) -> PoolStatus {
         let (messages, bytes) = self.waiting_size(Group::Records);

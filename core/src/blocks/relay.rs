@@ -30,7 +30,8 @@ use crate::types::hash::{BlockHash, TxId};
 use crate::types::header::SignedHeader;
 use crate::types::message::{IDS_MAX, Message};
 use crate::types::point::Point;
-use crate::types::tx::{TX_BYTES_MAX, Tx};
+use crate::types::record::LONG_CONTENT_MAX;
+use crate::types::tx::{Body, TX_BYTES_MAX, Tx};
 
 use inbound::Inbound;
 
@@ -106,6 +107,11 @@ impl Relay {
         self.flush_at.get_or_insert(now.plus(self.batch_ms));
     }
 
+    /// New messages are announced at the end of this event.
+    pub(crate) fn hurry(&mut self, now: Monotonic) {
+        self.flush_at = Some(now);
+    }
+
     /// Tells a peer the ids of all messages in the mempool that are in no block yet, for example when it has just connected.
     pub fn greet(&mut self, ctx: &mut EventContext, peer: PeerId, mempool: &Mempool) {
         let ids: Vec<TxId> = mempool.waiting().collect();
@@ -167,7 +173,7 @@ impl Relay {
     /// block each time, and meanwhile the next juror forges on the block before.
     pub fn keep_for_blocks(&mut self, id: TxId, tx: &Tx) {
         let bytes = codec::encode(tx).len();
-        if bytes > TX_BYTES_MAX {
+        if bytes > TX_BYTES_MAX + LONG_CONTENT_MAX {
             return;
         }
         for pending in self.pending.values_mut() {
@@ -298,8 +304,11 @@ impl Relay {
 
     /// Answers a peer's question with those of the messages that are in the mempool.
     pub fn answer(&mut self, ctx: &mut EventContext, to: PeerId, ids: &[TxId], mempool: &Mempool) {
-        let list: Vec<Tx> =
-            ids.iter().filter_map(|id| mempool.get(id)).map(|tx| (**tx).clone()).collect();
+        // More of the longest records would not fit into a frame.
+        let is_long = |tx: &Tx| matches!(&tx.body, Body::Record(it) if !it.is_valid());
+        let held = || ids.iter().filter_map(|id| mempool.get(id));
+        let most = if held().any(|tx| is_long(tx)) { WANT_IDS_MAX } else { IDS_MAX };
+        let list: Vec<Tx> = held().take(most).map(|tx| (**tx).clone()).collect();
         for id in ids.iter().filter(|id| mempool.contains(id)) {
             self.holds(*id, to);
         }

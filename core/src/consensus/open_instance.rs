@@ -13,6 +13,7 @@
 
 mod admission;
 mod broadcast;
+mod haste;
 mod status;
 #[cfg(test)]
 mod tests;
@@ -94,14 +95,14 @@ impl OpenInstance {
     /// Opens the instance after a seal, and resumes it where we were before a restart. Without our key we only look on.
     pub fn new(
         network: &Network,
-        sealed: &Anchor,
+        (last, sealed): (&Checkpoint, &Anchor),
         electorate: Rc<Electorate>,
         own: Option<PublicKey>,
         signed: Option<VoteRecord>,
         now: Now,
         db: &dyn Reader,
     ) -> OpenInstance {
-        let index = sealed.seal.index + 1;
+        let index = last.index + 1;
         let (votes, gossip) = (own.is_some(), Gossip::new(index, own));
         let own = own.and_then(|own| electorate.position(&own));
         let mut open = OpenInstance {
@@ -272,6 +273,7 @@ impl OpenInstance {
             return;
         }
         let basis = Basis::new(ctx.now, network, inputs.chain, inputs.ledger);
+        let basis = basis.in_view(self.instance.view(), inputs.chain);
         // What we think of a proposal can change with our chain, a finished round or the PoW ledger (`Basis`). It can also change
         // while the state of our own candidate is being computed. That takes several events, and goes on only when we ask.
         if self.basis.replace(basis) != Some(basis) || self.proposal_check.is_computing() {
@@ -284,6 +286,11 @@ impl OpenInstance {
         while let Some((at, step)) = self.elapsed(ctx.now.mono) {
             self.timers.remove(&(at, step));
             self.input(ctx.now, Input::TimeOut { view: at, step }, outcomes);
+        }
+        // The view may have become a late one.
+        let later = basis.in_view(self.instance.view(), inputs.chain);
+        if self.basis.replace(later) != Some(later) {
+            self.judge_again(ctx, inputs, outcomes);
         }
         self.offer_candidate(ctx, inputs, network, outcomes);
     }
@@ -412,7 +419,7 @@ impl OpenInstance {
     }
 
     fn candidate(&mut self, ctx: &EventContext, inputs: &VoterInputs) -> Option<Candidate> {
-        self.proposal_check.candidate(&self.basis?, (inputs.chain, inputs.ledger), &ctx.db)
+        self.proposal_check.candidate(&self.basis?, ctx.now, (inputs.chain, inputs.ledger), &ctx.db)
     }
 
     /// What we think of a checkpoint proposed in a view. `has_quorum` says whether the proposal itself has a prepare quorum.

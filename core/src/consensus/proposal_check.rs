@@ -11,9 +11,13 @@
 //! - `Unknown`: we cannot say yet. We wait, and prepare nil only at the time-out.
 //! - `Wrong`: the checkpoint cannot be right. We prepare nil at once.
 //!
+//! Under rules 2 there are quick seals, too, and other candidates in late views (`proposal_check/quick.rs`).
+//!
 //! The state after a block takes milliseconds to compute, and after a long pause several events. So we remember our candidate as
 //! long as nothing has changed on which it depends (`Basis`). When something has changed, the caller (`open_instance.rs`) asks
 //! again what we think of each proposal.
+
+mod quick;
 
 use std::collections::VecDeque;
 use std::rc::Rc;
@@ -23,6 +27,7 @@ use crate::consensus::proposals::Verdict;
 use crate::contract::status::RegistryMismatch;
 use crate::contract::tables::Reader;
 use crate::membership::ledger::{LedgerFollower, RegistryLookup};
+use crate::rules::pace::LATE_VIEW;
 use crate::rules::sealed::SealedState;
 use crate::rules::validity::FUTURE_MS;
 use crate::types::checkpoint::{Checkpoint, Registered};
@@ -48,6 +53,8 @@ pub struct Basis {
     finished: Option<Round>,
     /// Changes when the PoW ledger may say something else about the registry.
     ledger: u64,
+    /// Whether the network has rules 2, and we are in a late view.
+    is_late: bool,
 }
 
 /// What we would propose: the same block, with one of two registries.
@@ -70,6 +77,8 @@ pub struct ProposalCheck {
     is_computing: bool,
     /// Why we did not accept the registry that was proposed last.
     mismatch: Option<RegistryMismatch>,
+    /// The last block that was checked for a late view, and whether it is valid.
+    checked: Option<(Point, bool)>,
 }
 
 /// A checkpoint that we have computed, with its state.
@@ -87,9 +96,15 @@ impl Basis {
         Basis {
             tip: chain.tip().point,
             revision: chain.revision(),
-            finished: last_finished(now, network),
+            finished: last_finished(now, network, chain),
             ledger: ledger.revision(),
+            is_late: false,
         }
+    }
+
+    /// The same in the view that we are in.
+    pub fn in_view(self, view: Option<u32>, chain: &Chain) -> Basis {
+        Basis { is_late: view >= Some(LATE_VIEW) && chain.has_rules_2(), ..self }
     }
 }
 
@@ -111,6 +126,7 @@ impl ProposalCheck {
     pub fn candidate(
         &mut self,
         basis: &Basis,
+        now: Now,
         (chain, ledger): (&Chain, &LedgerFollower),
         db: &dyn Reader,
     ) -> Option<Candidate> {
@@ -120,29 +136,39 @@ impl ProposalCheck {
             }
         }
         self.is_computing = false;
-        let found = basis.finished.and_then(|finished| {
-            let sealed = chain.sealed();
-            let last = chain.last_before(finished.next(), db)?;
-            let (round, _) = last.at?;
-            if sealed.checkpoint.closes(round) {
-                return None;
+        let found = if basis.is_late {
+            self.step(basis, (chain, ledger), db)
+        } else {
+            let last = basis.finished.and_then(|it| chain.last_before(it.next(), db));
+            let last = last.and_then(|it| Some((it.at?.0, it.point)));
+            match last.filter(|(round, _)| !chain.adopted().closes(*round)) {
+                Some(last) => self.round_seal(last, (chain, ledger), db),
+                None => quick::candidate(now, chain, db),
             }
-            let Some(present) = self.checkpoint_of(&last.point, None, chain, db) else {
-                self.is_computing = true;
-                return None;
-            };
-            // The state with another registry comes from the same builder. As a rule it has just reached this block, and there
-            // is nothing to wait for. If not, we do without the renewed registry until the basis changes.
-            let renewed = match ledger.registry_of(round.next()) {
-                RegistryLookup::Found(registry) if *registry != *sealed.state.registry => {
-                    self.checkpoint_of(&last.point, Some(&registry), chain, db)
-                }
-                RegistryLookup::Found(_) | RegistryLookup::NotYet => None,
-            };
-            Some(Candidate { present, renewed })
-        });
+        };
         self.candidate = Some((*basis, found));
         found
+    }
+
+    /// The round seal of a block. Nothing while its state is being computed.
+    fn round_seal(
+        &mut self,
+        (round, point): (Round, Point),
+        (chain, ledger): (&Chain, &LedgerFollower),
+        db: &dyn Reader,
+    ) -> Option<Candidate> {
+        let present = self.checkpoint_of(&point, None, chain, db);
+        self.is_computing = present.is_none();
+        let present = present?;
+        // The state with another registry comes from the same builder. As a rule it has just reached this block, and there
+        // is nothing to wait for. If not, we do without the renewed registry until the basis changes.
+        let renewed = match ledger.registry_of(round.next()) {
+            RegistryLookup::Found(registry) if *registry != *chain.sealed().state.registry => {
+                self.checkpoint_of(&point, Some(&registry), chain, db)
+            }
+            RegistryLookup::Found(_) | RegistryLookup::NotYet => None,
+        };
+        Some(Candidate { present, renewed })
     }
 
     /// The checkpoint of a block that takes in this registry of the PoW ledger or none, computed now if we do not remember it.
@@ -154,7 +180,7 @@ impl ProposalCheck {
         chain: &Chain,
         db: &dyn Reader,
     ) -> Option<Checkpoint> {
-        let index = chain.sealed().seal.index + 1;
+        let index = chain.adopted().index + 1;
         let is_same = |known: &&Computed| {
             let of = &known.checkpoint;
             of.index == index && of.point() == *point && known.renewed.as_deref() == renewed
@@ -198,16 +224,14 @@ impl ProposalCheck {
         (chain, ledger): (&Chain, &LedgerFollower),
         db: &dyn Reader,
     ) -> Verdict {
-        let sealed = chain.sealed();
-        if sealed.checkpoint.closes(checkpoint.round)
-            || checkpoint.height <= sealed.checkpoint.height
-        {
+        let is_quick = checkpoint.is_quick();
+        if !chain.adopted().may_precede(checkpoint) || is_quick && !chain.has_rules_2() {
             return Verdict::Wrong;
         }
-        if basis.finished.is_none_or(|finished| checkpoint.round > finished) {
+        if !is_quick && basis.finished.is_none_or(|finished| checkpoint.round > finished) {
             // The proposer's clock may be a little ahead of ours, so that the round is over there and not here. Then we wait
             // until it is over here, too, and do not vote against an honest proposer. No honest clock is more than 2 s ahead.
-            let end = chain.network().clock.end_of_forging(checkpoint.round);
+            let end = chain.finish_of(checkpoint.round);
             let soon = end <= now.wall.plus(FUTURE_MS);
             return if soon { Verdict::Unknown } else { Verdict::Wrong };
         }
@@ -220,9 +244,16 @@ impl ProposalCheck {
             Some(round) if round != checkpoint.round => return Verdict::Wrong,
             Some(_) => {}
         }
+        if is_quick {
+            return self.quick_verdict(checkpoint, basis, now, chain, db);
+        }
         // Nothing is wrong with the block. Whether the proposal is right we can say only by our own candidate. If that is still
         // being computed, it may turn out to be the same, so we wait. If we have none, there is nothing to wait for.
-        let Some(ours) = self.candidate(basis, (chain, ledger), db) else {
+        let ours = match basis.is_late {
+            true => self.closing_step(basis, (chain, ledger), db),
+            false => self.candidate(basis, now, (chain, ledger), db),
+        };
+        let Some(ours) = ours else {
             return if self.is_computing { Verdict::Unknown } else { Verdict::Sound };
         };
         let is_ours = ours.present == *checkpoint || ours.renewed == Some(*checkpoint);
@@ -239,9 +270,9 @@ impl ProposalCheck {
 }
 
 /// The last round whose forging slots are all over.
-fn last_finished(now: Now, network: &Network) -> Option<Round> {
+fn last_finished(now: Now, network: &Network, chain: &Chain) -> Option<Round> {
     let (round, _) = network.clock.at(now.wall)?;
-    if network.clock.is_finished(round, now.wall) {
+    if now.wall >= chain.finish_of(round) {
         return Some(round);
     }
     round.0.checked_sub(1).map(Round)

@@ -108,6 +108,11 @@ impl VerificationQueue {
         self.waiting.retain(|waiting| waiting.from != peer);
     }
 
+    /// All that waits, unverified.
+    pub fn into_items(self) -> impl Iterator<Item = (PeerId, Item)> {
+        self.waiting.into_iter().map(|waiting| (waiting.from, waiting.item))
+    }
+
     /// Forgets everything: the instance is over.
     pub fn clear(&mut self) {
         self.waiting.clear();

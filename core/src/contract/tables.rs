@@ -8,6 +8,7 @@
 //! [`Batch`], or nothing.
 
 mod extra;
+mod round_seals;
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
@@ -30,6 +31,7 @@ use crate::types::seal::Seal;
 use crate::types::tx::Tx;
 
 pub(crate) use extra::Extra;
+pub(crate) use round_seals::{round_seal_up_to, round_seals};
 
 /// The longest value that is read: a sealed state. A body is far shorter.
 const VALUE_MAX: usize = STATE_BYTES_MAX;

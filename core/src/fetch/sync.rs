@@ -184,7 +184,7 @@ impl Sync {
         chain: &mut Chain,
     ) -> Result<bool, ByeReason> {
         if self.ancestors.end_request(from, number) {
-            self.take_ancestors(ctx, headers, chain)?;
+            self.take_ancestors(ctx, (from, headers), chain)?;
             return Ok(true);
         }
         Ok(self.keep_headers(ctx.now.mono, from, number, headers))
@@ -270,7 +270,7 @@ impl Sync {
         let theirs = ChainWeight::new(tip.weight, &tip.point);
         let is_lighter = theirs < inputs.chain.tip().chain_weight();
         // After a jump our weights are only as true as the peers that told them, so a tip that seems lighter is looked at, too.
-        let is_unsealed = tip.point.height > inputs.chain.sealed().checkpoint.height;
+        let is_unsealed = tip.point.height > inputs.chain.adopted().height;
         // So it is under rules 2, where the weight of proven headers can be off.
         let is_off = || inputs.chain.has_rules_2() || Floor::of(&ctx.db).is_weight_borrowed;
         let may_be_better = !is_lighter || is_unsealed && is_off();

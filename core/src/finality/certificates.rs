@@ -226,8 +226,7 @@ impl Certificates {
         if let Some(counts) = counts {
             return Ok(SealClass::Conflict(Box::new(counts), electorate));
         }
-        let before = &self.last;
-        if before.closes(checkpoint.round) || checkpoint.height <= before.height {
+        if !self.last.may_precede(checkpoint) {
             return Err(SealError::Order);
         }
         self.check_contents(seal)?;
@@ -274,11 +273,13 @@ impl Certificates {
                 SealVerdict::Added
             }
             SealClass::Conflict(held, _) => {
-                // Only a conflict about our newest seal stops this node. Keys of older voters may be in anybody's hands, and
+                // Only a conflict from our newest round seal on stops this node. Keys of older voters may be in anybody's hands, and
                 // they must not be able to stop a network: such a conflict is only recorded.
                 let ruling = match self.network.listed(held.index) {
                     Some(_) => Ruling::Listed,
-                    None if held.index == self.last.index => Ruling::Halts,
+                    None if held.index >= tables::round_seal_up_to(db, self.last.index) => {
+                        Ruling::Halts
+                    }
                     None => Ruling::Older,
                 };
                 SealVerdict::Conflict(Box::new(Conflict { held: *held, other: seal, ruling }))

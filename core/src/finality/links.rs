@@ -1,10 +1,10 @@
 //! Links: the few seals that lead from a trusted one to a much later one (`rules/proof.rs` says why few are enough).
 //!
-//! Any certified seal can be a link. Where seals are pruned, those are kept as links at which the voters have changed.
+//! Any certified round seal can be a link, and a quick seal the last one. Where seals are pruned, those are kept as links at which the voters have changed.
 
 use super::certificates::voters_after;
 use crate::contract::pruned;
-use crate::contract::tables::{self, Extra, Reader, StoredSeal, Table};
+use crate::contract::tables::{self, Extra, Reader, StoredSeal};
 use crate::rules::proof::{SignedSeal, Trusted};
 use crate::types::network::Network;
 
@@ -61,7 +61,8 @@ pub(crate) fn lead(
     while !trusted.leads_to(&goal) {
         let mut probe = Probe::new(trusted.checkpoint.index, newest);
         let link = loop {
-            let link = first_from(db, network, probe.wanted())?;
+            // Above the last round seal there is none.
+            let link = first_from(db, network, probe.wanted()).unwrap_or_else(|| goal.clone());
             if link.index() < newest && trusted.leads_to(&link) {
                 break link;
             }
@@ -75,13 +76,12 @@ pub(crate) fn lead(
     Some(links)
 }
 
-/// The first seal from an index on that can be shown with its voters.
+/// The first round seal from an index on that can be shown with its voters.
 pub(crate) fn first_from(db: &dyn Reader, network: &Network, from: u64) -> Option<SignedSeal> {
     let kept = pruned::rows::<SignedSeal>(db, Extra::Link, &from.to_be_bytes()).next();
     let kept = kept.map(|(_, link)| link);
     let end = kept.as_ref().map_or(u64::MAX, SignedSeal::index);
-    let stored = tables::entries(db, Table::Seals, tables::index_key(from)).take(PASSED_MAX);
-    let stored = stored.map_while(|(_, value)| tables::parse::<StoredSeal>(&value));
+    let stored = tables::round_seals(db, from).take(PASSED_MAX);
     let mut stored = stored.take_while(|it| it.checkpoint().index < end);
     stored.find_map(|it| with_voters(db, network, it)).or(kept)
 }

@@ -15,24 +15,45 @@ use crate::types::network::Network;
 
 /// How far seals are certified and adopted.
 pub(crate) struct NewestSeals {
-    adopted: Rc<Anchor>,
+    anchor: Rc<Anchor>,
+    /// The checkpoint of `anchor`, or a quick seal after it.
+    adopted: Checkpoint,
     /// The seal after the adopted one, if it is certified.
     next: Option<Checkpoint>,
     certified: Checkpoint,
+    certified_round: Checkpoint,
     /// The newest checkpoint that the network file lists.
     listed: Option<Checkpoint>,
 }
 
 impl NewestSeals {
     /// Nothing is certified beyond the adopted seal.
-    pub fn new(adopted: Rc<Anchor>, network: &Network) -> NewestSeals {
+    pub fn new(anchor: Rc<Anchor>, network: &Network) -> NewestSeals {
         let listed = network.checkpoints.last().map(|listed| listed.checkpoint);
-        NewestSeals { certified: adopted.checkpoint, adopted, next: None, listed }
+        let adopted = anchor.checkpoint;
+        NewestSeals {
+            anchor,
+            adopted,
+            next: None,
+            certified: adopted,
+            certified_round: adopted,
+            listed,
+        }
     }
 
-    /// The newest adopted seal, with its state.
-    pub fn adopted(&self) -> &Rc<Anchor> {
+    /// The newest adopted round seal, with its state.
+    pub fn anchor(&self) -> &Rc<Anchor> {
+        &self.anchor
+    }
+
+    /// The newest adopted seal of either kind.
+    pub fn adopted(&self) -> &Checkpoint {
         &self.adopted
+    }
+
+    /// The newest certified round seal.
+    pub fn certified_round(&self) -> &Checkpoint {
+        &self.certified_round
     }
 
     /// The newest certified seal.
@@ -47,7 +68,7 @@ impl NewestSeals {
 
     /// The newest listed checkpoint, as long as it is not adopted.
     pub fn listed(&self) -> Option<&Checkpoint> {
-        self.listed.as_ref().filter(|listed| listed.index > self.adopted.seal.index)
+        self.listed.as_ref().filter(|listed| listed.index > self.adopted.index)
     }
 
     /// The newest seal that the chain must contain: certified or listed.
@@ -61,15 +82,18 @@ impl NewestSeals {
         Some(*stored.checkpoint())
     }
 
-    /// The seal whose block has this height, among those that are certified and not adopted.
+    /// The last seal whose block has this height, among those that are certified and not adopted.
     pub fn at_height(&self, height: Height, db: &dyn Reader) -> Option<Checkpoint> {
-        let (mut low, mut high) = (self.adopted.seal.index, self.certified.index + 1);
+        let (mut low, mut high) = (self.adopted.index, self.certified.index + 1);
         // Heights ascend with the index.
         while high - low > 1 {
             let middle = low.midpoint(high);
             let seal = self.after(middle - 1, db)?;
             match seal.height.cmp(&height) {
                 Ordering::Less => low = middle,
+                Ordering::Equal if seal.is_quick() => {
+                    return self.after(middle, db).filter(|it| it.height == height).or(Some(seal));
+                }
                 Ordering::Equal => return Some(seal),
                 Ordering::Greater => high = middle,
             }
@@ -83,18 +107,24 @@ impl NewestSeals {
         if follows {
             self.certified = *seal;
             self.next.get_or_insert(*seal);
+            if !seal.is_quick() {
+                self.certified_round = *seal;
+            }
         }
         follows
     }
 
-    /// The next seal is adopted.
-    pub fn adopt(&mut self, anchor: Rc<Anchor>, db: &dyn Reader) {
-        self.next = self.after(anchor.seal.index, db);
-        self.adopted = anchor;
+    /// The next seal is adopted. A round seal comes with its state.
+    pub fn adopt(&mut self, seal: Checkpoint, anchor: Option<Rc<Anchor>>, db: &dyn Reader) {
+        (self.adopted, self.next) = (seal, self.after(seal.index, db));
+        if let Some(anchor) = anchor {
+            self.anchor = anchor;
+        }
     }
 
     /// Forgets the certified seals above the adopted one.
     pub fn forget_certified(&mut self) {
-        (self.certified, self.next) = (self.adopted.checkpoint, None);
+        (self.certified, self.certified_round) = (self.adopted, self.anchor.checkpoint);
+        self.next = None;
     }
 }

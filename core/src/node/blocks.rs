@@ -43,6 +43,8 @@ pub struct Announced {
     ids: Vec<TxId>,
     /// The newest seal that we had adopted when we last looked at the block.
     known: u64,
+    /// Whether it waits for the seal of its parent, as a further block does.
+    awaits_parent: bool,
 }
 
 impl Node {
@@ -67,7 +69,10 @@ impl Node {
         if !is_old {
             let (header, ids) = (Rc::new(header.clone()), ids.to_vec());
             let known = self.chain.sealed().checkpoint.index;
-            self.take_block(ctx, Announced { from, header, point, ids, known });
+            self.take_block(
+                ctx,
+                Announced { from, header, point, ids, known, awaits_parent: false },
+            );
         }
         self.note_tip(from, header, point);
         self.sync.tip_moved(from);
@@ -101,6 +106,9 @@ impl Node {
                 }
             }
             HeaderVerdict::Refused(why) => self.refuse(ctx, Some(block.from), point, why),
+            HeaderVerdict::Orphan if header.header.is_further() && !block.awaits_parent => {
+                self.keep_early(ctx, Announced { awaits_parent: true, ..block });
+            }
             HeaderVerdict::Orphan | HeaderVerdict::Surplus | HeaderVerdict::Invalid => {}
         }
     }
@@ -236,7 +244,7 @@ impl Node {
         // A tip promises that the chain goes through the seal that it shows. During a rollback ours may not: then we show
         // the last seal that is on it for sure.
         let seal = match self.chain.is_rolling_back() {
-            true => self.chain.sealed().seal,
+            true => self.chain.adopted().seal(),
             false => self.chain.certified_seal(),
         };
         let (point, weight) = (best.point, best.weight);
@@ -258,8 +266,10 @@ impl Node {
             let start = self.network.clock.start_of(header.round, header.slot);
             start.since(now.wall.plus(FUTURE_MS))
         };
-        let in_time =
-            self.early.iter().filter(|early| early.header.header.seal.index <= early.known);
+        let in_time = self
+            .early
+            .iter()
+            .filter(|it| it.header.header.seal.index <= it.known && !it.awaits_parent);
         let next = in_time.map(wait).min();
         next.map_or(Monotonic(u64::MAX), |ms| now.mono.plus(ms.max(1)))
     }
@@ -272,8 +282,12 @@ impl Node {
         let sealed = self.chain.sealed().checkpoint.index;
         // Blocks of rounds before the last one are not announced any more. If we still need one, sync fetches it.
         self.early.retain(|early| early.header.header.round.next() >= now);
+        let next = self.chain.adopted().height.next();
         let is_due = |early: &Announced| {
             let header = &early.header.header;
+            if early.awaits_parent && header.height > next {
+                return false;
+            }
             let begun = clock.start_of(header.round, header.slot) <= soon;
             begun && (header.seal.index <= early.known || sealed > early.known)
         };

@@ -98,7 +98,7 @@ impl Node {
             return;
         }
         let contradiction = self.certificates.contradiction(&ctx.db);
-        if contradiction.is_some_and(|(_, held)| held.index > self.chain.sealed().seal.index) {
+        if contradiction.is_some_and(|(_, held)| held.index > self.chain.adopted().index) {
             // Nothing rests on the seal that we hold: its block may even be lost for good. So the network file decides, and we go on.
             self.chain.discard(false);
             self.drop_discarded(ctx);
@@ -140,6 +140,10 @@ impl Node {
             self.chain.certified(seal.checkpoint(), &ctx.db);
             self.scan_certificate(ctx, &seal.seal.certificate);
             self.sync.wake();
+            if seal.checkpoint().is_quick() {
+                self.peers.earn_seal();
+                continue;
+            }
             let (seal, point, round) =
                 (seal.checkpoint().seal(), seal.checkpoint().point(), seal.checkpoint().round);
             let delay_ms = self.consensus.delay_of(index);

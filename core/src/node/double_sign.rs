@@ -98,7 +98,8 @@ impl Node {
         let is_behind = self.chain.is_behind();
         let (built, distrust) = (self.built, self.timekeeper.distrust());
         let inputs = ListeningInputs { built, distrust, is_listening, is_behind };
-        self.double_sign.set_beats(Beats::of(&self.chain.sealed().state, &self.network));
+        let beats = Beats::of(&self.chain.sealed().state, &self.network);
+        self.double_sign.set_rules(beats, self.chain.is_paced());
         self.double_sign.tick(ctx, &inputs, &mut self.signed);
     }
 

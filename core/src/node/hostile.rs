@@ -254,7 +254,9 @@ impl Fixture {
             1 => (Round(round.0.saturating_sub(self.rng.below(4))), Slot(u32::from(self.byte(5)))),
             _ => (round, slot),
         };
-        if slot.0 >= 5 || parent.at.is_some_and(|at| at >= (round, slot)) {
+        // The builder knows no state but that of genesis.
+        let is_known = state.anchor_of(round) == self.builder.anchor.seal;
+        if !is_known || slot.0 >= 5 || parent.at.is_some_and(|at| at >= (round, slot)) {
             return;
         }
         // Nobody has the key of the node: who had it would end it.

@@ -68,12 +68,16 @@ impl Node {
             match self.accept(ctx, id, tx) {
                 Ok(()) => self.relay.accepted_from(id, from),
                 Err(why) => {
-                    if !why.is_provable() {
+                    // We may be behind the switch to rules 2.
+                    let is_of_rules_2 = why == Refusal::Record
+                        && matches!(&tx.body, Body::Record(it) if it.is_valid_by(true));
+                    let is_provable = why.is_provable() && !is_of_rules_2;
+                    if !is_provable {
                         self.relay.keep_for_blocks(id, tx);
                     }
                     self.relay.refused(&id, why);
                     self.sync.wake();
-                    if why.is_provable() {
+                    if is_provable {
                         self.peers.ban(ctx, from, ByeReason::Invalid);
                         return;
                     }
@@ -224,6 +228,9 @@ impl Node {
         ctx.out.note(Note::MessageAccepted { id });
         if self.is_masternode() {
             self.relay.accepted(ctx.now.mono, id);
+            if self.chain.is_paced() && matches!(tx.body, Body::Record(_)) {
+                self.relay.hurry(ctx.now.mono);
+            }
         }
         Ok(())
     }

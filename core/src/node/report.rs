@@ -62,7 +62,7 @@ impl Progress {
 impl Node {
     /// Proves that the block of a height holds a message. Nothing when it does not, or when no seal covers it yet.
     pub fn prove(&self, db: &dyn Reader, height: Height, id: &TxId) -> Option<Proof> {
-        proofs::prove(db, &self.network, &self.chain.sealed().checkpoint, (height, id))
+        proofs::prove(db, &self.network, self.chain.adopted(), (height, id))
     }
 
     /// Which blocks hold records.
@@ -72,7 +72,7 @@ impl Node {
 
     /// Up to here nothing changes any more: the height of the newest seal that we have adopted.
     pub fn sealed_height(&self) -> Height {
-        self.chain.sealed().checkpoint.height
+        self.chain.adopted().height
     }
 
     /// The state of the node at this moment.
@@ -195,13 +195,13 @@ impl Node {
     /// The checkpoint with which all members but these go on, when these are gone for good. Every node computes the same one, whenever it
     /// is asked: it seals the first round with blocks after the last seal. Nothing until that round is over.
     pub fn listing_without(&self, gone: &[Address], now: Now, db: &dyn Reader) -> Option<Listed> {
-        let height = self.sealed_height().next();
+        let height = self.chain.sealed().checkpoint.height.next();
         let first = tables::header(db, &Point { height, hash: tables::main_hash(db, height)? })?;
         let round = first.header.header.round;
         let state = self.sealed_state();
         let stays =
             |hn: &Heard| !gone.contains(&hn.address) && state.may_send(&hn.address, &self.network);
-        let is_over = self.network.clock.is_finished(round, now.wall);
+        let is_over = now.wall >= self.chain.finish_of(round);
         is_over.then(|| self.chain.listing_of(round, stays, &[], db)).flatten()
     }
 
@@ -310,7 +310,7 @@ impl Node {
             .tip()
             .at
             .map(|(round, _)| round)
-            .filter(|_| tip.height > self.sealed_height());
+            .filter(|_| tip.height > self.chain.sealed().checkpoint.height);
         let is_open =
             |since: &Round| round.is_some() && !self.chain.sealed().checkpoint.closes(*since);
         self.progress.unsealed_since = self.progress.unsealed_since.filter(is_open).or(round);

@@ -5,7 +5,11 @@ use super::Node;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::fetch::serve;
+use crate::rules::private::PRIVATE;
+use crate::types::decision::Decision;
 use crate::types::message::Message;
+use crate::types::message::past::PastQuestion;
+use crate::types::network::Setting;
 
 /// To check the two signatures of a request to join takes a board as long as to send so many bytes.
 const JOIN_BYTES: u64 = 32 * 1024;
@@ -26,7 +30,7 @@ impl Node {
     /// it may be thirty times as long as the question, and would fill our line.
     pub(super) fn wanted(&mut self, ctx: &mut EventContext, from: PeerId, request: &Message) {
         let is_masternode = self.peers.get(from).is_some_and(|peer| peer.masternode);
-        if is_masternode && !self.requests.has_wants(from) {
+        if is_masternode && !self.requests.has_wants(from) && self.may_read(from) {
             if let Message::Want(ids) = request {
                 let sent_before = ctx.out.count();
                 self.relay.answer(ctx, from, ids, &self.mempool);
@@ -38,6 +42,16 @@ impl Node {
         }
     }
 
+    /// Whether a peer is served messages, bodies and states. If we are for a private network, we act as if that were decided.
+    fn may_read(&self, peer: PeerId) -> bool {
+        let state = &self.chain.sealed().state;
+        let is_for_it =
+            |it: &Decision| matches!(it, Decision::Set(Setting { parameter: PRIVATE, value: 1.. }));
+        let is_private = state.is_private() || self.ballot.decisions().iter().any(is_for_it);
+        let key = self.peers.get(peer).and_then(|peer| peer.key);
+        !is_private || key.is_some_and(|key| state.may_read(&key, &self.network))
+    }
+
     /// Answers the request whose turn it is. One in an event, so that a vote or a block never waits for more than one answer.
     pub(super) fn answer_request(&mut self, ctx: &mut EventContext) {
         let Some((to, request)) = self.requests.next(ctx.now.mono) else { return };
@@ -46,6 +60,17 @@ impl Node {
         let sent_before = ctx.out.count();
         let mut unread_bytes = 0;
         match &request {
+            Message::WantBodies { request, .. }
+            | Message::WantState { request, .. }
+            | Message::WantPast {
+                request,
+                question: PastQuestion::Base | PastQuestion::Blocks { .. },
+            } if !self.may_read(to) => {
+                ctx.out.send(to, Message::Gone { request: *request });
+            }
+            Message::Want(_) if !self.may_read(to) => {
+                ctx.out.send(to, Message::Messages(Vec::new()))
+            }
             Message::Find { request, locator } => {
                 serve::find(ctx, to, *request, locator, &self.chain);
             }

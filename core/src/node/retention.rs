@@ -101,7 +101,7 @@ impl Node {
         }
         let is_archive = self.past.pruner.retention().keep == Keep::All;
         let landing = self.past.jump.tick(ctx, &self.chain, &mut self.peers, is_archive);
-        let Some(landing) = landing.filter(|it| it.is_above(self.chain.sealed().seal.index)) else {
+        let Some(landing) = landing.filter(|it| it.is_above(self.chain.adopted().index)) else {
             return;
         };
         match landing.contradiction(&ctx.db, self.chain.sealed()) {

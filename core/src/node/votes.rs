@@ -40,10 +40,12 @@ impl Node {
             may_sign: self.timekeeper.distrust().is_none()
                 && !self.is_signing_blocked()
                 && !self.chain.needs_update(),
+            is_away: &|member| self.presence.away(member).is_some(),
         };
         let outcomes = self.consensus.tick(ctx, &inputs, &mut self.signed);
-        if self.chain.want(self.consensus.prepared_block()) {
-            self.sync.wake();
+        let (wanted, proposer) = self.consensus.wanted_block(&self.chain).unzip();
+        if self.chain.want(wanted) {
+            self.sync.want(wanted, proposer.flatten());
         }
         for outcome in outcomes {
             match outcome {
@@ -90,8 +92,10 @@ impl Node {
         let seal = Seal { certificate, registry, voters };
         match self.certificates.add(ctx, seal) {
             SealVerdict::Added => {
-                let end = self.network.clock.end_of_forging(checkpoint.round);
-                self.consensus.decided(checkpoint.index, ctx.now.wall.since(end));
+                if !checkpoint.is_quick() {
+                    let end = self.chain.finish_of(checkpoint.round);
+                    self.consensus.decided(checkpoint.index, ctx.now.wall.since(end));
+                }
                 self.certify(ctx);
             }
             SealVerdict::Conflict(conflict) => self.conflict(ctx, &conflict),

@@ -37,6 +37,7 @@ impl Node {
             return Err(WriteRefusal::NotReady);
         }
         let share = self.chain.sealed().state.record_share(&self.own);
+        self.own_records.has_rules_2 = self.chain.has_rules_2();
         self.own_records.order(ctx, order, (self.last_own_record(), share))
     }
 

@@ -332,6 +332,11 @@ impl Peers {
         true
     }
 
+    /// A quick seal is certified: masternodes may send the frames of the next one.
+    pub(crate) fn earn_seal(&mut self) {
+        self.peers.values_mut().filter(|it| it.masternode).for_each(|it| it.budget.earn_seal());
+    }
+
     /// What a peer sent was an answer, or not: what we asked for is not charged by its length.
     pub fn answered(&mut self, id: PeerId, asked: bool, bytes: u32) {
         if let Some(peer) = self.peers.get_mut(&id).filter(|_| asked) {

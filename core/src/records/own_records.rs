@@ -61,6 +61,8 @@ pub struct OwnRecords {
     found: BTreeMap<u64, (Hash, Timestamp)>,
     /// The round, and our last number in the chain, when all that could be sent was last sent.
     sent: Option<(Round, u64)>,
+    /// Whether orders may be as long as rules 2 allow.
+    pub(crate) has_rules_2: bool,
 }
 
 impl OrderedRecord {
@@ -99,7 +101,7 @@ impl OwnRecords {
             records.into_iter().partition(|(_, it)| it.text.is_none() && it.key.is_none());
         let found = found.into_iter().map(|(number, it)| (number, (it.digest, it.at))).collect();
         let keys = records.iter().filter_map(|(number, record)| Some((record.key?, *number)));
-        OwnRecords { keys: keys.collect(), records, found, sent: None }
+        OwnRecords { keys: keys.collect(), records, found, sent: None, has_rules_2: false }
     }
 
     /// The answer to an order whose key we know.
@@ -152,7 +154,7 @@ impl OwnRecords {
             Some(_) | None => {}
         }
         let record = Record { number: next, topic, content };
-        if !record.is_valid() || record.content.is_empty() {
+        if !record.is_valid_by(self.has_rules_2) || record.content.is_empty() {
             return Err(WriteRefusal::Invalid);
         }
         let Record { topic, content, .. } = record;

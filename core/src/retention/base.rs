@@ -3,6 +3,7 @@
 //! One checkpoint in it is trusted. Its digest proves a state, whose voters prove the next certificate, and so on up to the
 //! newest. That proves the sealed block, its hash the headers below, and the lowest of these names the anchor.
 
+use std::collections::BTreeSet;
 use std::iter::once;
 
 use super::old_blocks;
@@ -47,8 +48,16 @@ pub fn read(db: &dyn Reader, network: &Network, seal: &Checkpoint) -> Option<Bas
         0 => Anchor::genesis(network).checkpoint,
         index => *tables::seal(db, index)?.checkpoint(),
     };
-    let later = (first + 1..=seal.index).take(BASE_SEALS_MAX + 1);
+    // Of a run of quick seals the first and the last, which show that it hides no round seal.
+    let mut later = BTreeSet::new();
+    let mut index = seal.index;
+    while index > first && later.len() <= BASE_SEALS_MAX {
+        let before = tables::round_seal_up_to(db, index - 1);
+        later.extend([before + 1, (index - 1).max(before + 1), index]);
+        index = before;
+    }
     let certificates: Vec<Quorum> = later
+        .into_iter()
         .map(|index| Some(tables::seal(db, index)?.seal.certificate))
         .collect::<Option<_>>()?;
     let messages = tables::body(db, &seal.point())?;
@@ -67,6 +76,16 @@ impl Base {
         once(&self.anchor).chain(self.certificates.iter().map(|it| &it.checkpoint))
     }
 
+    /// Those of them that have a state.
+    pub(super) fn round_seals(&self) -> impl Iterator<Item = &Checkpoint> {
+        self.checkpoints().filter(|it| !it.is_quick())
+    }
+
+    /// The place of a checkpoint's state among theirs; for a quick seal that of the round seal before it.
+    fn state_place(&self, place: usize) -> usize {
+        self.checkpoints().skip(1).take(place).filter(|it| !it.is_quick()).count()
+    }
+
     fn seal(&self) -> &Checkpoint {
         self.certificates.last().map_or(&self.anchor, |it| &it.checkpoint)
     }
@@ -78,7 +97,8 @@ impl Base {
         };
         let seal = self.seal();
         let follows = |(before, next): (&Checkpoint, &Checkpoint)| {
-            before.index.checked_add(1) == Some(next.index) && before.height < next.height
+            let is_run = before.is_quick() && next.is_quick() && before.index < next.index;
+            (is_run || before.index.checked_add(1) == Some(next.index)) && before.may_precede(next)
         };
         let is_linked = |pair: &[SignedHeader]| {
             pair[1].header.previous == pair[0].hash() && pair[1].header.round == seal.round
@@ -93,6 +113,7 @@ impl Base {
         };
         (1..=BASE_SEALS_MAX).contains(&self.certificates.len())
             && self.checkpoints().zip(self.checkpoints().skip(1)).all(follows)
+            && !(self.anchor.is_quick() || seal.is_quick())
             && !self.checkpoints().any(is_unlisted)
             && last.point() == seal.point()
             && self.headers.windows(2).all(is_linked)
@@ -138,7 +159,7 @@ impl Start {
 
     /// The seal whose state has to come next.
     pub fn wanted(&self) -> Option<&Checkpoint> {
-        self.base.checkpoints().nth(self.states.len())
+        self.base.round_seals().nth(self.states.len())
     }
 
     /// Takes that state. False if it is another one.
@@ -161,7 +182,8 @@ impl Start {
         while let Some(certificate) = self.base.certificates.get(self.verified.0) {
             let is_listed = network.listed(certificate.checkpoint.index).is_some();
             if !(is_listed && certificate.signatures.is_empty()) {
-                let electorate = Electorate::new(&self.states.get(self.verified.0)?.voters);
+                let before = self.states.get(self.base.state_place(self.verified.0))?;
+                let electorate = Electorate::new(&before.voters);
                 electorate.check_weight(certificate).ok()?;
                 let counts = (&mut self.verified.1, &mut *left);
                 if !electorate
@@ -189,11 +211,14 @@ impl Start {
             tables::entries(db, Table::States, Vec::new()).map(|(key, _)| key).collect();
         old.into_iter().for_each(|key| db.delete(Table::States, key));
         let certificates = once(Quorum::new(*anchor, 0, &[])).chain(certificates.iter().cloned());
-        for (certificate, state) in certificates.zip(&self.states) {
+        let states = (0..).map_while(|place| self.states.get(self.base.state_place(place)));
+        for (certificate, state) in certificates.zip(states) {
             let Checkpoint { index, round, .. } = certificate.checkpoint;
             if index > 0 {
-                db.put(Table::States, tables::index_key(index), state);
-                db.put(Table::Figures, round.0.to_be_bytes().to_vec(), &state.figures);
+                if !certificate.checkpoint.is_quick() {
+                    db.put(Table::States, tables::index_key(index), state);
+                    db.put(Table::Figures, round.0.to_be_bytes().to_vec(), &state.figures);
+                }
                 let (registry, voters) = (Some(state.registry.clone()), Some(state.voters.clone()));
                 store_seal(
                     db,

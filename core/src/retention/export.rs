@@ -186,9 +186,10 @@ impl<'a> Export<'a> {
         };
         if sealed.index > 0 {
             let base = base::read(db, self.network, sealed).ok_or(ExportError::Incomplete)?;
-            let first = base.anchor.index.max(1);
+            let with_state = base.round_seals().map(|it| it.index).filter(|it| *it > 0);
+            let with_state: Vec<u64> = with_state.collect();
             send(Piece::Base(base))?;
-            for index in first..=sealed.index {
+            for index in with_state {
                 send(Piece::State(
                     db.get(Table::States, &tables::index_key(index)).ok_or(ExportError::Damaged)?,
                 ))?;

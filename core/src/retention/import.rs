@@ -217,7 +217,7 @@ impl Import {
     fn seal(&mut self, db: &mut Overlay, seal: Seal) -> Result<(), ImportError> {
         let (checkpoint, before) = (seal.certificate.checkpoint, self.at.checkpoint);
         let listed = self.network.listed(checkpoint.index);
-        let follows = checkpoint.index == before.index + 1 && checkpoint.height > before.height;
+        let follows = checkpoint.index == before.index + 1 && before.may_precede(&checkpoint);
         let voters = self.at.voters.as_ref().filter(|_| follows);
         let is_certified = match voters {
             // It brings its own voters, and nobody has signed it.
@@ -229,9 +229,7 @@ impl Import {
                     &self.network,
                     &self.verifier,
                 );
-                checked.is_ok()
-                    && checkpoint.signers == before.voters
-                    && !before.closes(checkpoint.round)
+                checked.is_ok() && checkpoint.signers == before.voters
             }
             None => {
                 let link =

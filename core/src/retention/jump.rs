@@ -214,7 +214,7 @@ impl Jump {
     }
 
     fn begin(&mut self, ctx: &EventContext, cause: Cause, chain: &Chain, peers: &Peers) {
-        let (now, adopted) = (ctx.now.mono, chain.sealed().seal.index);
+        let (now, adopted) = (ctx.now.mono, chain.adopted().index);
         let is_of_use = |peer: &&Peer| {
             let rests = peer
                 .key
@@ -298,7 +298,7 @@ impl Jump {
             return;
         };
         let seal = goal.certificate.checkpoint;
-        if seal.index < attempt.cause.least_index(chain.sealed().seal.index) {
+        if seal.index < attempt.cause.least_index(chain.adopted().index) {
             self.next_attempt = now.plus(self.answer_ms);
             return;
         }

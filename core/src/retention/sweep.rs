@@ -24,7 +24,7 @@ const STEP_ROWS: usize = 256;
 const STEP_MESSAGES: usize = 2_000;
 /// What one block or seal changes at most: a block has up to two nodes on each level of the tree.
 const ITEM_ROWS: usize = 72;
-/// The blocks of so many seals stay, however old they are. A start reads the last rounds that have blocks.
+/// The blocks of so many round seals stay, however old they are. A start reads the last rounds that have blocks.
 const KEPT_SEALS: u64 = 8;
 /// A link is kept when this part of the voters' weight has changed. Then any two seals between links share enough voters.
 const CHANGED_PART: u64 = 10;
@@ -56,7 +56,8 @@ impl Limit {
         keep_ms: u64,
     ) -> Limit {
         let round = Round(newest.0.saturating_sub(keep_ms.div_ceil(network.clock.round_ms())));
-        let kept = tables::seal(db, anchor.saturating_sub(KEPT_SEALS));
+        let before = |index: u64, _| tables::round_seal_up_to(db, index.saturating_sub(1));
+        let kept = tables::seal(db, (0..KEPT_SEALS).fold(anchor, before));
         Limit {
             round,
             height: kept.map_or_else(|| Floor::of(db).height, |it| it.checkpoint().height),
@@ -152,8 +153,10 @@ impl Sweep<'_, '_> {
     /// Keeps what is needed of a seal. Its row goes with the next one, whose signers it tells.
     fn seal(&mut self, stored: &StoredSeal) {
         let checkpoint = stored.checkpoint();
-        self.keep_link(checkpoint.index);
-        self.thin_figures(checkpoint);
+        if !checkpoint.is_quick() {
+            self.keep_link(checkpoint.index);
+            self.thin_figures(checkpoint);
+        }
         if let (Source::Members, Some(registry)) = (self.network.source, &stored.seal.registry) {
             pruned::keep_registry(self.db, &checkpoint.registry, registry);
         }
@@ -179,7 +182,11 @@ impl Sweep<'_, '_> {
         let Some(link) = links::signed_seal(self.db, self.network, index) else { return };
         let after = |index: u64| voters_after(self.db, self.network, index).unwrap_or_default();
         let last = kept(self.swept.link).map_or_else(|| after(0), |link| link.voters);
-        let is_listed = [index - 1, index].iter().any(|it| self.network.listed(*it).is_some());
+        let is_listed = self
+            .network
+            .checkpoints
+            .iter()
+            .any(|it| (self.swept.link..=index).contains(&it.checkpoint.index));
         let is_last = self.db.get(Table::Seals, &tables::index_key(index + 1)).is_none();
         if is_listed || is_last || differ(&last, &link.voters) || differ(&last, &after(index)) {
             pruned::put(self.db, Extra::Link, &index.to_be_bytes(), &link);

@@ -38,8 +38,8 @@ impl Beats {
 
     /// Those that the members have decided on. Nothing under rules 1.
     pub fn decided(state: &SealedState, network: &Network) -> Option<Beats> {
-        let setting = state.later_parameters.iter().find(|it| it.parameter == BEAT_ROUNDS)?;
-        Some(Beats::every(setting.value.min(APART_MS_MAX / network.clock.round_ms())))
+        let rounds = state.later_parameter(BEAT_ROUNDS)?;
+        Some(Beats::every(rounds.min(APART_MS_MAX / network.clock.round_ms())))
     }
 
     /// Those of a state under either rules.

@@ -7,7 +7,7 @@
 //! - A ballot replaces the member's previous one. So a ballot that comes twice changes nothing, and a vote is taken back by a ballot
 //!   without it. Ballots that come too late are sorted out before (`SealedStateBuilder::cast`).
 //! - A seal carries out at most one decision. Two at once could together do what each alone may not, such as drop the last
-//!   two voters.
+//!   two voters. Under rules 2 it carries out all decisions on parameters beside that one.
 //! - No decision is carried out that could keep the members from making the next one.
 //! - When a decision is made, all votes that contradict it are deleted. Otherwise old votes would undo it some day.
 //! - A vote counts for a week, so that nobody is admitted by votes that everybody has forgotten.
@@ -16,6 +16,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::rules::beats::BEAT_ROUNDS;
 use crate::rules::quorum::is_two_thirds;
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, Voter};
@@ -28,6 +29,8 @@ use crate::types::network::{
 
 /// How long a vote counts.
 const VOTE_LIFETIME_MS: u64 = 7 * DAY_MS;
+/// The highest `record_bytes` under rules 2.
+const LARGE_SHARE_MAX: u64 = 64 * 1024 * 1024;
 
 /// The votes of a member for decisions that are still open.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -124,15 +127,24 @@ pub fn decide(
 ) -> (Decided, Ballots) {
     let is_fresh = |choice: &Choice| is_fresh(choice.since, round, network);
     ballots.values_mut().for_each(|choices| choices.retain(is_fresh));
-    let made = tally(&ballots, voters, &before, network)
-        .into_iter()
-        .filter(|tally| is_two_thirds(tally.weight, tally.total))
-        .filter(|tally| !before.has(&tally.decision))
-        .find_map(|tally| Some((tally.decision, before.after(&tally.decision, voters, network)?)));
-    let (made, decided) = made.map_or((None, before), |(made, after)| (Some(made), after));
+    let tallies = tally(&ballots, voters, &before, network).into_iter();
+    let enough = tallies.filter(|it| is_two_thirds(it.weight, it.total)).map(|it| it.decision);
+    let is_beside = |it: &Decision| before.has_rules_2() && matches!(it, Decision::Set(_));
+    let (mut beside, others): (Vec<Decision>, Vec<Decision>) = enough.partition(is_beside);
+    beside.sort_unstable();
+    let (mut decided, mut made) = (before, Vec::new());
+    for choice in std::iter::once(&others[..]).chain(beside.chunks(1)) {
+        let mut open = choice.iter().filter(|it| !decided.has(it));
+        if let Some((decision, after)) =
+            open.find_map(|it| Some((*it, decided.after(it, voters, network)?)))
+        {
+            made.push(decision);
+            decided = after;
+        }
+    }
     ballots.retain(|member, choices| {
         choices.retain(|choice| {
-            let is_void = made.is_some_and(|made| made.excludes(&choice.decision));
+            let is_void = made.iter().any(|made| made.excludes(&choice.decision));
             !is_void && !decided.has(&choice.decision)
         });
         let is_voter = voters.iter().any(|voter| voter.public_key == *member);
@@ -164,6 +176,10 @@ impl Decided {
             Source::Members => self.is_registered(&address),
             Source::Ledger => self.voids.binary_search(&address).is_err(),
         }
+    }
+
+    fn has_rules_2(&self) -> bool {
+        self.later_parameters.iter().any(|it| it.parameter == BEAT_ROUNDS)
     }
 
     /// Whether all is already as a decision wants it.
@@ -236,7 +252,10 @@ impl Decided {
             }
             return Some(());
         };
-        let range = known.range(&self.parameters, &network.constants, self.registry.len());
+        let range = match known == Parameter::RecordBytes && self.has_rules_2() {
+            true => 0..=LARGE_SHARE_MAX,
+            false => known.range(&self.parameters, &network.constants, self.registry.len()),
+        };
         let value = u32::try_from(setting.value).ok().filter(|_| range.contains(&setting.value))?;
         self.parameters.set(known, value);
         Some(())

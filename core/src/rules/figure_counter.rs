@@ -45,7 +45,7 @@ impl Counter {
         self.round = plan.round;
         self.reports = Some(RoundReports::new(plan_before));
         self.rounds += 1;
-        for juror in &plan.jurors {
+        for juror in plan.jurors.iter().take(network.clock.slots as usize) {
             self.member(*juror).slots += 1;
         }
     }
@@ -61,9 +61,10 @@ impl Counter {
         self.round = round;
     }
 
-    /// Counts a block of the present round.
-    pub fn add(&mut self, header: &Header, messages: &[Tx], network: &Network) {
-        self.member(network.address_of(&header.forger)).blocks += 1;
+    /// Counts a block of the present round. A further one of its slot earns nothing, nor does one in a seal slot.
+    pub fn add(&mut self, header: &Header, is_further: bool, messages: &[Tx], network: &Network) {
+        self.member(network.address_of(&header.forger)).blocks +=
+            u64::from(!is_further && network.clock.is_forging(header.slot));
         self.heard.insert(header.forger);
         for message in messages {
             self.heard.insert(message.sender);

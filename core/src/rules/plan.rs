@@ -29,7 +29,7 @@ const PLANS_MAX: usize = 16;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Plan {
     pub round: Round,
-    /// The juror of each forging slot; empty when nobody is active, as on a network without founders.
+    /// The juror of each forging slot, and with a pace (§19) of each seal slot; empty when nobody is active, as on a network without founders.
     pub jurors: Vec<Address>,
     /// The tests of each forging slot, in the order drawn.
     pub tests: Vec<Vec<Test>>,
@@ -46,7 +46,8 @@ pub struct Test {
 impl Plan {
     /// Draws the plan of a round from the state of its anchor.
     pub fn new(network: &Network, state: &SealedState, round: Round) -> Plan {
-        let jurors = jurors(state, round, network.clock.slots as usize);
+        let seal_slots = state.pace_ms().map_or(0, |_| network.clock.seal_slots);
+        let jurors = jurors(state, round, (network.clock.slots + seal_slots) as usize);
         // Their reports are for the blocks of the next round.
         let has_tests = Beats::of(state, network).has(round.next());
         let tests = (0..network.clock.slots)
@@ -62,7 +63,7 @@ impl Plan {
         Plan { round, jurors, tests }
     }
 
-    /// The juror of a slot; nobody in seal slots.
+    /// The juror of a slot; nobody in seal slots, unless there is a pace.
     pub fn juror(&self, slot: Slot) -> Option<&Address> {
         self.jurors.get(slot.0 as usize)
     }

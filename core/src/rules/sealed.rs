@@ -281,6 +281,9 @@ impl SealedState {
         self.voids.clone_from(&before.voids);
         self.parameters = parameters.unwrap_or(before.parameters);
         self.later_parameters.clone_from(&before.later_parameters);
+        if parameters.is_some() {
+            self.reset_beats_and_pace();
+        }
         let heard = voters.iter().map(|voter| Heard {
             address: network.address_of(&voter.public_key),
             public_key: voter.public_key,

@@ -43,7 +43,7 @@ use crate::rules::sealed::{Anchor, Commitment, Heard, Penalty, SealedState, Writ
 use crate::rules::state::{OFFENCE_SPAN, commitment_of, may_be_proven};
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, Voter};
-use crate::types::clock::Round;
+use crate::types::clock::{Round, Slot};
 use crate::types::decision::Decision;
 use crate::types::evidence::Offence;
 use crate::types::hash::{BlockHash, Hash};
@@ -61,6 +61,8 @@ pub struct SealedStateBuilder {
     before: Rc<Anchor>,
     /// Round of the last block added.
     round: Round,
+    /// Its round and slot, unless it is the sealed one.
+    slot: Option<(Round, Slot)>,
     beats: BlockBeats,
     /// Whether one of the blocks is of a beat.
     has_beat: bool,
@@ -97,6 +99,7 @@ impl SealedStateBuilder {
             round: state.round,
             beats: BlockBeats::always(state.round),
             has_beat: false,
+            slot: None,
             history: state.history.clone(),
             named: before.seal,
             first_round: None,
@@ -149,10 +152,16 @@ impl SealedStateBuilder {
         self.named = header.seal;
         self.first_round.get_or_insert(header.round);
         self.seen.insert(header.forger, header.round);
+        let at = (header.round, header.slot);
+        let is_further = self.slot.replace(at) == Some(at);
         if self.beats.is_beat() {
             self.has_beat = true;
-            self.figures.add(header, messages, network);
-            header.reveal.iter().for_each(|secret| self.beacon.reveal(secret));
+            self.figures.add(header, is_further, messages, network);
+            header
+                .reveal
+                .iter()
+                .filter(|_| !is_further)
+                .for_each(|secret| self.beacon.reveal(secret));
         }
         for message in messages {
             self.seen.insert(message.sender, header.round);

@@ -96,8 +96,10 @@ impl Rules<'_> {
         if header.height != parent.point.height.next() || header.previous != parent.point.hash {
             return Err(Refusal::Parent);
         }
-        let later = parent.at.is_none_or(|at| (header.round, header.slot) > at);
-        if !later || header.round < self.network.first_round || !clock.is_forging(header.slot) {
+        let at = (header.round, header.slot);
+        let later = parent.at.is_none_or(|of| at > of || at == of && header.is_further());
+        let exists = header.slot.0 < clock.slots + clock.seal_slots;
+        if !later || header.round < self.network.first_round || !exists {
             return Err(Refusal::Slot);
         }
         if clock.at(header.timestamp) != Some((header.round, header.slot)) {
@@ -109,6 +111,13 @@ impl Rules<'_> {
         }
         self.check_seal(header, parent)?;
         let anchor = self.anchor(&parent.anchor_of(header.round))?;
+        let is_further = parent.at == Some(at);
+        if (is_further || !clock.is_forging(header.slot)) && anchor.state.pace_ms().is_none() {
+            return Err(Refusal::Slot);
+        }
+        if header.is_further() && !is_further && anchor.state.has_rules_2() {
+            return Err(Refusal::Reveal);
+        }
         let plan = self.plans.of(&anchor, header.round);
         let forger = self.network.address_of(&header.forger);
         if plan.juror(header.slot) != Some(&forger) {
@@ -186,8 +195,11 @@ impl Rules<'_> {
         if !body.ids().windows(2).all(|pair| pair[0] < pair[1]) {
             return Err(Refusal::Order);
         }
-        self.check_reveal(header, state)?;
-        let anchor = self.anchor(&state.anchor_of(header.round))?;
+        let anchor = self.anchor(&state.anchor_of(header.round));
+        if !(header.is_further() && anchor.as_ref().is_ok_and(|it| it.state.has_rules_2())) {
+            self.check_reveal(header, state)?;
+        }
+        let anchor = anchor?;
         self.check_counts(&body.messages, &anchor.state.parameters)?;
         let block = BlockContext { round: header.round, seal: header.seal };
         let mut keys = BTreeSet::new();
@@ -272,14 +284,23 @@ impl Rules<'_> {
                     return Err(Refusal::NotInPlan);
                 }
             }
-            Body::Equivocation(evidence) => self.check_evidence(evidence, block, &anchor)?,
+            Body::Equivocation(evidence) => {
+                self.check_evidence(evidence, block, &anchor)?;
+                // By the round of the block: the headers may be of a later round than the message.
+                let has_rules_2 =
+                    || Ok(self.anchor(&state.anchor_of(block.round))?.state.has_rules_2());
+                if evidence.is_of_two_places() && has_rules_2()? {
+                    // Not `Evidence`: a node that is behind the switch passes this on.
+                    return Err(Refusal::Expired);
+                }
+            }
             Body::Ballot(decisions) => {
                 if !is_ballot(decisions, self.network.source) {
                     return Err(Refusal::Ballot);
                 }
             }
             Body::Record(record) => {
-                if !record.is_valid() {
+                if !record.is_valid_by(anchor.state.has_rules_2()) {
                     return Err(Refusal::Record);
                 }
             }
@@ -351,7 +372,8 @@ impl Rules<'_> {
         let newest = self.plans.newest_below(parent.point.height).map(|anchor| anchor.seal);
         let seal = newest.filter(|seal| seal.index > parent.seal.index).unwrap_or(parent.seal);
         let block = BlockContext { round, seal };
-        let reveal = self.reveal(round, state, key)?;
+        let is_further = parent.at == Some((round, slot));
+        let reveal = if is_further { Header::FURTHER } else { self.reveal(round, state, key)? };
         // An encoded list begins with its length, which takes up to 5 bytes.
         let mut bytes_left = BODY_BYTES_MAX - 5;
         let mut left_out = Vec::new();

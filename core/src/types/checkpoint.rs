@@ -6,7 +6,7 @@ use std::net::Ipv4Addr;
 use serde::{Deserialize, Serialize};
 
 use super::address::Address;
-use super::clock::{Height, Round};
+use super::clock::{Height, Round, Timestamp};
 use super::codec;
 use super::endpoint::Endpoint;
 use super::hash::{BlockHash, Hash, hash};
@@ -18,6 +18,8 @@ use super::pow::PowAddress;
 
 /// The most masternodes in a registry, and so the most founders and the most voters (§2).
 pub const REGISTRY_MAX: usize = 4096;
+/// The field `state` of a quick seal begins with so many zero bytes. No digest does.
+const QUICK_ZEROS: usize = 24;
 
 /// The registry's entry of a masternode (§5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -107,8 +109,46 @@ impl Checkpoint {
 
     /// Whether a round is over because of this seal: it is the round of the sealed block, or an earlier one. No block of it may
     /// follow, and no later seal may be about it. Genesis ends no round, because its own round has blocks still to come.
+    /// Nor does a quick seal end its own.
     pub fn closes(&self, round: Round) -> bool {
-        self.index > 0 && round <= self.round
+        self.index > 0 && (round < self.round || round == self.round && !self.is_quick())
+    }
+
+    /// Whether it makes a block final and changes no state (§19). The others are *round seals*.
+    pub fn is_quick(&self) -> bool {
+        self.state.0[..QUICK_ZEROS] == [0; QUICK_ZEROS]
+    }
+
+    /// The time of a quick seal, if its voters vouch for one.
+    pub fn vouched_time(&self) -> Option<Timestamp> {
+        let ms = u64::from_be_bytes(*self.state.0.last_chunk()?);
+        (self.is_quick() && ms > 0).then_some(Timestamp(ms))
+    }
+
+    /// The quick seal of a block, as the next seal after this one.
+    pub(crate) fn quick_after(
+        &self,
+        (round, block): (Round, Point),
+        history: Hash,
+        time: Option<Timestamp>,
+    ) -> Checkpoint {
+        let mut state = Hash([0; 32]);
+        state.0[QUICK_ZEROS..].copy_from_slice(&time.map_or(0, |time| time.0).to_be_bytes());
+        let (index, Point { height, hash: block }) = (self.index + 1, block);
+        Checkpoint { index, round, height, block, history, state, signers: self.voters, ..*self }
+    }
+
+    /// Whether a checkpoint may be the next one, by its round, its block and its kind.
+    pub(crate) fn may_precede(&self, next: &Checkpoint) -> bool {
+        let is_higher = next.height > self.height;
+        let fits = match next.is_quick() {
+            true => {
+                let is_same = (next.registry, next.voters) == (self.registry, self.voters);
+                is_higher && is_same && (next.round == self.round || !self.is_quick())
+            }
+            false => is_higher || self.is_quick() && next.point() == self.point(),
+        };
+        fits && !self.closes(next.round)
     }
 
     /// Whether this is a listed checkpoint, or a later one that its voters have decided on.

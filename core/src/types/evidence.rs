@@ -81,6 +81,11 @@ impl Evidence {
         }
     }
 
+    /// Whether rules 2 allow both headers: at least one is a further block, and they are not both that at one height.
+    pub(crate) fn is_of_two_places(&self) -> bool {
+        matches!(self, Evidence::Blocks(low, high) if low.header.place() != high.header.place())
+    }
+
     /// Whether both signatures are valid on this network.
     pub fn is_signed(&self, network: &Network, verifier: &Verifier) -> bool {
         match self {

@@ -34,6 +34,19 @@ pub struct SignedHeader {
 }
 
 impl Header {
+    /// What a further block has in the place of a secret.
+    pub(crate) const FURTHER: Option<Hash> = Some(Hash([0; 32]));
+
+    /// Whether it is marked as a *further block*: one on a sealed block of its own slot (§19). Under rules 1 this means nothing.
+    pub fn is_further(&self) -> bool {
+        self.reveal == Header::FURTHER
+    }
+
+    /// Under rules 2 a juror signs one header for each of these: its slot, and the height of a further block.
+    pub(crate) fn place(&self) -> (Round, Slot, Option<Height>) {
+        (self.round, self.slot, self.is_further().then_some(self.height))
+    }
+
     /// Signs the header. The key should be that of the forger it names.
     pub fn sign(self, key: &SecretKey, network: &Network, verifier: &Verifier) -> SignedHeader {
         let bytes = codec::encode(&self);

@@ -21,6 +21,7 @@ mod parameter;
 
 pub use file::{NetworkError, is_name};
 pub use listed::Listed;
+pub(crate) use parameter::RECORD_BYTES_MAX;
 pub use parameter::{LATER_PARAMETERS_MAX, Parameter, Setting};
 
 /// The most that `depth` and `step` of the PoW ledger may be together. A node can take back twice as many blocks.

@@ -7,6 +7,8 @@ use serde::{Deserialize, Serialize};
 
 /// The longest content of a record, in bytes.
 pub const CONTENT_MAX: usize = 1024;
+/// The same under rules 2.
+pub(crate) const LONG_CONTENT_MAX: usize = 60 * 1024;
 /// The longest topic, in bytes.
 pub const TOPIC_MAX: usize = 32;
 
@@ -25,6 +27,16 @@ impl Record {
     /// Whether topic and content may stand in a block.
     pub fn is_valid(&self) -> bool {
         self.number > 0 && is_topic(&self.topic) && self.content.len() <= CONTENT_MAX
+    }
+
+    /// The same under either rules. Rules 2 allow a longer text, and a colon in the topic.
+    pub(crate) fn is_valid_by(&self, has_rules_2: bool) -> bool {
+        let is_long_one = || {
+            self.number > 0
+                && is_topic(&self.topic.replace(':', "."))
+                && self.content.len() <= LONG_CONTENT_MAX
+        };
+        self.is_valid() || has_rules_2 && is_long_one()
     }
 }
 

@@ -73,6 +73,8 @@ pub struct DoubleSignProtection {
     /// The round in which we began to listen; a break starts it over. We heard only a part of this round, so it does not count.
     listening: Option<Round>,
     beats: Beats,
+    /// Whether seal slots have jurors.
+    is_paced: bool,
     /// The sign state has changed here and is not on disk yet.
     changed: bool,
     /// The state that the last note told.
@@ -114,6 +116,7 @@ impl DoubleSignProtection {
             since: None,
             listening: None,
             beats: Beats::ALWAYS,
+            is_paced: false,
             changed: false,
             told: ProtectionState::Proven,
             shown: None,
@@ -215,7 +218,8 @@ impl DoubleSignProtection {
         signed: &mut SignState,
     ) -> SignatureCheck {
         let fields = &header.header;
-        if fields.forger != self.own {
+        // The first block of a slot stands for the further ones.
+        if fields.forger != self.own || fields.is_further() {
             return SignatureCheck::Skipped;
         }
         let (round, slot) = (fields.round, fields.slot);
@@ -223,7 +227,8 @@ impl DoubleSignProtection {
         let clock = self.network.clock;
         // A block of a slot still to come may be the mistake of a clock that was ahead. It proves nothing, and in the sign state
         // it would close all slots before it.
-        let is_real = slot.0 < clock.slots && clock.start_of(round, slot) <= ctx.now.wall;
+        let slots = clock.slots + u32::from(self.is_paced) * clock.seal_slots;
+        let is_real = slot.0 < slots && clock.start_of(round, slot) <= ctx.now.wall;
         let is_new =
             is_real && matches!(signed.compare(&record), Comparison::Conflicting | Comparison::New);
         if !is_new {

@@ -17,6 +17,7 @@
 //! (`own_block` in `node/blocks.rs`).
 
 mod expected;
+mod further;
 #[cfg(test)]
 mod tests;
 
@@ -50,6 +51,8 @@ use expected::Expected;
 /// We try to forge from the first of these parts of our slot until the second, in percent (§8).
 const FROM_PERCENT: u64 = 10;
 const UNTIL_PERCENT: u64 = 80;
+/// The same with a pace, for a record. The block still has to reach the next juror.
+const PACED_PERCENT: (u64, u64) = (0, 97);
 /// Up to this part of our slot, and no longer, we wait for the bodies of a better chain, and for peers to share our tip. A hostile
 /// juror can see to it that neither ever happens (`docs/protocol/08-blocks.md`).
 const PATIENCE_PERCENT: u64 = 50;
@@ -98,6 +101,8 @@ pub struct DutyKeeper {
     /// Why the last try to forge in it failed.
     why: Option<MissReason>,
     expected: Expected,
+    /// Our last block since the start, and when we may try to forge a further one on it.
+    last: Option<(Point, Timestamp)>,
     heartbeat_sent: Option<Round>,
     recent: VecDeque<Duty>,
     forged: u64,
@@ -115,6 +120,7 @@ impl DutyKeeper {
             open: None,
             why: None,
             expected: Expected::default(),
+            last: None,
             heartbeat_sent: None,
             recent: VecDeque::new(),
             forged: 0,
@@ -206,12 +212,27 @@ impl DutyKeeper {
             return None;
         }
         let start = clock.start_of(round, slot);
-        let until = start.plus(clock.slot_ms * UNTIL_PERCENT / 100);
-        // Between beats a slot is a duty only if a block is needed while there is time to forge it.
+        let pace_ms = inputs
+            .chain
+            .anchor_of(round)
+            .state
+            .pace_ms()
+            .filter(|_| inputs.mempool.has_waiting_record());
+        let (from, until) = pace_ms.map_or((FROM_PERCENT, UNTIL_PERCENT), |_| PACED_PERCENT);
+        let [from, until] = [from, until].map(|it| start.plus(clock.slot_ms * it / 100));
+        if let Some(pace_ms) = pace_ms.filter(|_| self.may_go_on(inputs.chain, (round, slot))) {
+            return self.forge_further(ctx, inputs, signed, (pace_ms, until));
+        }
+        // Between beats a slot is a duty only if a block is needed while there is time to forge it. A seal slot is for records.
         let is_in_time = ctx.now.wall < until || self.open.is_some();
-        if !inputs.chain.beats(round).has(round)
-            && !(is_in_time && is_needed(inputs, round, &ctx.db))
-        {
+        let is_duty = match clock.is_forging(slot) {
+            true => {
+                inputs.chain.beats(round).has(round)
+                    || is_in_time && is_needed(inputs, round, &ctx.db)
+            }
+            false => is_in_time && pace_ms.is_some(),
+        };
+        if !is_duty {
             (self.open, self.why) = (None, None);
             return None;
         }
@@ -221,7 +242,6 @@ impl DutyKeeper {
             return None;
         }
         self.open = Some((round, slot));
-        let from = start.plus(clock.slot_ms * FROM_PERCENT / 100);
         if ctx.now.wall < from {
             self.due = from;
             return None;
@@ -251,12 +271,15 @@ impl DutyKeeper {
         let Forged { block, point, .. } = forged;
         let header = &block.header.header;
         let (round, slot) = (header.round, header.slot);
+        self.last = Some((*point, header.timestamp));
+        let mut record = DutyRecord::Missed(MissReason::Refused);
         if accepted {
             let messages = u32::try_from(block.messages.len()).expect("bounded");
             ctx.out.note(Note::Forged { point: *point, round, slot, messages });
-            self.finish(ctx, round, slot, DutyRecord::Forged(point.hash));
-        } else {
-            self.finish(ctx, round, slot, DutyRecord::Missed(MissReason::Refused));
+            record = DutyRecord::Forged(point.hash);
+        }
+        if !header.is_further() {
+            self.finish(ctx, round, slot, record);
         }
     }
 
@@ -300,25 +323,7 @@ impl DutyKeeper {
         (round, slot): (Round, Slot),
     ) -> Result<Forged, MissReason> {
         may_forge(ctx.now, inputs, (round, slot))?;
-        let state = inputs.chain.state();
-        // Evidence that somebody signed twice goes in before ordinary messages.
-        let ours = inputs.evidence.due(state, round, inputs.chain.sealed().seal);
-        let ours = ours.map(|evidence| {
-            let body = Body::Equivocation(Box::new(evidence.clone()));
-            let tx = Tx::sign(round, body, inputs.key, inputs.network, inputs.verifier);
-            IdentifiedTx { id: tx.id(), tx }
-        });
-        let built = inputs.chain.rules().build_block(
-            &inputs.chain.tip().as_parent(),
-            state,
-            ours.chain(inputs.mempool.candidates()),
-            ctx.now.wall,
-            inputs.key,
-        );
-        let (block, left_out) = built.map_err(|why| match why {
-            Refusal::TooFew => MissReason::Messages,
-            _ => MissReason::Refused,
-        })?;
+        let (block, left_out) = build(ctx.now, inputs, round)?;
         let point = block.header.point();
         let record = SignRecord::Block(BlockRecord { round, slot, hash: point.hash });
         let Ok(signed) = signed.admit(record) else {
@@ -356,6 +361,33 @@ impl DutyKeeper {
             self.recent.pop_front();
         }
     }
+}
+
+/// Builds and signs a block on our tip.
+fn build(
+    now: Now,
+    inputs: &ForgeInputs,
+    round: Round,
+) -> Result<(Block, Vec<(TxId, Refusal)>), MissReason> {
+    let state = inputs.chain.state();
+    // Evidence that somebody signed twice goes in before ordinary messages.
+    let ours = inputs.evidence.due(state, round, inputs.chain.sealed().seal);
+    let ours = ours.map(|evidence| {
+        let body = Body::Equivocation(Box::new(evidence.clone()));
+        let tx = Tx::sign(round, body, inputs.key, inputs.network, inputs.verifier);
+        IdentifiedTx { id: tx.id(), tx }
+    });
+    let built = inputs.chain.rules().build_block(
+        &inputs.chain.tip().as_parent(),
+        state,
+        ours.chain(inputs.mempool.candidates()),
+        now.wall,
+        inputs.key,
+    );
+    built.map_err(|why| match why {
+        Refusal::TooFew => MissReason::Messages,
+        _ => MissReason::Refused,
+    })
 }
 
 /// Whether the present slot has its final record. A slot is recorded as missed when its time to forge is over. If that time has
@@ -400,7 +432,11 @@ fn may_forge(now: Now, inputs: &ForgeInputs, at: (Round, Slot)) -> Result<(), Mi
     // both halves.
     let patient =
         now.wall < clock.start_of(at.0, at.1).plus(clock.slot_ms * PATIENCE_PERCENT / 100);
-    if inputs.chain.is_behind() || (patient && inputs.chain.expects_bodies(now.mono)) {
+    let waits_for_seal = inputs.chain.is_beyond_bound(best.point.height.next());
+    if inputs.chain.is_behind()
+        || waits_for_seal
+        || (patient && inputs.chain.expects_bodies(now.mono))
+    {
         return Err(MissReason::Behind);
     }
     let (connected, sharing) = inputs.peers.dial_list_sharing(&best.point);

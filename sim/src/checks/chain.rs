@@ -84,7 +84,7 @@ impl Held {
     /// The newest seal of the host is this one; when its network file lists it with voters, its block counts as naming it.
     pub fn set_seal(&mut self, seal: &Checkpoint, is_listed: bool, oracle: &Oracle) {
         let old = std::mem::replace(self, Held::new(seal.point()));
-        self.round = Some(seal.round);
+        self.round = Some(seal.round).filter(|_| !seal.is_quick());
         self.named = is_listed.then(|| seal.seal());
         // Until it is held the host has nothing to follow.
         self.through.clear();

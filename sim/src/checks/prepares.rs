@@ -6,7 +6,7 @@
 use std::collections::BTreeSet;
 
 use hypernode_core::contract::event::Effect;
-use hypernode_core::contract::tables::{Batch, Table};
+use hypernode_core::contract::tables::{self, Batch, Table};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::point::Point;
@@ -16,6 +16,9 @@ use hypernode_core::types::sign::SignRecord;
 use super::Checks;
 use crate::host::Host;
 use crate::oracle::Sealed;
+
+/// From this view on, a seal of rules 2 goes one step only.
+const LATE_VIEW: u32 = 3;
 
 impl Checks {
     /// A host is about to do this. When that is to sign a prepare, its chain is the one that the same event leaves: the
@@ -37,7 +40,15 @@ impl Checks {
             if let Effect::Persist(batch) = effect { Some(batch) } else { None }
         });
         let tips = self.tips_of(host, batch);
-        let good = self.is_candidate(time, host, &tips, (record.index, value));
+        let befores: Vec<Sealed> =
+            self.oracle.seals_at(record.index.saturating_sub(1)).cloned().collect();
+        let good = match befores.first().filter(|it| it.has_rules_2() && record.view >= LATE_VIEW) {
+            Some(_) => befores.iter().any(|it| self.is_step((host, batch), it, value)),
+            None => {
+                self.is_candidate(time, host, &tips, (record.index, value))
+                    || befores.iter().any(|it| self.is_quick_seal(&tips, it, value))
+            }
+        };
         self.votes.judged.insert(position, good);
     }
 
@@ -58,6 +69,35 @@ impl Checks {
         tips
     }
 
+    /// Whether this is a quick seal of a block on a host's chain, on a network with a pace.
+    fn is_quick_seal(&self, tips: &[Point], before: &Sealed, value: Hash) -> bool {
+        let chains = tips.iter().flat_map(|tip| self.oracle.down(&tip.hash));
+        let open = chains.filter(|it| it.point.height > before.checkpoint.height);
+        let seals = open.filter_map(|it| self.oracle.quick_seals(&it.point.hash, before));
+        before.is_paced() && seals.flatten().any(|seal| seal.id() == value)
+    }
+
+    /// Whether this is one step after a seal: a valid child that the host holds, or the end of a quick seal's round.
+    fn is_step(
+        &mut self,
+        (host, batch): (&Host, Option<&Batch>),
+        before: &Sealed,
+        value: Hash,
+    ) -> bool {
+        let (mut disk, last) = (host.disk.clone(), before.checkpoint);
+        let _ = batch.map(|batch| disk.persist(batch));
+        let children = tables::headers(&disk, last.height.next()).map(|(point, _)| point);
+        let mut steps = Vec::new();
+        for child in children.take_while(|it| it.height == last.height.next()) {
+            let _ = self.learn(&disk, &child);
+            steps.extend(self.oracle.quick_seals(&child.hash, before).map(|[seal, _]| seal));
+        }
+        if last.is_quick() {
+            steps.extend(self.oracle.checkpoints_at(&last.block, &last.id()));
+        }
+        steps.iter().any(|step| step.id() == value)
+    }
+
     /// Whether this is what a host would propose itself for an index.
     fn is_candidate(
         &mut self,
@@ -69,12 +109,13 @@ impl Checks {
         let clock = self.participants.network.clock;
         let slots = u64::from(clock.slots + clock.seal_slots);
         let seal_ms = u64::from(clock.seal_slots) * clock.slot_ms;
-        // The first round that is not finished: seal slots belong to what comes after the last block.
-        let since = (host.clock.now(time).wall.0 + seal_ms).saturating_sub(clock.origin.0);
-        let running = Round(since / (slots * clock.slot_ms));
         let befores: Vec<Sealed> = self.oracle.seals_at(index.saturating_sub(1)).cloned().collect();
         let mut candidates: BTreeSet<(BlockHash, Hash)> = BTreeSet::new();
         for before in &befores {
+            // The first round that is not finished. Without a pace, seal slots belong to what comes after the last block.
+            let ahead_ms = if before.is_paced() { 0 } else { seal_ms };
+            let since = (host.clock.now(time).wall.0 + ahead_ms).saturating_sub(clock.origin.0);
+            let running = Round(since / (slots * clock.slot_ms));
             let blocks = tips.iter().filter_map(|tip| self.oracle.last_before(&tip.hash, running));
             let blocks = blocks.filter(|block| {
                 let (hash, point) = (&block.point.hash, before.checkpoint.point());

@@ -9,7 +9,7 @@ use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::evidence::Evidence;
-use hypernode_core::types::hash::{Hash, hash};
+use hypernode_core::types::hash::{BlockHash, Hash, hash};
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::seal::{Quorum, Seal, Step};
 
@@ -27,6 +27,8 @@ pub struct SealWatch {
     pub may_break: bool,
     /// Identities of the checkpoints that hosts hold certificates of: one at most for each instance.
     certified: BTreeMap<Instance, BTreeSet<Hash>>,
+    /// Their blocks.
+    blocks: BTreeSet<BlockHash>,
     /// View in which each was decided, and when the first host had its certificate.
     pub decided: BTreeMap<Hash, (u32, u64)>,
     /// Of each host: checkpoints on its disk, and the newest one whose state it has computed.
@@ -43,6 +45,11 @@ impl SealWatch {
     /// Indices for which two checkpoints are certified.
     pub fn conflicts(&self) -> impl Iterator<Item = u64> {
         self.certified.iter().filter(|(_, ids)| ids.len() > 1).map(|((_, index), _)| *index)
+    }
+
+    /// Whether a host has had a certificate of this block.
+    pub fn is_certified(&self, block: &BlockHash) -> bool {
+        self.blocks.contains(block)
     }
 
     /// The newest seal that is open at a host.
@@ -158,6 +165,7 @@ impl Checks {
         let (number, id) = (seal.certificate.checkpoint.index, seal.certificate.checkpoint.id());
         let ids = self.seals.certified.entry((host.rests_on_listed(number), number)).or_default();
         let first = ids.insert(id);
+        self.seals.blocks.insert(seal.certificate.checkpoint.block);
         let conflict = first && ids.len() > 1;
         if conflict && !self.seals.may_break {
             self.violation(time, Some(index), format!("two checkpoints for seal {number}"));

@@ -1,4 +1,4 @@
-//! Beats once more (`docs/protocol/19-rules-2.md`).
+//! Beats and the pace once more (`docs/protocol/19-rules-2.md`).
 
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::clock::Round;
@@ -15,4 +15,15 @@ pub fn beat_rounds(network: &Network, state: &SealedState) -> u64 {
 pub fn due(heartbeat: Round, beat_rounds: u64) -> Option<Round> {
     let mut beats = (heartbeat.0 + 2..).filter(|round| round % beat_rounds == 0);
     beats.next().filter(|_| heartbeat.0 % beat_rounds == 0).map(Round)
+}
+
+/// Whether a state has rules 2.
+pub fn has_rules_2(state: &SealedState) -> bool {
+    state.later_parameters.iter().any(|setting| setting.parameter == 6)
+}
+
+/// The pace by a state; 0 for none.
+pub fn pace_ms(state: &SealedState) -> u64 {
+    let decided = state.later_parameters.iter().find(|setting| setting.parameter == 7);
+    decided.filter(|_| has_rules_2(state)).map_or(0, |setting| setting.value)
 }

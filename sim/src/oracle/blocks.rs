@@ -15,6 +15,7 @@ use hypernode_core::types::network::Source;
 use hypernode_core::types::point::SealRef;
 use hypernode_core::types::tx::{Body, Tx, TxKey};
 
+use super::beats::has_rules_2;
 use super::decisions::fault_of;
 use super::draw::Draw;
 use super::{Judged, Oracle, reports};
@@ -22,7 +23,7 @@ use super::{Judged, Oracle, reports};
 /// Rounds or seals for which evidence is good.
 const SPAN: u64 = 24;
 
-fn require(holds: bool, fault: &'static str) -> Result<(), &'static str> {
+pub(super) fn require(holds: bool, fault: &'static str) -> Result<(), &'static str> {
     if holds { Ok(()) } else { Err(fault) }
 }
 
@@ -41,7 +42,10 @@ impl Oracle {
         let (forger, id) = (header.forger, self.network.id());
         let is_signed = forger.verify(Purpose::Block, &id, &[&bytes], &signed.signature);
         require(is_signed, "without its forger's signature")?;
-        self.reveal(header)?;
+        self.further(header)?;
+        if !self.is_further(header) {
+            self.reveal(header)?;
+        }
         let ids: Vec<_> = messages.iter().map(Tx::id).collect();
         require(messages_root(&ids) == header.messages_root, "with other messages")?;
         let mut sorted = ids.clone();
@@ -67,10 +71,9 @@ impl Oracle {
             let parent = self.blocks.get(&header.previous).ok_or("without a parent")?;
             parent.fault.map_or(Ok(()), Err)?;
             require(header.height.0 == parent.point.height.0 + 1, "not one above its parent")?;
-            let later = (header.round, header.slot) > (parent.round, parent.slot);
+            let later = (header.round, header.slot) >= (parent.round, parent.slot);
             require(later, "not later than its parent")?;
         }
-        require(header.slot.0 < clock.slots, "in a seal slot")?;
         let round_ms = clock.slot_ms * u64::from(clock.slots + clock.seal_slots);
         let start =
             clock.origin.0 + header.round.0 * round_ms + u64::from(header.slot.0) * clock.slot_ms;
@@ -85,6 +88,7 @@ impl Oracle {
             return Ok(());
         }
         let seal = self.seals.get(&header.seal.checkpoint).ok_or("on a seal that is none")?;
+        require(!seal.checkpoint.is_quick(), "on a quick seal")?;
         require(seal.checkpoint.index == header.seal.index, "on a seal by another number")?;
         require(header.seal.index > named.index, "on an older seal than its parent")?;
         let on_chain = self.goes_through(&header.previous, &seal.checkpoint.point());
@@ -184,6 +188,7 @@ impl Oracle {
         let anchor = self.anchor_on(&header.previous, message.round, renamed);
         let sealed = self.seals.get(&anchor.checkpoint).ok_or("on an unknown anchor")?;
         let state = &sealed.state;
+        let longest = if has_rules_2(state) { 60 * 1024 } else { 1024 };
         let is_void = |address: &Address| state.voids.contains(address);
         let members = state.registry.iter().map(|hn| hn.address).filter(|it| !is_void(it));
         let members: BTreeSet<Address> =
@@ -213,7 +218,7 @@ impl Oracle {
             }
             Body::Ballot(ballot) => fault_of(ballot, &self.network).map_or(Ok(()), Err)?,
             Body::Record(record) => {
-                let is_short = record.content.len() <= 1024 && record.topic.len() <= 32;
+                let is_short = record.content.len() <= longest && record.topic.len() <= 32;
                 require(is_short && record.number > 0, "with a record that is none")?;
             }
         }
@@ -225,7 +230,10 @@ impl Oracle {
         let exclude = match evidence {
             Evidence::Blocks(a, b) => {
                 let slot = |it: &SignedHeader| (it.header.forger, it.header.round, it.header.slot);
-                slot(a) == slot(b) && a.header != b.header
+                let height = |it: &SignedHeader| it.header.is_further().then_some(it.header.height);
+                let is_allowed =
+                    height(a) != height(b) && self.anchor_state(header).is_some_and(has_rules_2);
+                slot(a) == slot(b) && a.header != b.header && !is_allowed
             }
             Evidence::Votes(a, b) => {
                 (a.voter, a.index, a.view, a.step) == (b.voter, b.index, b.view, b.step)

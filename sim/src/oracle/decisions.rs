@@ -92,6 +92,7 @@ impl Decided {
             2 => (self.values[&1], 10_000),
             3 => (0, 100),
             4 => (u64::from(constants.forge_peers_min.max(3)), 64),
+            5 if self.values.contains_key(&6) => (0, 64 << 20),
             5 => (0, 1 << 20),
             // Of the later ones there is room for 64.
             _ if self.values.contains_key(&number) || self.values.len() < 6 + 64 => (0, u64::MAX),
@@ -143,18 +144,23 @@ pub fn decided(
         }
     }
     enough.sort();
-    let made = enough.into_iter().find_map(|(_, decision)| {
-        let after = change(network, &present, &decision)?;
-        let goes_on = weights.keys().any(|key| has_say(&after, key));
-        (after != present && goes_on).then_some((decision, after))
-    });
-    let (made, decided) = match made {
-        Some((decision, after)) => (Some(decision), after),
-        None => (None, present),
+    let has_rules_2 = present.values.contains_key(&6);
+    let (mut decided, mut made) = (present, Vec::new());
+    let mut make = |decision: &Decision| {
+        let after = change(network, &decided, decision).filter(|after| *after != decided)?;
+        weights.keys().any(|key| has_say(&after, key)).then(|| made.push(*decision))?;
+        decided = after;
+        Some(())
     };
+    let is_beside = |decision: &Decision| has_rules_2 && matches!(decision, Decision::Set(_));
+    let enough = enough.iter().map(|(_, decision)| decision);
+    enough.clone().filter(|it| !is_beside(it)).find_map(&mut make);
+    for decision in enough.filter(|it| is_beside(it)).collect::<BTreeSet<_>>() {
+        make(decision);
+    }
     let mut left = Vec::new();
     for (member, mut choices) in wanted {
-        choices.retain(|it| !made.is_some_and(|made| is_of_one_matter(&made, &it.decision)));
+        choices.retain(|it| !made.iter().any(|made| is_of_one_matter(made, &it.decision)));
         choices.retain(|it| change(network, &decided, &it.decision).as_ref() != Some(&decided));
         let votes = before.voters.iter().any(|voter| voter.public_key == member);
         if !choices.is_empty() && has_say(&decided, &member) && (votes || is_in(&decided, &member))

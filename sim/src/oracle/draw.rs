@@ -68,7 +68,8 @@ fn jurors(network: &Network, state: &SealedState, round: Round) -> Vec<Address> 
     };
     let free: Vec<Address> = drawing.iter().copied().filter(|it| !punished(it)).collect();
     let drawing = if free.is_empty() { drawing } else { free };
-    let slots = network.clock.slots as usize;
+    let is_paced = super::beats::pace_ms(state) > 0;
+    let slots = (network.clock.slots + u32::from(is_paced) * network.clock.seal_slots) as usize;
     let mut tickets = Vec::new();
     let mut times = 0;
     while !drawing.is_empty() && tickets.len() < slots {

@@ -53,11 +53,17 @@ fn count(
     members: &mut BTreeMap<Address, MemberFigures>,
 ) {
     let address_of = |key| network.address_of(key);
-    let forgers: Vec<Address> = blocks.iter().map(|block| address_of(&block.forger)).collect();
+    let forgers: Vec<Address> = blocks
+        .iter()
+        .filter(|it| !it.is_further && it.slot.0 < network.clock.slots)
+        .map(|block| address_of(&block.forger))
+        .collect();
     let senders = blocks.iter().flat_map(|block| &block.senders).map(address_of);
-    let heard: BTreeSet<Address> = senders.chain(forgers.iter().copied()).collect();
+    let heard: BTreeSet<Address> =
+        senders.chain(blocks.iter().map(|it| address_of(&it.forger))).collect();
     let draw = blocks.iter().find_map(|block| block.draw.as_ref());
     let jurors: &[Address] = draw.map_or(&[], |draw| &draw.jurors);
+    let jurors = &jurors[..jurors.len().min(network.clock.slots as usize)];
     let all: BTreeSet<Address> = heard.iter().chain(jurors).copied().collect();
     for address in all {
         let registered = state.registry.iter().filter(|it| !state.voids.contains(&it.address));

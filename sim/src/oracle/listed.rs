@@ -44,6 +44,9 @@ impl Oracle {
         let parameters = listed.parameters.unwrap_or(last.parameters);
         (state.registry, state.parameters) = (registry, parameters);
         state.later_parameters.clone_from(&last.later_parameters);
+        for setting in state.later_parameters.iter_mut().filter(|_| listed.parameters.is_some()) {
+            setting.value = u64::from(setting.parameter == 6);
+        }
         state.voids.clone_from(&last.voids);
         let checkpoint = checkpoint_of(&state, index, point);
         self.seals.insert(checkpoint.id(), Sealed { checkpoint, before, state: state.into() });

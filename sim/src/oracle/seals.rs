@@ -21,13 +21,15 @@ pub struct Sealed {
     pub checkpoint: Checkpoint,
     /// Identity of the seal before; of itself for genesis.
     pub before: Hash,
+    /// For a quick seal, that of the round seal before.
     pub state: Rc<SealedState>,
 }
 
 impl Sealed {
     /// Whether a seal of this round may come after it: genesis is before all rounds.
     pub fn may_precede(&self, round: Round) -> bool {
-        self.checkpoint.index == 0 || self.checkpoint.round < round
+        let is_open = self.checkpoint.is_quick() && self.checkpoint.round == round;
+        self.checkpoint.index == 0 || self.checkpoint.round < round || is_open
     }
 }
 
@@ -116,6 +118,18 @@ impl Oracle {
         if !self.has_two_thirds(certificate, &voters) {
             return Certified::No("without two thirds of its voters");
         }
+        if checkpoint.is_quick() {
+            if !self
+                .quick_seals(&checkpoint.block, before)
+                .is_some_and(|it| it.contains(checkpoint))
+            {
+                return Certified::No("as a quick seal that its block cannot have");
+            }
+            let sealed =
+                Sealed { checkpoint: *checkpoint, before: before_id, state: before.state.clone() };
+            self.seals.insert(checkpoint.id(), sealed);
+            return Certified::Yes;
+        }
         let states = self.states_at(&checkpoint.block, &before_id);
         if states.is_empty() {
             return Certified::Unknown;
@@ -191,12 +205,12 @@ impl Oracle {
         Some(state_after(&self.network, registry, &self.chain(block), &seals, brought))
     }
 
-    /// A seal and those below it, from genesis on.
+    /// The round seals up to this seal, from genesis on.
     pub(super) fn seals_down(&self, newest: &Hash) -> Option<Vec<&Sealed>> {
         let mut seals = Vec::new();
         let mut at = self.seals.get(newest)?;
         while at.checkpoint.index > 0 {
-            seals.push(at);
+            seals.extend(Some(at).filter(|it| !it.checkpoint.is_quick()));
             at = self.seals.get(&at.before)?;
         }
         seals.push(at);

@@ -7,7 +7,9 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::Effect;
 use hypernode_core::monitor::health::{Health, judge};
+use hypernode_core::rules::beats::BEAT_ROUNDS;
 use hypernode_core::types::clock::Round;
+use hypernode_core::types::network::Setting;
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::ProtectionState;
 
@@ -15,32 +17,41 @@ use super::honest_network::{adopted, honest_network, state_of};
 use crate::participants::Shape;
 use crate::world::World;
 
-const NODES: usize = 5;
+pub const NODES: usize = 5;
 const BEAT: u64 = 10;
 
 /// Five members, who have decided by round 10.
 fn quiet(seed: &str) -> World {
-    let mut shape = Shape::new(NODES);
-    (shape.slots, shape.slot_seconds, shape.knows_rules_2) = (5, 10, true);
+    switched(seed, 10, &[Setting { parameter: BEAT_ROUNDS, value: BEAT }])
+}
+
+/// The same with slots of so many seconds, and these decisions.
+pub fn switched(seed: &str, slot_seconds: u64, settings: &[Setting]) -> World {
+    let mut shape = Shape { record_bytes: 1 << 20, strangers: 1, ..Shape::new(NODES) };
+    (shape.slots, shape.slot_seconds, shape.knows_rules_2) = (5, slot_seconds, true);
     (shape.activity_rounds, shape.voting_rounds) = (1, 3);
     let mut world = honest_network(seed, &shape);
     run_to(&mut world, 2);
-    decide(&mut world, BEAT);
+    for (host, setting) in (0..NODES).flat_map(|host| settings.iter().map(move |it| (host, *it))) {
+        world.vote_on_setting(host, Round(2), setting);
+    }
     run_to(&mut world, BEAT + 2);
     world
 }
 
 /// Into the second slot of a round.
-fn run_to(world: &mut World, round: u64) {
-    world.run_until(world.start_of(round) + 15_000);
+pub fn run_to(world: &mut World, round: u64) {
+    world.run_until(world.start_of(round) + world.participants.network.clock.slot_ms * 3 / 2);
 }
 
 fn decide(world: &mut World, value: u64) {
     let round = world.round().unwrap();
-    (0..NODES).for_each(|host| world.vote_on_beats(host, round, value));
+    (0..NODES).for_each(|host| {
+        world.vote_on_setting(host, round, Setting { parameter: BEAT_ROUNDS, value })
+    });
 }
 
-fn health(world: &World, host: usize) -> Health {
+pub fn health(world: &World, host: usize) -> Health {
     judge(&world.status(host).unwrap()).health
 }
 
@@ -52,7 +63,7 @@ fn rounds_with_blocks(world: &World, from: u64) -> Vec<u64> {
     rounds
 }
 
-fn assert_sound(mut world: World) {
+pub fn assert_sound(mut world: World) {
     world.check_disks();
     assert_eq!(world.checks.violations, []);
 }

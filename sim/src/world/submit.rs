@@ -1,7 +1,6 @@
 //! Clients that submit reports of tests to the HNs that are in them, and that write; and operators who vote.
 
 use hypernode_core::contract::event::{Event, Request, RequestId, WriteOrder};
-use hypernode_core::rules::beats::BEAT_ROUNDS;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::member_test::{Outcome, TestReport, TestRole};
@@ -56,9 +55,9 @@ impl World {
         self.request(host, round, Request::Vote { decision, is_for });
     }
 
-    /// The operator of a host votes for a beat in so many rounds, and so for rules 2.
-    pub fn vote_on_beats(&mut self, host: usize, round: Round, value: u64) {
-        self.vote(host, round, Decision::Set(Setting { parameter: BEAT_ROUNDS, value }), true);
+    /// The operator of a host votes for a value of a parameter.
+    pub fn vote_on_setting(&mut self, host: usize, round: Round, setting: Setting) {
+        self.vote(host, round, Decision::Set(setting), true);
     }
 
     /// The operator of a host votes for a new name of a member. Nearly all agree on who it is and on the name.
@@ -79,14 +78,17 @@ impl World {
 
     /// Clients of a host order so many records, each with a text of its own.
     pub fn write_texts(&mut self, host: usize, round: Round, count: usize) {
-        for _ in 0..count {
-            let id = RequestId(self.requests.len() as u64);
-            let content = format!("host {host}, text {}", id.0);
-            self.texts.insert(id, content.clone());
-            let (topic, number, key) = ("sim".to_owned(), None, None);
-            let order = WriteOrder { topic, content, number, key };
-            self.request(host, round, Request::Write(Box::new(order)));
-        }
+        (0..count).for_each(|_| self.write_padded(host, round, 0));
+    }
+
+    /// A client of a host orders a record whose text has at least so many bytes.
+    pub fn write_padded(&mut self, host: usize, round: Round, bytes: usize) {
+        let id = RequestId(self.requests.len() as u64);
+        let content = format!("{:bytes$}", format!("host {host}, text {}", id.0));
+        self.texts.insert(id, content.clone());
+        let (topic, number, key) = ("sim".to_owned(), None, None);
+        let order = WriteOrder { topic, content, number, key };
+        self.request(host, round, Request::Write(Box::new(order)));
     }
 
     fn request(&mut self, host: usize, round: Round, request: Request) {

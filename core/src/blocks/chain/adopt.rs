@@ -40,7 +40,10 @@ impl Chain {
             self.finality.stuck = true;
             return false;
         };
-        let before = self.sealed().clone();
+        let (before, from) = (self.sealed().clone(), self.adopted().height);
+        if seal.is_quick() {
+            return self.adopt_quick(&seal, db);
+        }
         // A seal brings its registry if that is new. On a ledger network we take it as it is, and elsewhere it must follow from the
         // blocks.
         let renewed = stored.seal.registry.as_deref();
@@ -62,8 +65,23 @@ impl Chain {
             return false;
         }
         self.set_sealed(Anchor::new(seal, state), db);
-        self.sweep(before.checkpoint.height, db);
+        self.sweep(from, db);
         change.sealed.push(seal);
+        true
+    }
+
+    /// Adopts a quick seal. That writes nothing, and is done again after a start.
+    fn adopt_quick(&mut self, seal: &Checkpoint, db: &mut Overlay) -> bool {
+        if self.quick_seal(&seal.point(), seal.vouched_time(), db) != Some(*seal) {
+            let ours = self.sealed().checkpoint.state;
+            self.finality.record_breach(Breach::State { index: seal.index, ours });
+            return false;
+        }
+        let from = self.adopted().height;
+        self.seals.adopt(*seal, None, db);
+        self.finality.show(seal);
+        self.sweep(from, db);
+        self.first_headers.forget_up_to(seal);
         true
     }
 
@@ -73,7 +91,7 @@ impl Chain {
         db.put(Table::States, tables::index_key(seal.index), &anchor.state);
         db.put(Table::Figures, seal.round.0.to_be_bytes().to_vec(), &anchor.state.figures);
         self.plans.add(anchor.clone());
-        self.seals.adopt(anchor, db);
+        self.seals.adopt(seal, Some(anchor), db);
         self.first_headers.forget_before(seal.round);
         if let Some(block) = self.tip_at(&seal.point(), db) {
             // No later block may name an older seal than this one does. The oldest state still needed is that of the seal on
@@ -100,9 +118,11 @@ impl Chain {
     /// no later seal is certified, also those above that do not descend from its block. Otherwise the adoption of the later
     /// seals deletes them. `from` is the height of the seal before, below which this has been done already.
     fn sweep(&mut self, from: Height, db: &mut Overlay) {
-        let seal = self.sealed().checkpoint;
+        let seal = *self.adopted();
         let up_to = if self.awaits_seal() { seal.height } else { Height(u64::MAX) };
-        let mut level = Level { height: from, below: BTreeSet::new(), here: BTreeSet::new() };
+        // A round seal can be of the block of the quick seal before it.
+        let here = (from == seal.height).then_some(seal.block).into_iter().collect();
+        let mut level = Level { height: from, below: BTreeSet::new(), here };
         let mut key = tables::height_key(from.next());
         while let Some((found, value)) = db.next(Table::Headers, &key) {
             let Some(point) = tables::parse_point_key(&found) else { break };

@@ -164,7 +164,7 @@ impl Chain {
     /// Undoes the last block of the best chain. Nothing when that is sealed, or a record of it cannot be read.
     fn undo_one(&mut self, db: &mut Overlay) -> Option<Moved> {
         let point = self.tip.point;
-        if point == self.sealed().checkpoint.point() {
+        if point == self.adopted().point() {
             // What is sealed stays, whatever made us come here.
             return None;
         }

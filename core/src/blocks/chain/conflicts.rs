@@ -138,7 +138,7 @@ impl Chain {
     /// listed checkpoint brings new voters and the child names an older seal, so that its forger did not know of them.
     pub(super) fn may_not_follow(&self, seal: &Checkpoint, child: &Header) -> bool {
         let listed = self.network.listed(seal.index).is_some_and(|it| it.voters.is_some());
-        child.round <= seal.round || listed && child.seal.index < seal.index
+        seal.closes(child.round) || listed && child.seal.index < seal.index
     }
 
     /// The block of the best chain at a height.

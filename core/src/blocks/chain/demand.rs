@@ -4,6 +4,7 @@ use super::Chain;
 use crate::contract::tables::Reader;
 use crate::rules::beats::{Beats, BlockBeats};
 use crate::rules::sealed::SealedState;
+use crate::rules::state::ChainState;
 use crate::types::block::messages_root;
 use crate::types::clock::Round;
 use crate::types::point::SealRef;
@@ -19,12 +20,19 @@ impl Chain {
 
     /// Whether the newest adopted seal has rules 2.
     pub fn has_rules_2(&self) -> bool {
-        Beats::decided(&self.sealed().state, &self.network).is_some()
+        self.sealed().state.has_rules_2()
     }
 
     /// For the last block of the best chain, or one that follows it.
     pub(super) fn block_beats(&self, round: Round) -> BlockBeats {
-        BlockBeats { round, present: self.beats(round), before: self.beats(round.previous()) }
+        self.block_beats_on(&self.state, round)
+    }
+
+    /// The same for the chain that has this state.
+    pub(super) fn block_beats_on(&self, state: &ChainState, round: Round) -> BlockBeats {
+        let [present, before] =
+            [round, round.previous()].map(|it| self.beats_by(&state.anchor_of(it)));
+        BlockBeats { round, present, before }
     }
 
     /// The beats by a seal. A proven header can name one that is not adopted yet. Then the newest state stands in, and the weight of all
@@ -36,7 +44,7 @@ impl Chain {
 
     /// Whether an unsealed block has a message. Blocks go on until it is sealed, so that forks end.
     pub fn has_unsealed_message(&self, db: &dyn Reader) -> bool {
-        let (sealed, empty) = (self.sealed().checkpoint.height, messages_root(&[]));
+        let (sealed, empty) = (self.adopted().height, messages_root(&[]));
         let mut at = self.tip;
         for _ in 0..LOOKED_AT_ROUNDS * self.network.clock.slots as usize {
             let Some(header) = self.header_at(&at.point, db).filter(|_| at.point.height > sealed)

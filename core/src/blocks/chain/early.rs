@@ -31,7 +31,7 @@ impl Chain {
             return;
         }
         if let Some(early) = self.early.take_if(|early| has_begun(&self.network, early.at, now)) {
-            self.load_tree(early.height.max(self.sealed().checkpoint.height.next()), db);
+            self.load_tree(early.height.max(self.adopted().height.next()), db);
             self.forget_early(now);
             self.trim();
             self.consider_all(db);
@@ -65,7 +65,7 @@ impl Chain {
             return;
         }
         // An early block may be lower than all that are in memory.
-        for (point, stored) in tables::headers(db, self.sealed().checkpoint.height.next()) {
+        for (point, stored) in tables::headers(db, self.adopted().height.next()) {
             self.remember_early(point.height, &stored.header.header, now);
         }
         if self.early.is_some() {
@@ -101,7 +101,7 @@ impl Chain {
     fn last_begun(&self, now: Timestamp, db: &dyn Reader) -> Option<ChainTip> {
         let mut tip = self.tip;
         while tip.at.is_some_and(|at| !has_begun(&self.network, at, now)) {
-            if tip.point == self.sealed().checkpoint.point() {
+            if tip.point == self.adopted().point() {
                 return None;
             }
             tip = self.below(&tip, db)?;

@@ -91,6 +91,11 @@ impl Chain {
         self.seals.certified()
     }
 
+    /// The same of round seals.
+    pub(crate) fn newest_round_seal(&self) -> &Checkpoint {
+        self.seals.certified_round()
+    }
+
     /// Index of the newest certified seal that this chain has been told of.
     pub fn certified_index(&self) -> u64 {
         self.seals.certified().index
@@ -109,7 +114,7 @@ impl Chain {
     /// Whether a certified or listed seal is not adopted yet. Until it is, this node does not forge, and it cannot check
     /// headers that name the seal.
     pub fn awaits_seal(&self) -> bool {
-        self.sealed().checkpoint.index < self.awaited_seal().index
+        self.adopted().index < self.awaited_seal().index
     }
 
     /// Whether the best chain is being rolled back. Until that is done, our tip may not go through the newest certified
@@ -151,7 +156,7 @@ impl Chain {
         match self.knows(&self.finality.shown.point(), db) {
             true => self.finality.shown,
             // Its block was dropped since. The block of the adopted seal is always here: we look again from there on.
-            false => self.sealed().checkpoint,
+            false => *self.adopted(),
         }
     }
 
@@ -212,7 +217,7 @@ impl Chain {
         let conflicting = Some(HeaderVerdict::Refused(Refusal::ConflictsWithSeal));
         let listed = self.network.checkpoints.iter().map(|listed| &listed.checkpoint);
         let unlisted = |it: &Checkpoint| it.height == point.height && it.block != point.hash;
-        if point.height <= self.sealed().checkpoint.height || listed.into_iter().any(unlisted) {
+        if point.height <= self.adopted().height || listed.into_iter().any(unlisted) {
             return conflicting;
         }
         if !self.awaits_seal() {
@@ -222,7 +227,7 @@ impl Chain {
             return conflicting;
         }
         let below = self.seals.at_height(parent.height, db);
-        if below.is_some_and(|seal| seal.point() == *parent && header.round <= seal.round) {
+        if below.is_some_and(|seal| seal.point() == *parent && seal.closes(header.round)) {
             return Some(HeaderVerdict::Refused(Refusal::RoundSealed));
         }
         if self.tree.get(&parent.hash).is_some() {
@@ -251,7 +256,7 @@ impl Chain {
 
     /// At start: takes in the seals that are certified and not adopted, as if they came now.
     pub(super) fn load_finality(&mut self, db: &dyn Reader) -> Result<(), &'static str> {
-        let adopted = self.sealed().checkpoint;
+        let adopted = *self.adopted();
         if !self.is_main(&adopted.point(), db) {
             return Err("the newest sealed block is not on the best chain");
         }

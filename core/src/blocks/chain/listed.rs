@@ -25,13 +25,13 @@ impl Chain {
     /// Whether a seal is below the newest listed checkpoint, not adopted, and not listed itself.
     pub fn is_unconfirmed(&self, index: u64) -> bool {
         let below = self.seals.listed().is_some_and(|listed| index < listed.index);
-        below && index > self.sealed().seal.index && self.network.listed(index).is_none()
+        below && index > self.adopted().index && self.network.listed(index).is_none()
     }
 
     /// Forgets all certified seals above the adopted one. `is_shown` as in [`Discarded`].
     pub fn discard(&mut self, is_shown: bool) {
         self.seals.forget_certified();
-        let adopted = self.sealed().checkpoint;
+        let adopted = *self.adopted();
         self.finality.shown = adopted;
         self.finality.discarded = Some(Discarded { index: adopted.index + 1, is_shown });
     }

@@ -87,7 +87,7 @@ impl Chain {
         self.load_tree(lowest_recent.min(self.lowest_rival(&self.tip, db)), db);
         self.trim();
         for (point, stored) in tables::headers(db, self.sealed().checkpoint.height.next()) {
-            self.first_headers.note(&stored.header.header, point.hash);
+            self.first_headers.note(self.forged_slot(&stored.header.header), point.hash);
         }
         self.load_finality(db)?;
         self.orphan_bodies = self.find_orphan_bodies(db);

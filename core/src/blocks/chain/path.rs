@@ -194,7 +194,7 @@ impl Chain {
         let mut headers = Vec::new();
         let mut at = Some(*to);
         while let Some(point) = at.filter(|_| headers.len() < most) {
-            if point.height <= self.sealed().checkpoint.height {
+            if point.height <= self.adopted().height {
                 break;
             }
             let Some(header) = self.header_at(&point, db) else { break };
@@ -235,7 +235,7 @@ impl Chain {
         let mut blocks = Vec::new();
         let mut fork = *point;
         while !self.is_main(&fork, db) {
-            if fork.height <= self.sealed().checkpoint.height {
+            if fork.height <= self.adopted().height {
                 return None;
             }
             blocks.push(fork);
@@ -277,7 +277,7 @@ impl Chain {
         let mut points = vec![ahead.first().copied().unwrap_or(self.tip.point)];
         let mut height = points[0].height.0;
         let mut distance = 1;
-        let lowest = self.sealed().checkpoint.point();
+        let lowest = self.adopted().point();
         while height > lowest.height.0 + distance && points.len() < LOCATOR_MAX - 1 {
             height -= distance;
             distance *= 2;

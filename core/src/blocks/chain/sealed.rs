@@ -20,7 +20,7 @@ use crate::rules::sealed_state_builder::SealedStateBuilder;
 use crate::types::checkpoint::{Registered, Voter};
 use crate::types::clock::Round;
 use crate::types::header::Header;
-use crate::types::network::{Listed, Parameter};
+use crate::types::network::{Listed, Parameter, RECORD_BYTES_MAX};
 use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
 
@@ -71,9 +71,9 @@ impl CachedBuilder {
 }
 
 impl Chain {
-    /// The newest adopted seal, with its state.
+    /// The newest adopted round seal, with its state.
     pub fn sealed(&self) -> &Rc<Anchor> {
-        self.seals.adopted()
+        self.seals.anchor()
     }
 
     /// The index of the oldest seal whose state is in use: the anchor of the sealed round.
@@ -162,11 +162,14 @@ impl Chain {
             return None;
         }
         let mut parameters = self.sealed().state.parameters;
+        // A network file cannot hold the larger share of rules 2.
+        parameters.record_bytes = parameters.record_bytes.min(RECORD_BYTES_MAX);
         settings.iter().for_each(|(parameter, value)| parameters.set(*parameter, *value));
         let parameters = (!settings.is_empty()).then_some(parameters);
         state.bring((&voters, parameters), &self.sealed().state, &self.network);
-        let checkpoint = state.checkpoint(self.sealed().seal.index + 1, height, hash);
-        Some(Listed { checkpoint, voters: Some(voters), parameters })
+        let checkpoint = state.checkpoint(self.adopted().index + 1, height, hash);
+        let listed = Listed { checkpoint, voters: Some(voters), parameters };
+        self.adopted().may_precede(&checkpoint).then_some(listed)
     }
 
     /// The same as `state_at`, if the seal took in this registry of the PoW ledger. It is sorted by address.

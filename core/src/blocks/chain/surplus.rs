@@ -33,7 +33,8 @@ use std::rc::Rc;
 use super::{Chain, HeaderVerdict, INCOMPLETE_MAX};
 use crate::contract::tables::Overlay;
 use crate::rules::refusal::Refusal;
-use crate::types::clock::{Now, Round, Slot};
+use crate::types::checkpoint::Checkpoint;
+use crate::types::clock::{Height, Now, Round, Slot};
 use crate::types::hash::BlockHash;
 use crate::types::header::{Header, SignedHeader};
 use crate::types::key::PublicKey;
@@ -48,8 +49,8 @@ const SURPLUS_RUN_MAX: usize = INCOMPLETE_MAX / 2;
 /// Headers that may wait: such a run, and the old vouchers that it needs.
 const UNVOUCHED_MAX: usize = SURPLUS_RUN_MAX + SURPLUS_RUN_MAX / SURPLUS_PER_OLD_VOUCHER;
 
-/// A slot, and the juror who has forged in it. On different forks that may be different jurors.
-type ForgedSlot = (Round, Slot, PublicKey);
+/// A slot, and the juror who has forged in it. On different forks that may be different jurors. Further blocks (§19) count by their heights.
+type ForgedSlot = (Round, Slot, PublicKey, Option<Height>);
 
 /// The first two valid headers that we have taken for each slot and juror, from the last sealed round on.
 #[derive(Default)]
@@ -65,8 +66,8 @@ pub struct Unvouched {
 
 impl FirstHeaders {
     /// Notes a valid header, unless its slot has two already.
-    pub fn note(&mut self, header: &Header, hash: BlockHash) {
-        let first = self.0.entry(forged_slot(header)).or_default();
+    pub fn note(&mut self, slot: ForgedSlot, hash: BlockHash) {
+        let first = self.0.entry(slot).or_default();
         if first.len() < EVIDENCE_BLOCKS && !first.contains(&hash) {
             first.push(hash);
         }
@@ -76,12 +77,23 @@ impl FirstHeaders {
     pub fn forget_before(&mut self, sealed: Round) {
         self.0.retain(|(round, ..), _| *round >= sealed);
     }
+
+    /// Forgets the further blocks that a seal covers.
+    pub fn forget_up_to(&mut self, seal: &Checkpoint) {
+        self.0.retain(|(.., height), _| height.is_none_or(|height| height > seal.height));
+    }
 }
 
 impl Chain {
+    /// For what a juror may sign only one header.
+    pub(super) fn forged_slot(&self, header: &Header) -> ForgedSlot {
+        let (round, slot, height) = header.place();
+        (round, slot, header.forger, height.filter(|_| self.has_rules_2()))
+    }
+
     /// Whether we have taken two other headers of the same juror for the same slot before this one.
     pub fn is_surplus(&self, header: &SignedHeader) -> bool {
-        let first = self.first_headers.0.get(&forged_slot(&header.header));
+        let first = self.first_headers.0.get(&self.forged_slot(&header.header));
         first.is_some_and(|first| first.len() == EVIDENCE_BLOCKS && !first.contains(&header.hash()))
     }
 
@@ -154,8 +166,4 @@ impl Chain {
         }
         verdict
     }
-}
-
-fn forged_slot(header: &Header) -> ForgedSlot {
-    (header.round, header.slot, header.forger)
 }

@@ -29,7 +29,15 @@ fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
     let mut ctx = fixture::event_context(&network, 0, &disk);
     let (now, electorate) = (ctx.now, Rc::clone(certificates.electorate()));
     let own = Some(key.public());
-    let mut open = OpenInstance::new(&network, chain.sealed(), electorate, own, None, now, &ctx.db);
+    let mut open = OpenInstance::new(
+        &network,
+        (chain.adopted(), chain.sealed()),
+        electorate,
+        own,
+        None,
+        now,
+        &ctx.db,
+    );
     let mut outcomes = Vec::new();
     let (checkpoint, voter) =
         (fixture::checkpoint(1, 7), open.proposer(&network, 0).expect("voters"));
@@ -45,6 +53,7 @@ fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
 
     let ledger = LedgerFollower::new(Rc::new(chain.network().clone()));
     let inputs = VoterInputs {
+        is_away: &|_| false,
         chain: &chain,
         ledger: &ledger,
         peers: &peers,
@@ -87,11 +96,19 @@ fn proposals_that_are_not_kept_displace_no_checkpoint() {
     let certificates = Certificates::open(network.clone(), verifier, &disk).expect("an empty disk");
     let mut ctx = fixture::event_context(&network, 0, &disk);
     let (now, electorate) = (ctx.now, Rc::clone(certificates.electorate()));
-    let mut open =
-        OpenInstance::new(&network, chain.sealed(), electorate, None, None, now, &ctx.db);
+    let mut open = OpenInstance::new(
+        &network,
+        (chain.adopted(), chain.sealed()),
+        electorate,
+        None,
+        None,
+        now,
+        &ctx.db,
+    );
     let ledger = LedgerFollower::new(Rc::new(chain.network().clone()));
     let (chain, ledger, peers, certificates) = (&chain, &ledger, &peers, &certificates);
-    let inputs = VoterInputs { chain, ledger, peers, certificates, may_sign: false };
+    let inputs =
+        VoterInputs { chain, ledger, peers, certificates, may_sign: false, is_away: &|_| false };
     let mut outcomes = Vec::new();
     open.input(now, Input::Start, &mut outcomes);
     for byte in 0..=u8::MAX {

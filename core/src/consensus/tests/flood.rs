@@ -55,7 +55,14 @@ impl Fixture {
         let mut ctx = fixture::event_context(&self.network, self.ms, &disk);
         let (chain, peers, certificates) = (&self.chain, &self.peers, &self.certificates);
         let ledger = &LedgerFollower::new(Rc::new(chain.network().clone()));
-        let inputs = VoterInputs { chain, ledger, peers, certificates, may_sign: false };
+        let inputs = VoterInputs {
+            chain,
+            ledger,
+            peers,
+            certificates,
+            may_sign: false,
+            is_away: &|_| false,
+        };
         self.consensus.tick(&mut ctx, &inputs, &mut SignState::default())
     }
 

@@ -12,17 +12,22 @@
 //! A header can be checked only when its parent is here, and the fork may be longer than one answer. So we first walk down, and
 //! remember only where each answer ended. Once an answer reaches a block that we know, we take its headers, and ask for the earlier
 //! answers again on the way up. Then `bodies.rs` fetches their bodies, before those of other chains.
+//!
+//! The step of a late view (§19) is fetched in the same way. It must be here within the view, so its proposer is asked first, and
+//! the body follows from whoever has sent the header.
 
 use std::rc::Rc;
 
+use super::bodies::Purpose;
 use super::segments::linked;
 use super::{PATIENCE_MS, Sync, WINDOW_MAX};
-use crate::blocks::chain::{Chain, HeaderVerdict, previous_of};
+use crate::blocks::chain::{Chain, Entry, HeaderVerdict, previous_of};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::p2p::peers::Peers;
 use crate::types::clock::Monotonic;
 use crate::types::header::SignedHeader;
+use crate::types::key::PublicKey;
 use crate::types::message::{ANCESTORS_MAX, ByeReason, Message};
 use crate::types::point::Point;
 
@@ -35,6 +40,8 @@ pub struct AncestorSearch {
     request: Option<(PeerId, u32)>,
     /// When the next peer is asked, unless a useful answer comes before.
     ask_at: Monotonic,
+    /// Who is asked first.
+    proposer: Option<PublicKey>,
 }
 
 impl AncestorSearch {
@@ -45,6 +52,15 @@ impl AncestorSearch {
 }
 
 impl Sync {
+    /// Another block is wanted.
+    pub(crate) fn want(&mut self, block: Option<Point>, proposer: Option<PublicKey>) {
+        if proposer.is_some() {
+            let points = block.into_iter().collect();
+            self.ancestors = AncestorSearch { points, proposer, ..AncestorSearch::default() };
+        }
+        self.wake();
+    }
+
     /// Asks a member for the next headers, if the prepared block is missing. We cannot tell who has it, so the member is drawn at
     /// random. Failure scores play no part, because a hostile peer can clear its score with cheap answers.
     pub(super) fn ask_ancestors(
@@ -74,7 +90,11 @@ impl Sync {
         if members.is_empty() || chain.awaits_seal() || without_body >= WINDOW_MAX {
             return;
         }
-        let (peer, number) = (members[peers.draw_evenly(members.len())], self.request_number());
+        let proposer = self.ancestors.proposer.take();
+        let proposer =
+            proposer.and_then(|key| peers.ready().find(|it| it.key == Some(key)).map(|it| it.id));
+        let peer = proposer.unwrap_or_else(|| members[peers.draw_evenly(members.len())]);
+        let number = self.request_number();
         let search = &mut self.ancestors;
         search.points.truncate(lowest + 1);
         search.request = Some((peer, number));
@@ -87,7 +107,7 @@ impl Sync {
     pub(super) fn take_ancestors(
         &mut self,
         ctx: &mut EventContext,
-        headers: &[SignedHeader],
+        (from, headers): (PeerId, &[SignedHeader]),
         chain: &mut Chain,
     ) -> Result<(), ByeReason> {
         let search = &mut self.ancestors;
@@ -111,6 +131,12 @@ impl Sync {
             }
         }
         search.ask_at = ctx.now.mono;
+        let is_step =
+            |it: &&Entry| chain.has_rules_2() && it.point.height == chain.adopted().height.next();
+        let step = chain.wanted_entry().filter(is_step).filter(|it| !it.stored);
+        if let Some(step) = step.filter(|_| !self.bodies.contains_key(&from)) {
+            self.request_bodies(ctx, from, vec![step.point], Purpose::OtherChain);
+        }
         self.wake();
         Ok(())
     }

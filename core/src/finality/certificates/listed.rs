@@ -45,9 +45,9 @@ impl Certificates {
     /// never its registry, so the registry must be the present one, and so must the voters if the file does not hold them.
     pub(super) fn listed_next(&self) -> Option<&Listed> {
         let listed = self.network.listed(self.last.index + 1)?;
-        let Checkpoint { registry, voters, round, height, .. } = listed.checkpoint;
+        let Checkpoint { registry, voters, .. } = listed.checkpoint;
         let has_voters = listed.voters.is_some() || voters == self.last.voters;
-        let later = !self.last.closes(round) && height > self.last.height;
+        let later = self.last.may_precede(&listed.checkpoint);
         (later && has_voters && registry == self.last.registry).then_some(listed)
     }
 
@@ -79,7 +79,8 @@ impl Certificates {
     }
 }
 
-/// Whether there is place for one checkpoint below the other: in an earlier round and at a lower height.
+/// Whether there is place for one checkpoint below the other: in an earlier round and at a lower height, unless it is quick.
 fn is_before(held: &Checkpoint, listed: &Checkpoint) -> bool {
     held.round < listed.round && held.height < listed.height
+        || held.is_quick() && held.may_precede(listed)
 }

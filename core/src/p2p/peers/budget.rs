@@ -16,6 +16,8 @@ const BUDGET_PER_SECOND: u64 = 1_000;
 /// A stranger begins with this part of that, and earns this part a second. It may save as much as an HN: to a node that was away
 /// for long, HNs are strangers, too, and send it all votes of a round at once.
 const STRANGER_PART: u64 = 10;
+/// What each quick seal earns a masternode. Their frames are as many as the seals, however short the time.
+const BUDGET_PER_SEAL: u64 = 32;
 /// Bytes that cost as much as a frame: 8 MiB a second of what nobody asked for.
 const BYTES_PER_UNIT: u64 = 8_192;
 
@@ -51,6 +53,11 @@ impl Budget {
         let left = self.left.checked_sub(1 + u64::from(bytes) / BYTES_PER_UNIT);
         self.left = left.unwrap_or(self.left);
         left.is_some()
+    }
+
+    /// A quick seal is certified.
+    pub fn earn_seal(&mut self) {
+        self.left = (self.left + BUDGET_PER_SEAL).min(BUDGET_MAX);
     }
 
     /// Gives back what the length of a frame cost.

@@ -48,7 +48,7 @@ impl Trigger {
         is_archive: bool,
         answer_ms: u64,
     ) -> Option<(Cause, Monotonic)> {
-        let sealed = chain.sealed().checkpoint;
+        let sealed = chain.adopted();
         let is_pruned =
             |peer: &Peer| peer.floor.is_some_and(|it| pruned::is_above(it, sealed.height));
         let shows = |peer: &Peer, cause: Cause| {

@@ -55,11 +55,11 @@ impl std::error::Error for FrameError {}
 /// limit.
 pub fn body_max(kind: u8) -> Result<usize, FrameError> {
     match kind {
-        1..=9 | 11..=13 | 15 | 16 | 18..=20 | 22 | 24 | 26..=31 => Ok(CONTROL_MAX),
+        1..=6 | 8 | 9 | 11..=13 | 15 | 16 | 18..=20 | 22 | 24 | 26..=31 => Ok(CONTROL_MAX),
         14 => Ok(HEADERS_BYTES_MAX),
         17 | 21 => Ok(QUORUM_BYTES_MAX),
         23 | 25 => Ok(SEALS_BYTES_MAX),
-        10 | 101 => Ok(BODIES_BYTES_MAX),
+        7 | 10 | 101 => Ok(BODIES_BYTES_MAX),
         KIND_LATER.. => Ok(CONTROL_MAX),
         _ => Err(FrameError::Kind(kind)),
     }

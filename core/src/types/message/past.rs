@@ -10,8 +10,8 @@ use crate::types::point::SealRef;
 use crate::types::seal::Quorum;
 use crate::types::tx::Tx;
 
-/// The most certificates in a [`Base`]. It has one or two, unless seals came late.
-pub(crate) const BASE_SEALS_MAX: usize = 8;
+/// The most certificates in a [`Base`]. It has one or two, unless seals came late, and up to two quick seals before each.
+pub(crate) const BASE_SEALS_MAX: usize = 12;
 /// The most blocks in one answer.
 pub(crate) const OLD_BLOCKS_MAX: usize = 256;
 

@@ -116,9 +116,10 @@ pub fn check(entry: &Entry, before: Option<&Entry>, (first, prefix): (Round, u8)
     if entry.round < first || before.is_some_and(|before| before.round >= entry.round) {
         return wrong("checkpoint.round", "from first_round, ascending");
     }
-    // Each seal has a later block than the one before, so seal n is at height n or above.
-    if entry.height.0 < entry.index || before.is_some_and(|before| before.height >= entry.height) {
-        return wrong("checkpoint.height", "from the index up, ascending");
+    // A block has at most two seals, a quick one and that of its round.
+    let is_low = entry.height.0 < entry.index.div_ceil(2);
+    if is_low || before.is_some_and(|before| before.height >= entry.height) {
+        return wrong("checkpoint.height", "from half the index up, ascending");
     }
     if let Some(parameters) = &entry.parameters {
         if entry.electorate.is_empty() {

@@ -21,7 +21,7 @@ const MESSAGES_CEILING: u32 = 1_000;
 /// With one or two connections for each member, the network could fall apart when some are away.
 const DIAL_FLOOR: u32 = 3;
 /// Three members of the greatest weight fill with these bytes a third of the blocks of a usual round.
-pub(super) const RECORD_BYTES_MAX: u32 = 1024 * 1024;
+pub(crate) const RECORD_BYTES_MAX: u32 = 1024 * 1024;
 
 /// A parameter of [`Parameters`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

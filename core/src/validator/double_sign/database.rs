@@ -16,7 +16,7 @@ pub fn newest_block(
     let from = Height(tip.height.0.saturating_sub(heights));
     let mut newest: Option<BlockRecord> = None;
     for (_, stored) in tables::headers(db, from) {
-        if stored.header.header.forger == own {
+        if stored.header.header.forger == own && !stored.header.header.is_further() {
             let (round, slot) = (stored.header.header.round, stored.header.header.slot);
             if newest.is_none_or(|newest| (newest.round, newest.slot) < (round, slot)) {
                 newest = Some(BlockRecord { round, slot, hash: stored.header.hash() });

@@ -34,8 +34,8 @@ impl DoubleSignProtection {
     }
 
     /// Says which rounds are beats.
-    pub(crate) fn set_beats(&mut self, beats: Beats) {
-        self.beats = beats;
+    pub(crate) fn set_rules(&mut self, beats: Beats, is_paced: bool) {
+        (self.beats, self.is_paced) = (beats, is_paced);
     }
 
     /// Whether we have listened for two full rounds without a break.
@@ -60,7 +60,8 @@ impl DoubleSignProtection {
         if waits && !inputs.is_behind && self.has_listened(round) {
             // We cannot know whether this key signed slots before we began to listen. So these slots stay closed, whatever
             // the clock says later.
-            *signed = signed.closed(since, Slot(self.network.clock.slots));
+            let clock = &self.network.clock;
+            *signed = signed.closed(since, Slot(clock.slots + clock.seal_slots.saturating_sub(1)));
             self.set(ProtectionState::Proven, signed);
         }
     }

@@ -1,0 +1,130 @@
+//! What quick seals need of the tree of blocks, and the bound (`docs/protocol/19-rules-2.md`).
+
+use super::{Chain, ChainTip, HeaderVerdict};
+use crate::blocks::history;
+use crate::contract::tables::{self, Reader};
+use crate::rules::pace::BOUND_ROUNDS;
+use crate::rules::refusal::Refusal;
+use crate::rules::state::ChainState;
+use crate::rules::written::number_of;
+use crate::types::block::BlockBody;
+use crate::types::checkpoint::Checkpoint;
+use crate::types::clock::{Height, Round, Slot, Timestamp};
+use crate::types::header::Header;
+use crate::types::point::Point;
+
+impl Chain {
+    /// The newest adopted seal, quick or not. Its block is final.
+    pub(crate) fn adopted(&self) -> &Checkpoint {
+        self.seals.adopted()
+    }
+
+    /// Whether records are sealed at once.
+    pub(crate) fn is_paced(&self) -> bool {
+        self.sealed().state.pace_ms().is_some()
+    }
+
+    /// From when on a round can be sealed. With a pace its seal slots have jurors, too.
+    pub(crate) fn finish_of(&self, round: Round) -> Timestamp {
+        match self.is_paced() {
+            true => self.network.clock.start_of(round.next(), Slot(0)),
+            false => self.network.clock.end_of_forging(round),
+        }
+    }
+
+    /// Whether a block of this height is too far above the newest certified seal to be forged or taken.
+    pub(crate) fn is_beyond_bound(&self, height: Height) -> bool {
+        let blocks = BOUND_ROUNDS * u64::from(self.network.clock.slots);
+        self.has_rules_2() && height.0 > self.newest_certified().height.0.saturating_add(blocks)
+    }
+
+    /// A verdict on a valid header of its parent's slot, unless it can be taken.
+    pub(super) fn check_further(
+        &self,
+        header: &Header,
+        parent: &ChainTip,
+        db: &dyn Reader,
+    ) -> Option<HeaderVerdict> {
+        parent.at.filter(|at| *at == (header.round, header.slot))?;
+        let pace_ms = self.plans.anchor(&parent.anchor)?.state.pace_ms()?;
+        if header.timestamp < self.timestamp_of(&parent.point, db)?.plus(pace_ms) {
+            return Some(HeaderVerdict::Refused(Refusal::Timestamp));
+        }
+        (parent.point != self.adopted().point()).then_some(HeaderVerdict::Orphan)
+    }
+
+    /// The timestamp of a block.
+    pub(crate) fn timestamp_of(&self, point: &Point, db: &dyn Reader) -> Option<Timestamp> {
+        Some(self.header_at(point, db)?.header.timestamp)
+    }
+
+    /// The next seal as a quick one of this block, if there can be such a seal. The block must be on the best chain, or a child
+    /// of the final block.
+    pub(crate) fn quick_seal(
+        &self,
+        point: &Point,
+        time: Option<Timestamp>,
+        db: &dyn Reader,
+    ) -> Option<Checkpoint> {
+        let (last, header) = (self.adopted(), self.header_at(point, db)?);
+        let round = header.header.round;
+        let is_of_one_round = header.header.previous == last.block
+            || self.is_main(point, db) && self.first_open(db)?.at?.0 == round;
+        let history = history::inclusion(db, point.height, point.height.0)?.root(point.hash.0)?;
+        let seal = last.quick_after((round, *point), history, time);
+        (self.has_rules_2() && is_of_one_round && last.may_precede(&seal)).then_some(seal)
+    }
+
+    /// The first block of the best chain that is not final.
+    pub(crate) fn first_open(&self, db: &dyn Reader) -> Option<ChainTip> {
+        self.tip_at(&self.main_at(self.adopted().height.next(), db)?, db)
+    }
+
+    /// The last block of the best chain that a quick seal could have, if that would make a record final.
+    pub(crate) fn quick_block(&self, db: &dyn Reader) -> Option<Point> {
+        let last = self.last_before(self.first_open(db)?.at?.0.next(), db)?.point;
+        let has_record = |height: u64| {
+            let body = self.main_at(Height(height), db).and_then(|it| tables::body(db, &it));
+            body.iter().flatten().any(|message| number_of(message).is_some())
+        };
+        (self.adopted().height.0 + 1..=last.height.0).rev().any(has_record).then_some(last)
+    }
+
+    /// Whether a child of the final block is valid. The messages of a block are otherwise checked only when it joins the best
+    /// chain. Nothing if something cannot be read.
+    pub(crate) fn is_valid_child(&self, point: &Point, db: &dyn Reader) -> Option<bool> {
+        if self.is_main(point, db) {
+            return Some(true);
+        }
+        let (header, messages) = self.read_block(point, db)?;
+        let state = self.final_state(db)?;
+        Some(self.rules().check_body(&header.header, &BlockBody::from(messages), &state).is_ok())
+    }
+
+    /// The state after the final block. The bound keeps the way back to it short.
+    fn final_state(&self, db: &dyn Reader) -> Option<ChainState> {
+        let mut state = self.state.clone();
+        for height in (self.adopted().height.0 + 1..=self.tip.point.height.0).rev().map(Height) {
+            let record = tables::main_record(db, height)?;
+            let (signed, messages) = self.read_block(&Point { height, hash: record.hash }, db)?;
+            let beats = self.block_beats_on(&state, signed.header.round);
+            state.undo_in(beats, (&signed.header, &messages), record.undo);
+        }
+        Some(state)
+    }
+}
+
+#[cfg(test)]
+impl Chain {
+    /// Gives a chain without seals rules 2 and a pace.
+    pub(crate) fn switch(&mut self, pace_ms: u64) {
+        use crate::rules::{beats::BEAT_ROUNDS, pace::PACE_MS, sealed::Anchor};
+
+        let mut anchor = Anchor::genesis(&self.network);
+        let setting = |(parameter, value)| crate::types::network::Setting { parameter, value };
+        anchor.state.later_parameters = [(BEAT_ROUNDS, 1), (PACE_MS, pace_ms)].map(setting).into();
+        let anchor = std::rc::Rc::new(anchor);
+        self.plans.add(anchor.clone());
+        self.seals = crate::finality::newest::NewestSeals::new(anchor, &self.network);
+    }
+}

@@ -1,0 +1,95 @@
+//! Quick seals, and the one step of late views (`docs/protocol/19-rules-2.md`).
+//!
+//! In early views a voter prepares only what is on its best chain, so a seal needs the forks to come together. In late views it
+//! prepares any valid *step*, whatever its chain. Then one honest proposer and one fetched block are enough.
+
+#[cfg(test)]
+mod tests;
+
+use super::{Basis, Candidate, ProposalCheck};
+use crate::blocks::chain::Chain;
+use crate::consensus::proposals::Verdict;
+use crate::contract::tables::Reader;
+use crate::membership::ledger::LedgerFollower;
+use crate::rules::validity::FUTURE_MS;
+use crate::types::checkpoint::Checkpoint;
+use crate::types::clock::{Now, Timestamp};
+use crate::types::point::Point;
+
+impl ProposalCheck {
+    /// What we propose in a late view: the next block, or else the end of the final block's round.
+    pub(super) fn step(
+        &mut self,
+        basis: &Basis,
+        (chain, ledger): (&Chain, &LedgerFollower),
+        db: &dyn Reader,
+    ) -> Option<Candidate> {
+        let quick = chain.first_open(db).and_then(|next| chain.quick_seal(&next.point, None, db));
+        let quick = quick.map(|present| Candidate { present, renewed: None });
+        quick.or_else(|| self.closing_step(basis, (chain, ledger), db))
+    }
+
+    /// The round seal of the final block, if it has only a quick seal and its round is finished.
+    pub(super) fn closing_step(
+        &mut self,
+        basis: &Basis,
+        (chain, ledger): (&Chain, &LedgerFollower),
+        db: &dyn Reader,
+    ) -> Option<Candidate> {
+        let last =
+            Some(chain.adopted()).filter(|it| it.is_quick() && Some(it.round) <= basis.finished)?;
+        self.round_seal((last.round, last.point()), (chain, ledger), db)
+    }
+
+    /// What we think of a quick seal whose block is here. We prepare it only if we have computed every field ourselves.
+    pub(super) fn quick_verdict(
+        &mut self,
+        seal: &Checkpoint,
+        basis: &Basis,
+        now: Now,
+        chain: &Chain,
+        db: &dyn Reader,
+    ) -> Verdict {
+        let point = seal.point();
+        let Some(forged) = chain.timestamp_of(&point, db) else { return Verdict::Unknown };
+        let slot_ms = chain.network().clock.slot_ms;
+        if forged > now.wall.plus(FUTURE_MS + slot_ms) {
+            return Verdict::Unknown;
+        }
+        let is_vouched = seal.vouched_time().is_some() && !basis.is_late;
+        let time = Some(forged).filter(|it| is_vouched && is_within(slot_ms, *it, now));
+        let is_right = chain.quick_seal(&point, time, db) == Some(*seal);
+        let is_ours = match basis.is_late {
+            true => {
+                is_right
+                    && point.height == chain.adopted().height.next()
+                    && self.is_valid(point, chain, db)
+            }
+            false => is_right && chain.is_paced() && chain.is_main(&point, db),
+        };
+        match is_ours {
+            true => Verdict::Acceptable,
+            // The block may be about to join our chain.
+            false if chain.has_work() => Verdict::Unknown,
+            false => Verdict::Sound,
+        }
+    }
+
+    fn is_valid(&mut self, child: Point, chain: &Chain, db: &dyn Reader) -> bool {
+        let known = self.checked.filter(|(of, _)| *of == child);
+        self.checked = known.or_else(|| Some((child, chain.is_valid_child(&child, db)?)));
+        self.checked.is_some_and(|(_, is_valid)| is_valid)
+    }
+}
+
+/// The quick seal that we would propose in an early view. It has no time if the voters might not vouch for that any more.
+pub(super) fn candidate(now: Now, chain: &Chain, db: &dyn Reader) -> Option<Candidate> {
+    let point = chain.is_paced().then(|| chain.quick_block(db))??;
+    let is_fresh = |it: &Timestamp| is_within(chain.network().clock.slot_ms / 2, *it, now);
+    let present = chain.quick_seal(&point, chain.timestamp_of(&point, db).filter(is_fresh), db)?;
+    Some(Candidate { present, renewed: None })
+}
+
+fn is_within(ms: u64, time: Timestamp, now: Now) -> bool {
+    time.0.abs_diff(now.wall.0) <= ms
+}

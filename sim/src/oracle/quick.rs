@@ -1,0 +1,80 @@
+//! Quick seals and further blocks once more (`docs/protocol/19-rules-2.md`).
+
+use hypernode_core::rules::sealed::SealedState;
+use hypernode_core::types::checkpoint::Checkpoint;
+use hypernode_core::types::hash::{BlockHash, Hash};
+use hypernode_core::types::header::Header;
+use hypernode_core::types::merkle;
+
+use super::beats::{has_rules_2, pace_ms};
+use super::blocks::require;
+use super::{Oracle, Sealed};
+
+impl Sealed {
+    /// Whether the next seal is one of rules 2.
+    pub fn has_rules_2(&self) -> bool {
+        has_rules_2(&self.state)
+    }
+
+    /// Whether records are sealed at once after it.
+    pub fn is_paced(&self) -> bool {
+        pace_ms(&self.state) > 0
+    }
+}
+
+impl Oracle {
+    /// The quick seals that a block can have after that seal: without a time, and with its own.
+    pub fn quick_seals(&self, block: &BlockHash, before: &Sealed) -> Option<[Checkpoint; 2]> {
+        let (last, chain) = (self.blocks.get(block)?, self.chain(block));
+        let round_seal = self.seals_down(&before.checkpoint.id())?.last()?.checkpoint;
+        let mut since = chain.iter().filter(|it| it.point.height > round_seal.height);
+        let may_be = before.has_rules_2()
+            && last.fault.is_none()
+            && last.point.height > before.checkpoint.height
+            && self.goes_through(block, &before.checkpoint.point())
+            && before.may_precede(last.round)
+            && since.all(|it| it.round == last.round);
+        let with_time = |ms: u64| Checkpoint {
+            index: before.checkpoint.index + 1,
+            round: last.round,
+            height: last.point.height,
+            block: *block,
+            history: merkle::root(chain.iter().map(|it| it.point.hash.0)),
+            state: Hash([&[0; 24][..], &ms.to_be_bytes()].concat().try_into().expect("32 bytes")),
+            registry: round_seal.registry,
+            signers: round_seal.voters,
+            voters: round_seal.voters,
+        };
+        may_be.then(|| [0, last.timestamp.0].map(with_time))
+    }
+
+    /// How many quick seals hold, and how many further blocks are valid.
+    pub fn quick_counts(&self) -> (u64, u64) {
+        let seals = self.seals.values().filter(|seal| seal.checkpoint.is_quick());
+        let blocks = self.blocks.values().filter(|it| it.is_further && it.fault.is_none());
+        (seals.count() as u64, blocks.count() as u64)
+    }
+
+    pub(super) fn is_further(&self, header: &Header) -> bool {
+        let parent = self.blocks.get(&header.previous);
+        parent.is_some_and(|it| (it.round, it.slot) == (header.round, header.slot))
+    }
+
+    /// The state of the anchor of a block's round.
+    pub(super) fn anchor_state(&self, header: &Header) -> Option<&SealedState> {
+        let anchor = self.anchor_on(&header.previous, header.round, self.is_renamed(header));
+        Some(&self.seals.get(&anchor.checkpoint)?.state)
+    }
+
+    /// A block of its parent's slot keeps the pace and has the mark. Under rules 2 no other has that.
+    pub(super) fn further(&self, header: &Header) -> Result<(), &'static str> {
+        let state = self.anchor_state(header).ok_or("on an unknown anchor")?;
+        let is_marked = header.reveal == Some(Hash([0; 32]));
+        let Some(parent) = self.blocks.get(&header.previous).filter(|_| self.is_further(header))
+        else {
+            return require(!is_marked || !has_rules_2(state), "with the mark of a further block");
+        };
+        require(is_marked && pace_ms(state) > 0, "not later than its parent")?;
+        require(header.timestamp.0 >= parent.timestamp.0 + pace_ms(state), "faster than the pace")
+    }
+}

@@ -1,0 +1,171 @@
+//! Networks with quick seals: with a pace, in late views, and at the bound.
+//!
+//! May import: `honest_network`, `quiet`.
+
+use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::tables;
+use hypernode_core::monitor::health::Health;
+use hypernode_core::retention::policy::Keep;
+use hypernode_core::rules::beats::BEAT_ROUNDS;
+use hypernode_core::rules::pace::PACE_MS;
+use hypernode_core::types::message::Message;
+use hypernode_core::types::network::Setting;
+use hypernode_core::types::rng::Rng;
+
+use super::honest_network::{adopted, all_sealed_round, round_ms, run_while, state_of};
+use super::quiet::{NODES, assert_sound, health, run_to, switched};
+use crate::script::{Scene, Script};
+use crate::world::World;
+
+fn paced(seed: &str, slot_seconds: u64, beat_rounds: u64, pace_ms: u64) -> World {
+    let setting = |(parameter, value)| Setting { parameter, value };
+    switched(seed, slot_seconds, &[(BEAT_ROUNDS, beat_rounds), (PACE_MS, pace_ms)].map(setting))
+}
+
+/// How many records are final at a host.
+pub fn final_records(world: &World, host: usize) -> usize {
+    let height = world.hosts[host].node().unwrap().sealed_height();
+    let chain = world.checks.oracle.down(&world.checks.tips[host].hash);
+    chain.filter(|it| it.point.height <= height).map(|it| it.records.len()).sum()
+}
+
+/// Writes one record, and returns the milliseconds until it is final there.
+fn write(world: &mut World, host: usize) -> u64 {
+    let (since, before) = (world.now, final_records(world, host));
+    world.write_texts(host, world.round().unwrap(), 1);
+    let until = since + 3 * round_ms(world);
+    assert!(run_while(world, until, 5, |world| final_records(world, host) == before));
+    world.now - since
+}
+
+/// The waits of 100 single writes at random times, sorted.
+fn waits(world: &mut World, hosts: usize) -> Vec<u64> {
+    let mut rng = Rng::from_text("writes");
+    let one = |_| {
+        world.run_until(world.now + 1_000 + rng.below(9_000));
+        write(world, rng.index(hosts))
+    };
+    let mut waits: Vec<u64> = (0..100).map(one).collect();
+    waits.sort_unstable();
+    println!(
+        "milliseconds by tenths: {:?}, longest {}",
+        waits.iter().step_by(10).collect::<Vec<_>>(),
+        waits[99]
+    );
+    waits
+}
+
+#[test]
+fn write_among_friends_is_final_within_a_second() {
+    let mut world = paced("friends", 10, 30, 1_000);
+    world.net.level(30);
+    assert!(waits(&mut world, NODES)[50] < 1_000);
+    assert!((0..NODES).all(|host| health(&world, host) == Health::Healthy));
+    assert_sound(world);
+}
+
+#[test]
+fn writes_go_on_with_a_dead_member() {
+    let mut world = paced("dead", 10, 30, 1_000);
+    world.net.level(30);
+    world.switch_off(NODES - 1);
+    assert!(waits(&mut world, NODES - 1)[99] < round_ms(&world));
+    assert_sound(world);
+}
+
+#[test]
+fn proof_ends_with_a_time_that_the_voters_vouch_for() {
+    let mut world = paced("proof", 10, 30, 1_000);
+    let asked = world.hosts[0].clock.now(world.now).wall;
+    let waited = write(&mut world, 0);
+    let (host, network) = (&world.hosts[0], &world.participants.network);
+    let point = world.checks.tips[0];
+    let id = tables::body(&host.disk, &point).unwrap()[0].id();
+    let proof = host.node().unwrap().prove(&host.disk, point.height, &id).unwrap();
+    proof.check(network, &world.participants.verifier).unwrap();
+    let time = proof.seals.last().unwrap().certificate.checkpoint.vouched_time().unwrap();
+    assert!(time.0.abs_diff(asked.0) < waited + 1_000);
+}
+
+#[test]
+fn juror_forges_again_and_again_in_its_slot_and_earns_one_block() {
+    let mut world = paced("programs", 1, 1, 1);
+    world.net.level(1);
+    let (before, mut rng) = (state_of(&world, 0).unwrap().figures, Rng::from_text("again"));
+    for number in 0..400 {
+        write(&mut world, 0);
+        if number % 100 == 50 {
+            world.restart(1 + rng.index(NODES - 1), 10);
+        }
+    }
+    let last = world.round().unwrap().0;
+    run_to(&mut world, last + 3);
+    assert!(world.checks.oracle.quick_counts().1 > 300, "{:?}", world.checks.oracle.quick_counts());
+    let after = state_of(&world, 0).unwrap().figures;
+    let [old, new] = [&before, &after].map(|it| it.members.iter().map(|it| it.blocks).sum::<u64>());
+    assert!(new - old <= 5 * (after.rounds - before.rounds));
+    assert_eq!(final_records(&world, 4), 400);
+    assert_sound(world);
+}
+
+#[test]
+fn chain_ends_at_the_bound_until_the_voters_return() {
+    let mut world = paced("bound", 10, 1, 0);
+    let sealed = world.hosts[0].node().unwrap().sealed_height();
+    [3, 4].into_iter().for_each(|host| world.switch_off(host));
+    run_to(&mut world, 40);
+    assert_eq!(world.checks.tips[0].height.0, sealed.0 + 15);
+    [3, 4].into_iter().for_each(|host| world.start_at(host, world.now));
+    run_to(&mut world, 45);
+    assert!(all_sealed_round(&world, 0..NODES, 44));
+    assert_sound(world);
+}
+
+/// A host that learns of no other chain, but can fetch a block by its hash.
+struct Apart;
+
+impl Script for Apart {
+    fn hides(&mut self, event: &Event, _: &Scene) -> bool {
+        matches!(event, Event::Received { message, .. } if matches!(**message, Message::NewBlock { .. } | Message::Intersect { .. }))
+    }
+
+    fn bend(&mut self, _: &Event, effects: Vec<Effect>, _: &Scene) -> Vec<Effect> {
+        effects
+    }
+}
+
+#[test]
+fn seals_go_on_although_forks_never_come_together() {
+    let mut world = paced("apart", 10, 1, 0);
+    world.hosts.iter_mut().for_each(|host| host.script = Some(Box::new(Apart)));
+    run_to(&mut world, 16);
+    let before = adopted(&world, 0);
+    run_to(&mut world, 40);
+    assert!(adopted(&world, 0) > before + 10, "{before} to {}", adopted(&world, 0));
+    assert_sound(world);
+}
+
+#[test]
+fn newcomer_jumps_over_quick_seals_and_proves_all_records() {
+    let mut world = paced("jump", 10, 1, 1);
+    world.hosts.iter_mut().for_each(|host| host.retention.keep = Keep::For(0));
+    (0..NODES).for_each(|host| world.restart(host, 100));
+    for round in 14..50 {
+        run_to(&mut world, round);
+        for host in 0..4 {
+            write(&mut world, host);
+        }
+        match round {
+            15 => world.switch_off(4),
+            44 => world.start_at(4, world.now),
+            _ => {}
+        }
+    }
+    run_to(&mut world, 53);
+    assert!(
+        world.checks.jumps == 1
+            && world.checks.prunings > 0
+            && all_sealed_round(&world, 0..NODES, 52)
+    );
+    assert_sound(world);
+}
