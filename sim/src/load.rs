@@ -2,10 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use hypernode_core::rules::beats::BEAT_ROUNDS;
-use hypernode_core::rules::pace::PACE_MS;
 use hypernode_core::types::clock::Round;
-use hypernode_core::types::network::Setting;
+use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, Setting};
 use hypernode_core::types::rng::Rng;
 
 use super::world::{Task, World};

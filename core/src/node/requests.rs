@@ -5,11 +5,10 @@ use super::Node;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::fetch::serve;
-use crate::rules::private::PRIVATE;
 use crate::types::decision::Decision;
 use crate::types::message::Message;
 use crate::types::message::past::PastQuestion;
-use crate::types::network::Setting;
+use crate::types::network::{PRIVATE, Setting};
 
 /// To check the two signatures of a request to join takes a board as long as to send so many bytes.
 const JOIN_BYTES: u64 = 32 * 1024;

@@ -22,6 +22,7 @@ use crate::contract::status::JumpState;
 use crate::contract::tables::Reader;
 use crate::finality::links;
 use crate::p2p::peers::{Lottery, Peer, Peers, answer_ms};
+use crate::rules::beats::Beats;
 use crate::rules::proof::{SignedSeal, Trusted};
 use crate::types::clock::{Monotonic, Now};
 use crate::types::key::{PublicKey, Verifier};
@@ -304,9 +305,11 @@ impl Jump {
         }
         let present =
             self.network.clock.at(ctx.now.wall).map(|(round, _)| round).unwrap_or_default();
+        // The newest true seal of a quiet network can be a beat old.
+        let recent = RECENT_ROUNDS + Beats::rarest(&self.network).rounds() - 1;
         let is_against = |other: &Trusted| {
             let is_recent =
-                other.checkpoint.round.0.saturating_add(RECENT_ROUNDS) >= seal.round.min(present).0;
+                other.checkpoint.round.0.saturating_add(recent) >= seal.round.min(present).0;
             is_recent && other.checkpoint != seal && !other.leads_to(goal)
         };
         if proven().any(|(_, other, _)| is_against(other)) {

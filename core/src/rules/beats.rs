@@ -6,10 +6,8 @@
 use crate::rules::beacon::COMMITMENT_ROUNDS;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::Round;
-use crate::types::network::Network;
+use crate::types::network::{BEAT_ROUNDS, Network};
 
-/// The number of the parameter `beat_rounds`. Rules 2 hold where it is present.
-pub const BEAT_ROUNDS: u16 = 6;
 /// The longest time from one beat to the next.
 const APART_MS_MAX: u64 = 6 * 3_600_000;
 
@@ -45,6 +43,12 @@ impl Beats {
     /// Those of a state under either rules.
     pub fn of(state: &SealedState, network: &Network) -> Beats {
         Beats::decided(state, network).unwrap_or(Beats::ALWAYS)
+    }
+
+    /// The farthest apart that this program can meet on a network, whatever its members have decided.
+    pub(crate) fn rarest(network: &Network) -> Beats {
+        let is_known = network.parameters_known > BEAT_ROUNDS;
+        Beats::every(u64::from(is_known) * APART_MS_MAX / network.clock.round_ms())
     }
 
     /// Rounds from one to the next.

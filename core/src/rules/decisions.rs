@@ -16,7 +16,6 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-use crate::rules::beats::BEAT_ROUNDS;
 use crate::rules::quorum::is_two_thirds;
 use crate::types::address::Address;
 use crate::types::checkpoint::{REGISTRY_MAX, Registered, Voter};
@@ -24,7 +23,7 @@ use crate::types::clock::{DAY_MS, Round};
 use crate::types::decision::Decision;
 use crate::types::key::PublicKey;
 use crate::types::network::{
-    LATER_PARAMETERS_MAX, Network, Parameter, Parameters, Setting, Source,
+    BEAT_ROUNDS, LATER_PARAMETERS_MAX, Network, Parameter, Parameters, Setting, Source,
 };
 
 /// How long a vote counts.

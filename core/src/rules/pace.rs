@@ -1,10 +1,8 @@
 //! The pace, and what else quick seals go by (`docs/protocol/19-rules-2.md`).
 
-use crate::rules::beats::BEAT_ROUNDS;
 use crate::rules::sealed::SealedState;
+use crate::types::network::{BEAT_ROUNDS, PACE_MS};
 
-/// The number of the parameter `pace_ms`.
-pub const PACE_MS: u16 = 7;
 /// From this view on, a seal goes one step only.
 pub(crate) const LATE_VIEW: u32 = 3;
 /// A chain ends at most so many rounds of blocks above the newest certified seal.

@@ -2,10 +2,7 @@
 
 use crate::rules::sealed::SealedState;
 use crate::types::key::PublicKey;
-use crate::types::network::Network;
-
-/// The number of the parameter `private`.
-pub const PRIVATE: u16 = 8;
+use crate::types::network::{Network, PRIVATE};
 
 impl SealedState {
     /// Whether the members have decided on it.

@@ -6,10 +6,8 @@ use hypernode_core::contract::event::{Effect, Event};
 use hypernode_core::contract::tables;
 use hypernode_core::monitor::health::Health;
 use hypernode_core::retention::policy::Keep;
-use hypernode_core::rules::beats::BEAT_ROUNDS;
-use hypernode_core::rules::pace::PACE_MS;
 use hypernode_core::types::message::Message;
-use hypernode_core::types::network::Setting;
+use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, Setting};
 use hypernode_core::types::rng::Rng;
 
 use super::honest_network::{adopted, all_sealed_round, round_ms, run_while, state_of};
@@ -93,9 +91,12 @@ fn juror_forges_again_and_again_in_its_slot_and_earns_one_block() {
     world.net.level(1);
     let (before, mut rng) = (state_of(&world, 0).unwrap().figures, Rng::from_text("again"));
     for number in 0..400 {
+        // A second record comes while the block of the first is not sealed yet.
+        world.write_texts(1, world.round().unwrap(), 1);
+        world.run_until(world.now + 5);
         write(&mut world, 0);
         if number % 100 == 50 {
-            world.restart(1 + rng.index(NODES - 1), 10);
+            world.restart(2 + rng.index(NODES - 2), 10);
         }
     }
     let last = world.round().unwrap().0;
@@ -104,7 +105,7 @@ fn juror_forges_again_and_again_in_its_slot_and_earns_one_block() {
     let after = state_of(&world, 0).unwrap().figures;
     let [old, new] = [&before, &after].map(|it| it.members.iter().map(|it| it.blocks).sum::<u64>());
     assert!(new - old <= 5 * (after.rounds - before.rounds));
-    assert_eq!(final_records(&world, 4), 400);
+    assert_eq!(final_records(&world, 4), 800);
     assert_sound(world);
 }
 

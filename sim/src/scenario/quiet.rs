@@ -7,9 +7,8 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::Effect;
 use hypernode_core::monitor::health::{Health, judge};
-use hypernode_core::rules::beats::BEAT_ROUNDS;
 use hypernode_core::types::clock::Round;
-use hypernode_core::types::network::Setting;
+use hypernode_core::types::network::{BEAT_ROUNDS, Setting};
 use hypernode_core::types::rng::Rng;
 use hypernode_core::types::sign::ProtectionState;
 

@@ -3,11 +3,8 @@
 //! May import: `honest_network`, `quick`, `quiet`.
 
 use hypernode_core::contract::tables::{self, Table};
-use hypernode_core::rules::beats::BEAT_ROUNDS;
-use hypernode_core::rules::pace::PACE_MS;
-use hypernode_core::rules::private::PRIVATE;
 use hypernode_core::types::clock::Round;
-use hypernode_core::types::network::{Parameter, Setting};
+use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, PRIVATE, Parameter, Setting};
 
 use super::honest_network::{adopted, round_ms, run_while, state_of};
 use super::quick::final_records;

@@ -118,10 +118,11 @@ impl Chain {
 impl Chain {
     /// Gives a chain without seals rules 2 and a pace.
     pub(crate) fn switch(&mut self, pace_ms: u64) {
-        use crate::rules::{beats::BEAT_ROUNDS, pace::PACE_MS, sealed::Anchor};
+        use crate::rules::sealed::Anchor;
+        use crate::types::network::{BEAT_ROUNDS, PACE_MS, Setting};
 
         let mut anchor = Anchor::genesis(&self.network);
-        let setting = |(parameter, value)| crate::types::network::Setting { parameter, value };
+        let setting = |(parameter, value)| Setting { parameter, value };
         anchor.state.later_parameters = [(BEAT_ROUNDS, 1), (PACE_MS, pace_ms)].map(setting).into();
         let anchor = std::rc::Rc::new(anchor);
         self.plans.add(anchor.clone());

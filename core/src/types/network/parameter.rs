@@ -15,6 +15,12 @@ use super::{Constants, Parameters};
 
 /// The most parameters of later versions that a sealed state holds.
 pub const LATER_PARAMETERS_MAX: usize = 64;
+/// The number of `beat_rounds`. Rules 2 hold where it is present (§19).
+pub const BEAT_ROUNDS: u16 = 6;
+/// The number of `pace_ms`.
+pub const PACE_MS: u16 = 7;
+/// The number of `private`.
+pub const PRIVATE: u16 = 8;
 /// The fewest messages that a block must have room for, however few members there are. Others may join.
 const MESSAGES_FLOOR: u32 = 100;
 const MESSAGES_CEILING: u32 = 1_000;

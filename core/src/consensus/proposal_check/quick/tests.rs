@@ -1,3 +1,5 @@
+//! What a voter prepares under rules 2, and which further blocks it takes.
+
 use std::rc::Rc;
 
 use super::*;
