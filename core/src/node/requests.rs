@@ -54,22 +54,15 @@ impl Node {
     /// Answers the request whose turn it is. One in an event, so that a vote or a block never waits for more than one answer.
     pub(super) fn answer_request(&mut self, ctx: &mut EventContext) {
         let Some((to, request)) = self.requests.next(ctx.now.mono) else { return };
+        if let Some(refusal) = refusal_of(&request).filter(|_| !self.may_read(to)) {
+            ctx.out.send(to, refusal);
+            return self.requests.pay(to, serve::cost(Default::default(), 0));
+        }
         ctx.db.take_reads();
         // What is in memory is sent without being read from the database.
         let sent_before = ctx.out.count();
         let mut unread_bytes = 0;
         match &request {
-            Message::WantBodies { request, .. }
-            | Message::WantState { request, .. }
-            | Message::WantPast {
-                request,
-                question: PastQuestion::Base | PastQuestion::Blocks { .. },
-            } if !self.may_read(to) => {
-                ctx.out.send(to, Message::Gone { request: *request });
-            }
-            Message::Want(_) if !self.may_read(to) => {
-                ctx.out.send(to, Message::Messages(Vec::new()))
-            }
             Message::Find { request, locator } => {
                 serve::find(ctx, to, *request, locator, &self.chain);
             }
@@ -130,4 +123,18 @@ impl Node {
         }
         self.requests.pay(to, serve::cost(ctx.db.take_reads(), unread_bytes));
     }
+}
+
+/// The answer to a stranger on a private network, if the request is for what members write.
+fn refusal_of(request: &Message) -> Option<Message> {
+    if let Message::WantBodies { request, .. }
+    | Message::WantState { request, .. }
+    | Message::WantPast {
+        request,
+        question: PastQuestion::Base | PastQuestion::Blocks { .. },
+    } = request
+    {
+        return Some(Message::Gone { request: *request });
+    }
+    matches!(request, Message::Want(_)).then(|| Message::Messages(Vec::new()))
 }
