@@ -12,6 +12,8 @@ use super::world::{Task, World};
 const SUBMISSIONS_MAX: usize = 24;
 /// Networks of so many rounds may go over to rules 2. The switch takes some of them.
 const SWITCH_ROUNDS: u64 = 10;
+/// Writes in a burst.
+const BURST: u64 = 12;
 
 /// How a network goes over to rules 2.
 pub struct Switch {
@@ -76,6 +78,9 @@ pub fn submit(world: &mut World, rounds: u64, switch: Option<&Switch>, rng: &mut
             let at = world.start_of(round + 1) + rng.below(clock.slot_ms / 10);
             world.add(at, Task::Submit { round: Round(round), draw });
         }
+        if switch.is_some() {
+            burst(world, round, rng);
+        }
         for host in 0..world.participants.nodes {
             let draw = rng.next_u64();
             let at = world.start_of(round) + rng.below(clock.round_ms());
@@ -85,5 +90,17 @@ pub fn submit(world: &mut World, rounds: u64, switch: Option<&Switch>, rng: &mut
                 world.add(at, Task::Write { host, round: Round(round), draw });
             }
         }
+    }
+}
+
+/// Clients write in quick succession, across the end of a slot. With a pace, jurors then race with each other and with the seals.
+fn burst(world: &mut World, round: u64, rng: &mut Rng) {
+    let clock = world.participants.network.clock;
+    let apart_ms = [50, 400, 2_000][rng.index(3)];
+    let slot_end = clock.slot_ms * (1 + rng.below(u64::from(clock.slots + clock.seal_slots)));
+    let first = world.start_of(round) + slot_end - rng.below(BURST * apart_ms + clock.slot_ms / 20);
+    for number in 0..BURST {
+        let host = rng.index(world.participants.nodes);
+        world.add(first + number * apart_ms, Task::Write { host, round: Round(round), draw: 1 });
     }
 }
