@@ -256,12 +256,26 @@ impl BadVoter {
     fn other_proposal(&mut self, proposal: &Proposal, view: &HostView) -> Option<Message> {
         let checkpoint = proposal.checkpoint;
         let below = view.oracle.get(&checkpoint.block)?.previous;
+        if let Some(quick) = self.other_quick_seal(&checkpoint, view) {
+            return Some(self.instead(proposal, quick, view));
+        }
         let befores = view.oracle.seals_at(checkpoint.index.checked_sub(1)?);
         let mut of_below =
             befores.filter_map(|it| view.oracle.compute(&below, &it.checkpoint.id()));
         let wrong = Checkpoint { state: Hash([9; 32]), ..checkpoint };
         let other = of_below.next().filter(|_| !self.rng.one_in(3)).unwrap_or(wrong);
         Some(self.instead(proposal, other, view))
+    }
+
+    /// Under rules 2, now and then: a quick seal of any block that we hold above the seal before, often with a false history.
+    fn other_quick_seal(&mut self, checkpoint: &Checkpoint, view: &HostView) -> Option<Checkpoint> {
+        let before = view.oracle.seals_at(checkpoint.index.checked_sub(1)?).next()?;
+        (before.has_rules_2() && !self.rng.one_in(3)).then_some(())?;
+        let blocks = tables::headers(view.disk, before.checkpoint.height.next());
+        let seals = blocks.filter_map(|(point, _)| view.oracle.quick_seals(&point.hash, before));
+        let seals: Vec<Checkpoint> = seals.flatten().collect();
+        let seal = *seals.get(self.rng.index(seals.len().max(1)))?;
+        Some(if self.rng.one_in(2) { seal } else { Checkpoint { history: Hash([9; 32]), ..seal } })
     }
 
     /// If its node repeats a prepared checkpoint although a later round is finished by now: a proposal of that round. Nothing is
