@@ -47,9 +47,10 @@ pub async fn recover(context: &ApiContext, body: &[u8]) -> Answered {
         let is_alone = check_survivors(node, engine.network(), &gone, now)? == 1;
         let listed = engine.read(|db| node.listing_without(&gone, now, db)).map_err(unreadable)?;
         let status = node.status(now);
+        // The last member may hold a header whose messages went with their forger.
         let has_all = |round| {
             status.seal.adopted == status.seal.index
-                && (!status.sync.behind || status.tip.round > Some(round))
+                && (is_alone || !status.sync.behind || status.tip.round > Some(round))
         };
         if let Some(listed) = listed.filter(|it| has_all(it.checkpoint.round)) {
             return ok("hypernode.checkpoint/1", ListingDocument::new(&listed, node.names()));
