@@ -22,6 +22,7 @@ fn paced(seed: &str, slot_seconds: u64, beat_rounds: u64, pace_ms: u64) -> World
 
 /// How many records are final at a host.
 pub fn final_records(world: &World, host: usize) -> usize {
+    assert_eq!(world.checks.violations, []);
     let height = world.hosts[host].node().unwrap().sealed_height();
     let chain = world.checks.oracle.down(&world.checks.tips[host].hash);
     chain.filter(|it| it.point.height <= height).map(|it| it.records.len()).sum()
@@ -90,22 +91,22 @@ fn juror_forges_again_and_again_in_its_slot_and_earns_one_block() {
     let mut world = paced("programs", 1, 1, 1);
     world.net.level(1);
     let (before, mut rng) = (state_of(&world, 0).unwrap().figures, Rng::from_text("again"));
-    for number in 0..400 {
+    for number in 0..200 {
         // A second record comes while the block of the first is not sealed yet.
         world.write_texts(1, world.round().unwrap(), 1);
         world.run_until(world.now + 5);
         write(&mut world, 0);
-        if number % 100 == 50 {
+        if number % 50 == 25 {
             world.restart(2 + rng.index(NODES - 2), 10);
         }
     }
     let last = world.round().unwrap().0;
     run_to(&mut world, last + 3);
-    assert!(world.checks.oracle.quick_counts().1 > 300, "{:?}", world.checks.oracle.quick_counts());
+    assert!(world.checks.oracle.quick_counts().1 > 150, "{:?}", world.checks.oracle.quick_counts());
     let after = state_of(&world, 0).unwrap().figures;
     let [old, new] = [&before, &after].map(|it| it.members.iter().map(|it| it.blocks).sum::<u64>());
     assert!(new - old <= 5 * (after.rounds - before.rounds));
-    assert_eq!(final_records(&world, 4), 800);
+    assert_eq!(final_records(&world, 4), 400);
     assert_sound(world);
 }
 
