@@ -91,15 +91,17 @@ fn juror_forges_again_and_again_in_its_slot_and_earns_one_block() {
     let mut world = paced("programs", 1, 1, 1);
     world.net.level(1);
     let (before, mut rng) = (state_of(&world, 0).unwrap().figures, Rng::from_text("again"));
+    let begun = world.now;
     for number in 0..200 {
         // A second record comes while the block of the first is not sealed yet.
         world.write_texts(1, world.round().unwrap(), 1);
-        world.run_until(world.now + 5);
+        world.run_until(world.now + 1 + number % 8);
         write(&mut world, 0);
         if number % 50 == 25 {
             world.restart(2 + rng.index(NODES - 2), 10);
         }
     }
+    assert!(world.now - begun < 20_000, "writes have waited for slots: {} ms", world.now - begun);
     let last = world.round().unwrap().0;
     run_to(&mut world, last + 3);
     assert!(world.checks.oracle.quick_counts().1 > 150, "{:?}", world.checks.oracle.quick_counts());
