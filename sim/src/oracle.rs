@@ -146,7 +146,7 @@ impl Oracle {
     /// How many seals follow one that has rules 2.
     pub fn seals_of_rules_2(&self) -> u64 {
         let before = self.seals.values().filter_map(|seal| self.seals.get(&seal.before));
-        before.filter(|seal| Beats::decided(&seal.state, &self.network).is_some()).count() as u64
+        before.filter(|seal| seal.has_rules_2()).count() as u64
     }
 
     /// The start of all chains.

@@ -77,9 +77,8 @@ pub struct Report {
     pub jumps: u64,
     /// Seals that were decided under rules 2.
     pub seals_of_rules_2: u64,
-    /// Those of them that are quick, and blocks that are further ones of their slots.
+    /// Those of them that are quick.
     pub quick_seals: u64,
-    pub further_blocks: u64,
     pub traffic: Traffic,
 }
 
@@ -338,7 +337,6 @@ fn report(options: &Options, plan: Vec<Fault>, world: &World) -> Report {
         jumps: world.checks.jumps,
         seals_of_rules_2: world.checks.oracle.seals_of_rules_2(),
         quick_seals: world.checks.oracle.quick_counts().0,
-        further_blocks: world.checks.oracle.quick_counts().1,
         traffic: Traffic::sum(&world.traffic),
     }
 }

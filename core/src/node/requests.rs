@@ -47,8 +47,8 @@ impl Node {
         let is_for_it =
             |it: &Decision| matches!(it, Decision::Set(Setting { parameter: PRIVATE, value: 1.. }));
         let is_private = state.is_private() || self.ballot.decisions().iter().any(is_for_it);
-        let key = self.peers.get(peer).and_then(|peer| peer.key);
-        !is_private || key.is_some_and(|key| state.may_read(&key, &self.network))
+        let key = || self.peers.get(peer).and_then(|peer| peer.key);
+        !is_private || key().is_some_and(|key| state.may_read(&key, &self.network))
     }
 
     /// Answers the request whose turn it is. One in an event, so that a vote or a block never waits for more than one answer.

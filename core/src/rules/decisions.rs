@@ -23,7 +23,7 @@ use crate::types::clock::{DAY_MS, Round};
 use crate::types::decision::Decision;
 use crate::types::key::PublicKey;
 use crate::types::network::{
-    BEAT_ROUNDS, LATER_PARAMETERS_MAX, Network, Parameter, Parameters, Setting, Source,
+    LATER_PARAMETERS_MAX, Network, Parameter, Parameters, Setting, Source, has_rules_2,
 };
 
 /// How long a vote counts.
@@ -128,7 +128,8 @@ pub fn decide(
     ballots.values_mut().for_each(|choices| choices.retain(is_fresh));
     let tallies = tally(&ballots, voters, &before, network).into_iter();
     let enough = tallies.filter(|it| is_two_thirds(it.weight, it.total)).map(|it| it.decision);
-    let is_beside = |it: &Decision| before.has_rules_2() && matches!(it, Decision::Set(_));
+    let is_beside =
+        |it: &Decision| has_rules_2(&before.later_parameters) && matches!(it, Decision::Set(_));
     let (mut beside, others): (Vec<Decision>, Vec<Decision>) = enough.partition(is_beside);
     beside.sort_unstable();
     let (mut decided, mut made) = (before, Vec::new());
@@ -175,10 +176,6 @@ impl Decided {
             Source::Members => self.is_registered(&address),
             Source::Ledger => self.voids.binary_search(&address).is_err(),
         }
-    }
-
-    fn has_rules_2(&self) -> bool {
-        self.later_parameters.iter().any(|it| it.parameter == BEAT_ROUNDS)
     }
 
     /// Whether all is already as a decision wants it.
@@ -251,7 +248,7 @@ impl Decided {
             }
             return Some(());
         };
-        let range = match known == Parameter::RecordBytes && self.has_rules_2() {
+        let range = match known == Parameter::RecordBytes && has_rules_2(&self.later_parameters) {
             true => 0..=LARGE_SHARE_MAX,
             false => known.range(&self.parameters, &network.constants, self.registry.len()),
         };

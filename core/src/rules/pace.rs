@@ -1,7 +1,7 @@
 //! The pace, and what else quick seals go by (`docs/protocol/19-rules-2.md`).
 
 use crate::rules::sealed::SealedState;
-use crate::types::network::{BEAT_ROUNDS, PACE_MS};
+use crate::types::network::{BEAT_ROUNDS, PACE_MS, has_rules_2};
 
 /// From this view on, a seal goes one step only.
 pub(crate) const LATE_VIEW: u32 = 3;
@@ -11,7 +11,7 @@ pub(crate) const BOUND_ROUNDS: u64 = 3;
 impl SealedState {
     /// Whether the members have decided on rules 2.
     pub(crate) fn has_rules_2(&self) -> bool {
-        self.later_parameter(BEAT_ROUNDS).is_some()
+        has_rules_2(&self.later_parameters)
     }
 
     /// The shortest time between two blocks of one slot, if records are sealed at once.

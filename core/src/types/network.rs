@@ -21,8 +21,8 @@ mod parameter;
 
 pub use file::{NetworkError, is_name};
 pub use listed::Listed;
-pub(crate) use parameter::RECORD_BYTES_MAX;
 pub use parameter::{BEAT_ROUNDS, LATER_PARAMETERS_MAX, PACE_MS, PRIVATE, Parameter, Setting};
+pub(crate) use parameter::{RECORD_BYTES_MAX, has_rules_2};
 
 /// The most that `depth` and `step` of the PoW ledger may be together. A node can take back twice as many blocks.
 pub(crate) const LEDGER_SPAN_MAX: usize = 4096;

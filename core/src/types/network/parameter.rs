@@ -47,6 +47,11 @@ pub struct Setting {
     pub value: u64,
 }
 
+/// Whether rules 2 hold with these later parameters.
+pub(crate) fn has_rules_2(later: &[Setting]) -> bool {
+    later.iter().any(|it| it.parameter == BEAT_ROUNDS)
+}
+
 impl Parameter {
     /// Each of them, in the order of their numbers. A number keeps its meaning for ever.
     pub const ALL: [Parameter; 6] = [
