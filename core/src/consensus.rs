@@ -44,6 +44,7 @@ use std::rc::Rc;
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::status::QuickSealStatus;
 use crate::contract::status::{RegistryMismatch, SealStatus};
 use crate::contract::tables::{self, Reader, Table};
 use crate::finality::certificates::Certificates;
@@ -289,6 +290,9 @@ impl Consensus {
             age_rounds: round.map(|round| round.0.saturating_sub(certified.round.0)),
             delay_ms: self.delay_of(certified.index),
             open: self.open.as_ref().and_then(|open| open.status(now.mono, names)),
+            quick: Some(chain.adopted()).filter(|it| it.index > certified.index).map(|it| {
+                QuickSealStatus { index: it.index, height: it.height, time: it.vouched_time() }
+            }),
         }
     }
 

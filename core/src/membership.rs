@@ -1,5 +1,5 @@
 //! Who is a member. It owns what the node has read in the PoW ledger, our operator's votes on
-//! decisions, and requests to join. What these do to the registry is in `rules`.
+//! decisions, requests to join, and who runs which version. What these do to the registry is in `rules`.
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`.
 
@@ -8,3 +8,5 @@ pub mod join_requests;
 pub mod leavers;
 pub mod ledger;
 pub mod past;
+pub(crate) mod upgrade;
+pub(crate) mod versions;

@@ -28,6 +28,7 @@ mod joining;
 mod ledger;
 mod member_tests;
 mod messages;
+mod old_peers;
 mod report;
 mod requests;
 mod retention;
@@ -36,6 +37,7 @@ mod setup;
 pub mod supervisor;
 #[cfg(test)]
 mod tests;
+mod upgrade;
 mod votes;
 mod watching;
 mod writing;
@@ -60,6 +62,7 @@ use crate::membership::ballot::BallotKeeper;
 use crate::membership::join_requests::JoinRequests;
 use crate::membership::ledger::LedgerFollower;
 use crate::membership::past;
+use crate::membership::versions::Versions;
 use crate::monitor::member_tests::MemberTests;
 use crate::monitor::presence::Presence;
 use crate::monitor::watchers::Watchers;
@@ -79,6 +82,7 @@ use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 use crate::types::rng::Rng;
 use crate::types::sign::SignState;
+use crate::types::sign::VoteRecord;
 use crate::validator::double_sign::DoubleSignProtection;
 use crate::validator::duty::{self, DutyKeeper};
 use crate::validator::evidence::EvidenceKeeper;
@@ -117,6 +121,7 @@ pub struct Node {
     reachability: Reachability,
     join_requests: JoinRequests,
     ballot: BallotKeeper,
+    versions: Versions,
     own_records: OwnRecords,
     record_index: RecordIndex,
     past: Past,
@@ -129,6 +134,10 @@ pub struct Node {
     was_member: bool,
     /// Whether we have had all blocks at some time since the start.
     has_caught_up: bool,
+    /// See `Request::Heartbeat`.
+    is_heartbeat_wanted: bool,
+    /// Our last vote before the start.
+    first_vote_after: Option<VoteRecord>,
     /// See `Request::ForgeAlone`: the last seal when our operator asked for it.
     forges_alone_after: Option<u64>,
     /// The present round, once an event has come in it.
@@ -189,11 +198,14 @@ impl Node {
             has_address_news: true,
             join_requests: JoinRequests::open(db),
             ballot: BallotKeeper::open(key.public(), db),
+            versions: Versions::default(),
+            first_vote_after: signed.vote,
             own_records: OwnRecords::open(db),
             record_index: RecordIndex::open(db),
             past: Past::open(&network, &verifier, db),
             was_member: past::was_member(db, &network, chain.sealed().seal.index, &own),
             has_caught_up: false,
+            is_heartbeat_wanted: false,
             forges_alone_after: None,
             presence: Presence::default(),
             watchers: Watchers::open(key.public(), setup.contact, now.mono, db),
@@ -223,6 +235,7 @@ impl Node {
             requests: RequestQueue::default(),
         };
         node.load_submitted(now, db);
+        recent.iter().for_each(|body| node.versions.applied(now.mono, &body.messages));
         Ok(node)
     }
 
@@ -255,6 +268,7 @@ impl Node {
         } else {
             self.settle(&mut ctx);
         }
+        self.spare_old_peers(&mut ctx);
         ctx.out.take(ctx.db.into_batch())
     }
 

@@ -158,9 +158,10 @@ impl Bench {
         while let Ok(Submission { request, answer }) = self.submitted.recv().await {
             let said = match request {
                 Request::Submit(tx) => Answer::Submitted(Ok(tx.id())),
-                Request::Vote { .. } | Request::Invitation(_) | Request::ForgeAlone => {
+                Request::Vote { .. } | Request::Invitation(_) | Request::ForgeAlone | Request::Heartbeat | Request::Upgrade { .. } => {
                     Answer::Voted(Ok(()))
                 }
+                Request::WriteAll(orders) => Answer::WrittenAll(Ok(vec![1; orders.len()])),
                 Request::Write(_) => Answer::Written(Ok(1)),
                 Request::Watch(_) | Request::Sending(_) => Answer::Watched(Vec::new()),
             };

@@ -51,8 +51,6 @@ pub struct Shape {
     pub record_bytes: u32,
     /// Whether a PoW ledger says who is registered, two blocks deep.
     pub ledger: bool,
-    /// Whether the hosts know rules 2.
-    pub knows_rules_2: bool,
 }
 
 impl Shape {
@@ -73,7 +71,6 @@ impl Shape {
             tests_per_slot: 10,
             record_bytes: 1_000,
             ledger: false,
-            knows_rules_2: false,
         }
     }
 
@@ -107,8 +104,7 @@ impl Participants {
         let keys: Vec<SecretKey> = (0..shape.nodes + shape.strangers).map(|_| seed()).collect();
         let founders = keys.iter().zip(weights).enumerate();
         let founders = founders.map(|(host, (key, weight))| (key.public(), weight, endpoint(host)));
-        let mut network = network(shape, founders);
-        network.parameters_known += 3 * u16::from(shape.knows_rules_2);
+        let network = network(shape, founders);
         let network = Rc::new(network);
         let anchor = Rc::new(Anchor::genesis(&network));
         Participants {

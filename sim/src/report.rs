@@ -228,7 +228,6 @@ pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
     let rounds = u64::from(options.rounds);
     let healed = rounds - options.healed_rounds();
     let switch = Switch::draw((healed, rounds), &mut options.rng().fork("switch"));
-    shape.knows_rules_2 = switch.is_some();
     let mut rng = options.rng();
     let participants = Rc::new(Participants::new(&shape, &mut rng.fork("cast")));
     let start = Timestamp(participants.network.clock.origin.0 - LEAD_MS);

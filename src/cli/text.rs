@@ -9,5 +9,6 @@ pub(super) mod number;
 pub(super) mod output;
 pub(super) mod progress;
 pub(super) mod repeat;
+pub(super) mod rules;
 pub(super) mod style;
 pub(super) mod table;

@@ -274,8 +274,7 @@ impl Mempool {
 
     /// Whether a record waits for a block.
     pub(crate) fn has_waiting_record(&self) -> bool {
-        self.waiting()
-            .any(|id| self.get(&id).is_some_and(|tx| matches!(tx.key(), TxKey::Record { .. })))
+        !self.records.is_empty()
     }
 
     /// Number and bytes of the messages that wait for a block.

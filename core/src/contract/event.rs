@@ -89,6 +89,12 @@ pub enum Request {
     /// Forge one block above the last seal, even without peers. A checkpoint needs such a block, and the last member of a network has no
     /// peer. The answer is `Voted`.
     ForgeAlone,
+    /// Be for rules 2 from now on, or not any more. The answer is `Voted`.
+    Upgrade { is_for: bool },
+    /// Have several texts written, all or none, with one flush. The answer is `WrittenAll`.
+    WriteAll(Vec<WriteOrder>),
+    /// Send a heartbeat even between beats, so that blocks follow. The answer is `Voted`.
+    Heartbeat,
 }
 
 /// What an operator does about invitations.
@@ -141,6 +147,8 @@ pub enum Answer {
     Written(Result<u64, WriteRefusal>),
     /// The answer to a [`WatchCall`]: messages that the client should now send to the owners of members.
     Watched(Vec<Notice>),
+    /// The same as `Written`, for each order of a list.
+    WrittenAll(Result<Vec<u64>, WriteRefusal>),
 }
 
 /// What the driver is to do.
@@ -220,6 +228,26 @@ impl Outbox {
             | Effect::Stop(_) => 0,
         });
         sent.sum::<usize>() as u64
+    }
+
+    /// Sends these peers what `edit` makes of each message for them, and nothing where it makes nothing.
+    pub(crate) fn edit_for(
+        &mut self,
+        some: &[PeerId],
+        edit: impl Fn(&Rc<Message>) -> Option<Rc<Message>>,
+    ) {
+        for effect in std::mem::take(&mut self.rest) {
+            let Effect::Send { peers, message } = effect else {
+                self.rest.push(effect);
+                continue;
+            };
+            let (these, others): (Vec<_>, Vec<_>) = peers.iter().partition(|it| some.contains(it));
+            let edited = (!these.is_empty()).then(|| edit(&message)).flatten();
+            self.rest.extend(edited.map(|message| Effect::Send { peers: these, message }));
+            if !others.is_empty() {
+                self.rest.push(Effect::Send { peers: others, message });
+            }
+        }
     }
 
     /// Opens a connection.

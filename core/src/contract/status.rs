@@ -23,7 +23,7 @@ mod rules;
 mod storage;
 
 pub use owner::{AlertStatus, Standing};
-pub use rules::BeatStatus;
+pub use rules::{BeatStatus, QuickSealStatus, RulesStatus, UpgradeStatus};
 pub use storage::{DiskLimit, DiskStatus, Fetching, JumpState, KeptStatus};
 
 /// The state of a node at a moment. In JSON, what is not known is null.
@@ -64,6 +64,9 @@ pub struct Status {
     /// Null on a network that has no PoW ledger: there, the network file lists the masternodes.
     pub ledger: Option<LedgerStatus>,
     pub sync: SyncStatus,
+    /// Null if the node is of a version that does not tell it.
+    #[serde(default)]
+    pub rules: Option<RulesStatus>,
     /// Only there under rules 2.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub beats: Option<BeatStatus>,
@@ -160,6 +163,9 @@ pub struct SealStatus {
     pub delay_ms: Option<u64>,
     /// The voting on the next seal. Null while there is nothing to seal.
     pub open: Option<OpenSeal>,
+    /// The other fields are of round seals. This is null unless a quick seal has followed the newest of them.
+    #[serde(default)]
+    pub quick: Option<QuickSealStatus>,
 }
 
 /// How the PoW ledger is followed.

@@ -31,7 +31,8 @@ use crate::types::seal::Seal;
 use crate::types::tx::Tx;
 
 pub(crate) use extra::Extra;
-pub(crate) use round_seals::{round_seal_up_to, round_seals};
+pub use round_seals::round_seal_up_to;
+pub(crate) use round_seals::round_seals;
 
 /// The longest value that is read: a sealed state. A body is far shorter.
 const VALUE_MAX: usize = STATE_BYTES_MAX;
@@ -330,6 +331,11 @@ pub fn body(db: &dyn Reader, point: &Point) -> Option<Vec<Tx>> {
 /// A seal whose certificate we hold, or that the network file lists.
 pub fn seal(db: &dyn Reader, index: u64) -> Option<StoredSeal> {
     parse(&db.get(Table::Seals, &index_key(index))?)
+}
+
+/// The first seal from an index on. Pruning leaves gaps.
+pub(crate) fn seal_from(db: &dyn Reader, index: u64) -> Option<StoredSeal> {
+    parse(&db.next(Table::Seals, &index_key(index))?.1)
 }
 
 /// The registry as a seal had it, and the index of the seal that brought it. Nothing while it was that of the founders.

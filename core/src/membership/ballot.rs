@@ -8,18 +8,23 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::upgrade::Upgrade;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::{self, Reader, Table};
 use crate::rules::decisions::{Choice, is_fresh};
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::{Anchor, SealedState};
 use crate::types::clock::Round;
+use crate::types::decision::BALLOT_MAX;
 use crate::types::decision::{Decision, is_ballot};
 use crate::types::key::PublicKey;
+use crate::types::network::{BEAT_ROUNDS, Setting};
 use crate::types::network::{Network, Source};
 
 /// The only key of the table.
 const KEY: &[u8] = b"own";
+/// For so many seals a new network votes only on its profile, which takes two.
+const FOUNDING_SEALS: u64 = 4;
 
 /// Our ballot as the database keeps it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -48,18 +53,31 @@ pub struct BallotKeeper {
     sent_in: Option<Round>,
     /// Index of the seal with which the votes were compared last.
     compared: Option<u64>,
+    pub(crate) upgrade: Upgrade,
 }
 
 impl BallotKeeper {
     /// The ballot as it was before a restart.
     pub fn open(own: PublicKey, db: &dyn Reader) -> BallotKeeper {
         let ballot = db.get(Table::Ballot, KEY).and_then(|bytes| tables::parse(&bytes));
-        BallotKeeper { own, ballot, sent_in: None, compared: None }
+        BallotKeeper { own, ballot, sent_in: None, compared: None, upgrade: Upgrade::open(db) }
     }
 
     /// The decisions that our operator is for.
     pub fn decisions(&self) -> Vec<Decision> {
         self.votes().iter().map(|vote| vote.decision).collect()
+    }
+
+    /// Our whole ballot: these decisions, and those for rules 2 as far as there is room.
+    pub(crate) fn whole(&self, sealed: &Anchor, round: Round, network: &Network) -> Vec<Decision> {
+        let upgrade = self.upgrade.decisions(&sealed.state, round, network);
+        // Those who are admitted do not have the founders' wish, and would soon outnumber them.
+        if network.profile.is_some() && sealed.seal.index < FOUNDING_SEALS && !upgrade.is_empty() {
+            return upgrade;
+        }
+        let own = self.decisions();
+        let is_new = |it: &Decision| !own.iter().any(|own| own.excludes(it));
+        own.iter().copied().chain(upgrade.into_iter().filter(is_new)).take(BALLOT_MAX).collect()
     }
 
     fn votes(&self) -> &[OwnVote] {
@@ -106,6 +124,14 @@ impl BallotKeeper {
             Some(ballot) => ballot.votes.clone(),
             None => shown.iter().map(counted).collect(),
         };
+        if let Some(at) = votes
+            .iter()
+            .position(is_switch)
+            .filter(|_| self.ballot.is_none() && !state.has_rules_2())
+        {
+            self.upgrade.vote(&mut ctx.db, true, votes.remove(at).since, network);
+            self.store(ctx, votes.clone(), None);
+        }
         if !state.may_send(&network.address_of(&self.own), network) {
             votes.clear();
         }
@@ -127,9 +153,19 @@ impl BallotKeeper {
         state: &SealedState,
         round: Round,
     ) -> Option<Vec<Decision>> {
-        let decisions = self.decisions();
+        self.due_as(ctx, state, round, self.decisions())
+    }
+
+    /// The same for a ballot with these decisions.
+    pub(crate) fn due_as(
+        &mut self,
+        ctx: &mut EventContext,
+        state: &SealedState,
+        round: Round,
+        decisions: Vec<Decision>,
+    ) -> Option<Vec<Decision>> {
         let is_shown = self.shown(state).iter().map(|choice| &choice.decision).eq(&decisions);
-        let is_sent = self.ballot.as_ref().is_none_or(|ballot| ballot.sent == decisions);
+        let is_sent = self.ballot.as_ref().map_or(decisions.is_empty(), |it| it.sent == decisions);
         if self.sent_in == Some(round) || is_shown && is_sent {
             return None;
         }
@@ -152,6 +188,10 @@ impl BallotKeeper {
         ballot.sent = sent.unwrap_or_else(|| std::mem::take(&mut ballot.sent));
         ctx.db.put(Table::Ballot, KEY.to_vec(), ballot);
     }
+}
+
+fn is_switch(vote: &OwnVote) -> bool {
+    matches!(vote.decision, Decision::Set(Setting { parameter: BEAT_ROUNDS, .. }))
 }
 
 fn counted(choice: &Choice) -> OwnVote {

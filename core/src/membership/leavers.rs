@@ -7,7 +7,7 @@ mod by_days;
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::contract::tables::{self, Reader, StoredSeal, Table};
+use crate::contract::tables::{self, Reader};
 use crate::rules::figures::{Figures, MemberFigures};
 use crate::rules::sealed::genesis_state;
 use crate::types::address::Address;
@@ -107,7 +107,9 @@ impl Seals<'_> {
         let above = if gone == 1 { Height(0) } else { checkpoint(self.db, gone - 1)?.height };
         let seal = checkpoint(self.db, gone)?;
         let mut rounds = BTreeSet::new();
-        for height in (above.0 + 1..=seal.height.0).map(Height) {
+        // Only beats count.
+        let beats = self.reading(gone)?.rounds.saturating_sub(self.reading(gone - 1)?.rounds);
+        for height in (above.0 + 1..=seal.height.0).map(Height).take_while(|_| beats > 0) {
             let point = Point { height, hash: tables::main_hash(self.db, height)? };
             let header = tables::header(self.db, &point)?.header.header;
             let has_forged = self.network.address_of(&header.forger) == address;
@@ -116,11 +118,13 @@ impl Seals<'_> {
             if has_forged || is_new && tables::body(self.db, &point)?.iter().any(is_own) {
                 rounds.insert(header.round);
             }
-            figures.blocks += u64::from(has_forged);
-            figures.slots += u64::from(has_forged);
+            let counts = !header.is_further() && self.network.clock.is_forging(header.slot);
+            figures.blocks += u64::from(has_forged && counts);
+            figures.slots += u64::from(has_forged && counts);
         }
-        figures.rounds += rounds.len() as u64;
-        figures.shares += rounds.len() as u64 * u64::from(entry.weight);
+        let rounds = beats.min(rounds.len() as u64);
+        figures.rounds += rounds;
+        figures.shares += rounds * u64::from(entry.weight);
         Some(Leaver { entry, figures, until: seal.round })
     }
 
@@ -148,7 +152,7 @@ impl Seals<'_> {
     }
 
     fn reading(&self, index: u64) -> Option<Figures> {
-        if index > 0 {
+        if tables::round_seal_up_to(self.db, index) > 0 {
             return Some(tables::figures_from(self.db, checkpoint(self.db, index)?.round)?.1);
         }
         let founders = genesis_state(self.network).registry.into_iter();
@@ -184,15 +188,13 @@ impl Seals<'_> {
     }
 }
 
-/// The index of the first seal of this round or a later one. Nothing if that may be pruned.
+/// The index of the first round seal of this round or a later one. Nothing if that may be pruned.
 fn index_of(db: &dyn Reader, round: Round) -> Option<u64> {
-    let from = |index: u64| {
-        let (_, value) = db.next(Table::Seals, &tables::index_key(index))?;
-        tables::parse::<StoredSeal>(&value).map(|stored| *stored.checkpoint())
-    };
+    let from = |index: u64| tables::seal_from(db, index).map(|stored| *stored.checkpoint());
     let last = tables::last_seal(db).ok()??.checkpoint().index;
     let first = first_index(1, last, |index| Some(from(index)?.round >= round))?;
-    from(first).filter(|it| it.index == first || it.round == round).map(|it| it.index)
+    let found = from(first).filter(|it| it.index == first || it.round == round)?;
+    tables::round_seals(db, found.index).next().map(|stored| stored.checkpoint().index)
 }
 
 /// The first index from which on something holds that holds at `high`.
@@ -208,6 +210,7 @@ fn first_index(mut low: u64, mut high: u64, holds: impl Fn(u64) -> Option<bool>)
     Some(low)
 }
 
+/// The last round seal up to an index. Quick seals change no figures.
 fn checkpoint(db: &dyn Reader, index: u64) -> Option<Checkpoint> {
-    tables::seal(db, index).map(|stored| *stored.checkpoint())
+    tables::seal(db, tables::round_seal_up_to(db, index)).map(|stored| *stored.checkpoint())
 }

@@ -31,6 +31,8 @@ mod storage;
 #[cfg(test)]
 mod tests;
 
+pub use quiet::seal_age;
+
 /// A node that has just started may not have reached anybody yet. For so long it is *starting* where it would be *degraded*
 /// later.
 const SETTLE_MS: u64 = 30_000;
@@ -135,7 +137,7 @@ pub fn judge(status: &Status) -> Verdict {
         // By a wrong clock others seem to be late, or silent.
         reasons.extend(tip(status));
         let ahead = sealed_ahead(status).or_else(|| prepared_ahead(status));
-        reasons.extend(ahead.or_else(|| progress(status)));
+        reasons.extend(ahead.or_else(|| progress(status)).or_else(|| quiet::first_vote(status)));
     }
     reasons.extend(hints::hints(status));
     reasons.extend(storage::reasons(status));

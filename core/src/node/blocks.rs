@@ -328,7 +328,7 @@ impl Node {
         change.undone.iter().for_each(|block| self.mempool.left(&block.body));
         for block in &change.applied {
             self.mempool.joined(&block.body);
-            self.past.pruner.applied(&block.body.messages);
+            self.versions.applied(ctx.now.mono, &block.body.messages);
         }
         // Messages of undone blocks wait for a block again. They are announced anew, because peers that were never on that
         // fork may not have them.

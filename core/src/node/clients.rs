@@ -11,13 +11,19 @@ impl Node {
             Request::Vote { decision, is_for } => {
                 Answer::Voted(self.vote_on(ctx, decision, is_for))
             }
-            Request::Write(order) => Answer::Written(self.write(ctx, *order)),
+            Request::Write(order) => Answer::Written(self.write(ctx, vec![*order]).map(|it| it[0])),
+            Request::WriteAll(orders) => Answer::WrittenAll(self.write(ctx, orders)),
+            Request::Heartbeat => {
+                self.is_heartbeat_wanted = true;
+                Answer::Voted(Ok(()))
+            }
             Request::Watch(call) => Answer::Watched(self.call_watch(ctx, &call)),
             Request::Sending(report) => {
                 self.watchers.report(ctx, *report, &self.peers);
                 Answer::Watched(Vec::new())
             }
             Request::Invitation(order) => Answer::Voted(self.handle_invitation(ctx, *order)),
+            Request::Upgrade { is_for } => Answer::Voted(self.vote_on_upgrade(ctx, is_for)),
             Request::ForgeAlone => {
                 self.forges_alone_after = Some(self.chain.sealed().seal.index);
                 Answer::Voted(Ok(()))

@@ -109,10 +109,11 @@ impl Node {
         if self.duty.has_sent(round) || round < self.network.first_round {
             return;
         }
-        // Between beats one is sent after a start, and to become active.
-        let is_known =
-            self.duty.has_sent_any() && self.chain.sealed().state.active_at(&self.own).is_some();
-        if is_known && !self.chain.beats(round).has(round) {
+        // Between beats one is sent after a start, until we have voted on a seal, and to become active.
+        let is_known = self.duty.has_sent_any()
+            && !self.awaits_first_vote()
+            && self.chain.sealed().state.active_at(&self.own).is_some();
+        if is_known && !self.is_heartbeat_wanted && !self.chain.beats(round).has(round) {
             return;
         }
         let may_sign =
@@ -121,6 +122,7 @@ impl Node {
             return;
         }
         if self.duty.heartbeat(ctx.now, round, &self.network, ctx.out.is_guarded()) {
+            self.is_heartbeat_wanted = false;
             self.send_heartbeat(ctx, round);
             self.send_test_reports(ctx, round);
         }
@@ -156,13 +158,16 @@ impl Node {
         decision: Decision,
         is_for: bool,
     ) -> Result<(), Refusal> {
-        // Before the network starts the vote waits for the first round.
-        let at = self.network.clock.at(ctx.now.wall);
-        let round = at.map_or(self.network.first_round, |(round, _)| round);
+        let round = self.voting_round(ctx.now);
         if !self.may_send() {
             return Err(Refusal::Unregistered);
         }
         self.ballot.vote(ctx, (decision, is_for), round, self.network.source)
+    }
+
+    /// Before the network starts, a vote waits for the first round.
+    pub(super) fn voting_round(&self, now: Now) -> Round {
+        self.network.clock.at(now.wall).map_or(self.network.first_round, |(round, _)| round)
     }
 
     /// Sends our ballot as long as the sealed state does not show it.
@@ -175,7 +180,8 @@ impl Node {
         if round < self.network.first_round || !self.may_send() || !may_sign {
             return;
         }
-        if let Some(decisions) = self.ballot.due(ctx, &sealed.state, round) {
+        let whole = self.ballot.whole(&sealed, round, &self.network);
+        if let Some(decisions) = self.ballot.due_as(ctx, &sealed.state, round, whole) {
             let body = Body::Ballot(decisions);
             let tx = Tx::sign(round, body, &self.key, &self.network, &self.verifier);
             // If the chain or the mempool has another ballot of ours for this round, the next round has room for this one.

@@ -65,6 +65,14 @@ impl Node {
         proofs::prove(db, &self.network, self.chain.adopted(), (height, id))
     }
 
+    /// The same with the first seal over the block, if its voters vouch for a time. Otherwise with the newest.
+    pub fn prove_with_time(&self, db: &dyn Reader, height: Height, id: &TxId) -> Option<Proof> {
+        let first = proofs::first_seal_over(db, height, self.chain.adopted().index);
+        let timed = first.filter(|seal| seal.vouched_time().is_some());
+        let proof = timed.and_then(|seal| proofs::prove(db, &self.network, &seal, (height, id)));
+        proof.or_else(|| self.prove(db, height, id))
+    }
+
     /// Which blocks hold records.
     pub fn record_index(&self) -> &RecordIndex {
         &self.record_index
@@ -107,6 +115,7 @@ impl Node {
                 self.is_behind(now.mono),
                 now.mono.since(self.progress.moved_at),
             ),
+            rules: Some(self.rules_status(now)),
             beats: self.beat_status(),
             kept: Some(self.kept_status()),
             disk: None,
@@ -236,7 +245,11 @@ impl Node {
         let mut ballots: Ballots =
             state.ballots.iter().map(|ballot| (ballot.member, ballot.choices.clone())).collect();
         let round = self.network.clock.at(now.wall).map_or(state.round, |(round, _)| round);
-        decisions::cast(&mut ballots, self.key.public(), round, &self.ballot.decisions());
+        let mut own = self.ballot.decisions();
+        own.extend(self.ballot.whole(self.chain.sealed(), round, &self.network));
+        own.sort_unstable();
+        own.dedup();
+        decisions::cast(&mut ballots, self.key.public(), round, &own);
         ballots
     }
 
@@ -298,7 +311,8 @@ impl Node {
         let beat_rounds = Beats::decided(&self.chain.sealed().state, &self.network)?.rounds();
         let waiting = self.mempool.waiting().filter_map(|id| Some(self.mempool.get(&id)?.round));
         let unsealed = self.progress.unsealed_since;
-        Some(BeatStatus { beat_rounds, waiting_since: waiting.chain(unsealed).min() })
+        let waiting_since = waiting.chain(unsealed).min();
+        Some(BeatStatus { beat_rounds, waiting_since, awaits_vote: self.awaits_first_vote() })
     }
 
     /// Keeps track of when our chain has last moved, and since when half of the others or more have been on another tip. Runs

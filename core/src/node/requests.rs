@@ -5,10 +5,8 @@ use super::Node;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::fetch::serve;
-use crate::types::decision::Decision;
 use crate::types::message::Message;
 use crate::types::message::past::PastQuestion;
-use crate::types::network::{PRIVATE, Setting};
 
 /// To check the two signatures of a request to join takes a board as long as to send so many bytes.
 const JOIN_BYTES: u64 = 32 * 1024;
@@ -41,14 +39,11 @@ impl Node {
         }
     }
 
-    /// Whether a peer is served messages, bodies and states. If we are for a private network, we act as if that were decided.
+    /// Whether a peer is served messages, bodies and states.
     fn may_read(&self, peer: PeerId) -> bool {
         let state = &self.chain.sealed().state;
-        let is_for_it =
-            |it: &Decision| matches!(it, Decision::Set(Setting { parameter: PRIVATE, value: 1.. }));
-        let is_private = state.is_private() || self.ballot.decisions().iter().any(is_for_it);
         let key = || self.peers.get(peer).and_then(|peer| peer.key);
-        !is_private || key().is_some_and(|key| state.may_read(&key, &self.network))
+        key().is_some_and(|key| state.may_read(&key, &self.network)) || !self.is_private()
     }
 
     /// Answers the request whose turn it is. One in an event, so that a vote or a block never waits for more than one answer.

@@ -115,7 +115,9 @@ impl Node {
         let past = &mut self.past;
         past.backfill.set_archive(past.pruner.retention().keep == Keep::All, &ctx.db);
         past.backfill.tick(ctx, &self.chain.sealed().checkpoint, &mut self.peers);
-        if past.pruner.tick(ctx, &self.chain, &self.peers) | self.fetch_older_seals(ctx) {
+        if past.pruner.tick(ctx, &self.chain, (&self.peers, &self.versions))
+            | self.fetch_older_seals(ctx)
+        {
             self.announce_floor(ctx);
         }
     }

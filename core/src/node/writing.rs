@@ -5,8 +5,10 @@ use crate::blocks::chain::Change;
 use crate::contract::event::{WriteOrder, WriteRefusal};
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::tables;
+use crate::contract::tables::Reader;
 use crate::records::own_records;
 use crate::rules::beats::Beats;
+use crate::rules::written::number_of;
 use crate::types::clock::{Now, Round};
 use crate::types::point::Point;
 use crate::types::tx::{Body, Tx, TxKey};
@@ -16,15 +18,22 @@ use crate::validator::duty::seals_alone;
 const ROUNDS_BEHIND_MAX: u64 = 2;
 
 impl Node {
-    /// A client wants to have something written.
+    /// A client wants to have all of these written, or none.
     pub(super) fn write(
         &mut self,
         ctx: &mut EventContext,
-        order: WriteOrder,
-    ) -> Result<u64, WriteRefusal> {
-        self.recognise_order(ctx, &order);
+        orders: Vec<WriteOrder>,
+    ) -> Result<Vec<u64>, WriteRefusal> {
+        // If the first order of a list is unknown to the chain, so are the others.
+        for order in &orders {
+            self.recognise_order(ctx, order);
+            if self.own_records.repeated(order).is_none() {
+                break;
+            }
+        }
         // What was accepted stays accepted, whatever has happened to the node since.
-        if let Some(answer) = self.own_records.repeated(&order) {
+        let repeated: Option<_> = orders.iter().map(|it| self.own_records.repeated(it)).collect();
+        if let Some(answer) = repeated {
             return answer;
         }
         let is_catching_up = !self.has_caught_up && self.is_behind(ctx.now.mono);
@@ -38,7 +47,7 @@ impl Node {
         }
         let share = self.chain.sealed().state.record_share(&self.own);
         self.own_records.has_rules_2 = self.chain.has_rules_2();
-        self.own_records.order(ctx, order, (self.last_own_record(), share))
+        self.own_records.order_all(ctx, orders, (self.last_own_record(), share))
     }
 
     /// Looks whether the chain has a record for an order that our database does not know.
@@ -67,6 +76,12 @@ impl Node {
         self.own_records.text_of(number)
     }
 
+    /// Whether the record of ours with this number is final.
+    pub fn is_sealed_record(&self, db: &dyn Reader, number: u64) -> bool {
+        number <= self.last_own_record()
+            && own_records::height_of(db, number).is_some_and(|it| it <= self.sealed_height())
+    }
+
     /// Sends what clients have ordered, as much as blocks may take in this round.
     pub(super) fn send_records(&mut self, ctx: &mut EventContext) {
         if !self.has_caught_up {
@@ -78,15 +93,15 @@ impl Node {
             return;
         }
         let sender = self.key.public();
-        let records: Vec<_> = self.own_records.after(last).collect();
-        for record in records {
-            if self.mempool.holds(&TxKey::Record { sender, number: record.number }) {
+        for number in self.own_records.numbers_after(last) {
+            if self.mempool.holds(&TxKey::Record { sender, number }) {
                 continue;
             }
             if ctx.budget.left_for(Consumer::Messages) == 0 {
                 return;
             }
-            let (mark, body) = (self.own_records.order_key(record.number), Body::Record(record));
+            let (mark, body) =
+                (self.own_records.order_key(number), Body::Record(self.own_records.record(number)));
             let tx = match mark {
                 Some(mark) => Tx::sign_marked((round, body), &mark, self.identity()),
                 None => Tx::sign(round, body, &self.key, &self.network, &self.verifier),
@@ -114,14 +129,23 @@ impl Node {
             let stored = tables::header(&ctx.db, &block.point);
             let at = stored.map_or(ctx.now.wall, |stored| stored.header.header.timestamp);
             self.own_records.look_into(ctx, &own, (block.point.height, at), &block.body.messages);
+            // A quick seal writes nothing. So what it has made final is forgotten with the next block.
+            if self.chain.adopted().is_quick() && block.point.height <= self.sealed_height().next()
+            {
+                let first =
+                    block.body.messages.iter().filter(|it| is_own(it)).filter_map(number_of).min();
+                self.forget_records(ctx, first.unwrap_or(0).saturating_sub(1));
+            }
         }
     }
 
     /// Forgets the records that a seal covers. After a jump each waits for its block, which may have another text.
     pub(super) fn forget_sealed_records(&mut self, ctx: &mut EventContext) {
-        let own = self.key.public();
-        let sealed = self.chain.sealed().state.last_record(&own);
-        let last = self.past.backfill.missing_after(&own).unwrap_or(sealed);
+        self.forget_records(ctx, self.chain.sealed().state.last_record(&self.key.public()));
+    }
+
+    fn forget_records(&mut self, ctx: &mut EventContext, sealed: u64) {
+        let last = self.past.backfill.missing_after(&self.key.public()).unwrap_or(sealed);
         self.own_records.sealed(ctx, last, self.last_own_record());
     }
 

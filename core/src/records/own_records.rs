@@ -16,6 +16,7 @@
 //! unknown key is first compared with their marks.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
@@ -38,6 +39,8 @@ const SAME_TEXTS_MAX: usize = 256;
 const OTHER_TEXTS_MAX: usize = 16;
 /// What a record takes in a block beside topic and content, in bytes: the signature, the sender, and some numbers.
 const OVERHEAD_BYTES: u64 = 128;
+/// What may wait for a seal, however large the share: it is in memory.
+const WAITING_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
 /// A record that a client has ordered.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -61,6 +64,9 @@ pub struct OwnRecords {
     found: BTreeMap<u64, (Hash, Timestamp)>,
     /// The round, and our last number in the chain, when all that could be sent was last sent.
     sent: Option<(Round, u64)>,
+    /// Of the records that no seal covers yet: their bytes in blocks, and a number that none is below.
+    waiting_bytes: u64,
+    waiting_from: u64,
     /// Whether orders may be as long as rules 2 allow.
     pub(crate) has_rules_2: bool,
 }
@@ -72,7 +78,13 @@ impl OrderedRecord {
     }
 }
 
-fn size(topic: &str, content: &str) -> u64 {
+/// How many bytes may wait for a seal, with this share of a round.
+pub fn waiting_max(share: u64) -> u64 {
+    (2 * share).min(WAITING_BYTES_MAX)
+}
+
+/// The bytes that a record is taken to have in a block.
+pub fn size(topic: &str, content: &str) -> u64 {
     (topic.len() + content.len()) as u64 + OVERHEAD_BYTES
 }
 
@@ -101,7 +113,17 @@ impl OwnRecords {
             records.into_iter().partition(|(_, it)| it.text.is_none() && it.key.is_none());
         let found = found.into_iter().map(|(number, it)| (number, (it.digest, it.at))).collect();
         let keys = records.iter().filter_map(|(number, record)| Some((record.key?, *number)));
-        OwnRecords { keys: keys.collect(), records, found, sent: None, has_rules_2: false }
+        let (keys, waiting_bytes) =
+            (keys.collect(), records.values().map(OrderedRecord::waiting_bytes).sum());
+        OwnRecords {
+            keys,
+            records,
+            found,
+            sent: None,
+            waiting_bytes,
+            waiting_from: 0,
+            has_rules_2: false,
+        }
     }
 
     /// The answer to an order whose key we know.
@@ -142,33 +164,46 @@ impl OwnRecords {
         order: WriteOrder,
         (last, share): (u64, u64),
     ) -> Result<u64, WriteRefusal> {
-        if let Some(answer) = self.repeated(&order) {
-            return answer;
+        Ok(self.order_all(ctx, vec![order], (last, share))?[0])
+    }
+
+    /// Takes all of these orders, or none.
+    pub(crate) fn order_all(
+        &mut self,
+        ctx: &mut EventContext,
+        orders: Vec<WriteOrder>,
+        (last, share): (u64, u64),
+    ) -> Result<Vec<u64>, WriteRefusal> {
+        let (mut numbers, mut new) = (Vec::new(), Vec::new());
+        let (mut next, mut waiting) = (self.next(last), self.waiting_bytes);
+        for order in orders {
+            let known = self.repeated(&order).transpose()?;
+            if let Some(number) = known.or(order.number.filter(|number| *number < next)) {
+                numbers.push(number);
+                continue;
+            }
+            if order.number > Some(next) {
+                return Err(WriteRefusal::Gap { next });
+            }
+            let record = Record { number: next, topic: order.topic, content: order.content };
+            if !record.is_valid_by(self.has_rules_2) || record.content.is_empty() {
+                return Err(WriteRefusal::Invalid);
+            }
+            let bytes = size(&record.topic, &record.content);
+            waiting += bytes;
+            if bytes > share || waiting > waiting_max(share) {
+                return Err(WriteRefusal::Share);
+            }
+            numbers.push(next);
+            new.push((record, order.key));
+            next += 1;
         }
-        let WriteOrder { topic, content, number, key } = order;
-        let digest = digest(&topic, &content);
-        let next = self.next(last);
-        match number {
-            Some(number) if number > next => return Err(WriteRefusal::Gap { next }),
-            Some(number) if number < next => return Ok(number),
-            Some(_) | None => {}
+        for (Record { number, topic, content }, key) in new {
+            let (digest, at) = (digest(&topic, &content), ctx.now.wall);
+            let text = Some((topic, content));
+            self.put(ctx, number, OrderedRecord { text, digest, key, at, is_displaced: false });
         }
-        let record = Record { number: next, topic, content };
-        if !record.is_valid_by(self.has_rules_2) || record.content.is_empty() {
-            return Err(WriteRefusal::Invalid);
-        }
-        let Record { topic, content, .. } = record;
-        if size(&topic, &content) > share {
-            return Err(WriteRefusal::Share);
-        }
-        let waiting: u64 = self.records.values().map(OrderedRecord::waiting_bytes).sum();
-        if waiting + size(&topic, &content) > 2 * share {
-            return Err(WriteRefusal::Share);
-        }
-        let at = ctx.now.wall;
-        let text = Some((topic, content));
-        self.put(ctx, next, OrderedRecord { text, digest, key, at, is_displaced: false });
-        Ok(next)
+        Ok(numbers)
     }
 
     /// Topic and content of a record that no seal covers yet.
@@ -188,12 +223,18 @@ impl OwnRecords {
 
     /// The records that come after our last one in the chain.
     pub fn after(&self, last: u64) -> impl Iterator<Item = Record> + '_ {
-        let end = self.records.keys().next_back().copied().unwrap_or(0);
-        (last + 1..=end).map(|number| {
-            let text = self.records.get(&number).and_then(|record| record.text.clone());
-            let (topic, content) = text.unwrap_or_default();
-            Record { number, topic, content }
-        })
+        self.numbers_after(last).map(|number| self.record(number))
+    }
+
+    /// Their numbers.
+    pub(crate) fn numbers_after(&self, last: u64) -> RangeInclusive<u64> {
+        last + 1..=self.records.keys().next_back().copied().unwrap_or(0)
+    }
+
+    /// The record of a number. It is empty if its text is lost.
+    pub(crate) fn record(&self, number: u64) -> Record {
+        let (topic, content) = self.text_of(number).cloned().unwrap_or_default();
+        Record { number, topic, content }
     }
 
     /// Looks for records of our key in a block of the best chain, of this height and time.
@@ -249,22 +290,28 @@ impl OwnRecords {
     /// gets the next free number. `in_chain` is our last number in the chain, sealed or not.
     pub fn sealed(&mut self, ctx: &mut EventContext, last: u64, in_chain: u64) {
         self.forget_found(ctx);
-        let covered: Vec<u64> = self.records.range(..=last).map(|(number, _)| *number).collect();
-        let surplus = self.keys.len().saturating_sub(KEYS_MAX);
-        for (at, number) in covered.into_iter().enumerate() {
+        let waiting = self.records.range(self.waiting_from..).map(|(number, _)| *number);
+        let covered: Vec<u64> = waiting.take_while(|number| *number <= last).collect();
+        self.waiting_from = self.waiting_from.max(last.saturating_add(1));
+        for number in covered {
             let record = &self.records[&number];
             if record.is_displaced && record.text.is_some() {
                 let next = self.next(in_chain);
                 let displaced = self.remove(ctx, number).expect("it is there");
                 self.put(ctx, next, OrderedRecord { is_displaced: false, ..displaced });
-                continue;
-            }
-            if record.key.is_none() || is_expired(record.at, ctx.now.wall) || at < surplus {
+            } else if record.key.is_none() {
                 self.remove(ctx, number);
             } else if record.text.is_some() {
                 let record = OrderedRecord { text: None, ..record.clone() };
                 self.put(ctx, number, record);
             }
+        }
+        while let Some((&number, record)) = self.records.first_key_value() {
+            let is_old = is_expired(record.at, ctx.now.wall) || self.keys.len() > KEYS_MAX;
+            if number > last || !is_old {
+                return;
+            }
+            self.remove(ctx, number);
         }
     }
 
@@ -276,13 +323,19 @@ impl OwnRecords {
         ctx.db.put(Table::Outbox, key_of(number), &record);
         self.keys.extend(record.key.map(|key| (key, number)));
         self.found.remove(&number);
-        self.records.insert(number, record);
+        if record.text.is_some() {
+            self.waiting_from = self.waiting_from.min(number);
+        }
+        self.waiting_bytes += record.waiting_bytes();
+        self.waiting_bytes -=
+            self.records.insert(number, record).map_or(0, |it| it.waiting_bytes());
         self.sent = None;
     }
 
     fn remove(&mut self, ctx: &mut EventContext, number: u64) -> Option<OrderedRecord> {
         ctx.db.delete(Table::Outbox, key_of(number));
         let record = self.records.remove(&number)?;
+        self.waiting_bytes -= record.waiting_bytes();
         if let Some(key) = record.key {
             self.keys.remove(&key);
         }

@@ -45,6 +45,20 @@ pub fn prove(
     })
 }
 
+/// The first seal that is here and covers a height, up to the index `last`.
+pub(crate) fn first_seal_over(db: &dyn Reader, height: Height, last: u64) -> Option<Checkpoint> {
+    let (mut low, mut high) = (1, last);
+    while low < high {
+        let middle = low.midpoint(high);
+        match tables::seal_from(db, middle)?.checkpoint().height >= height {
+            true => high = middle,
+            false => low = middle + 1,
+        }
+    }
+    Some(*tables::seal_from(db, low)?.checkpoint())
+        .filter(|it| it.height >= height && it.index <= last)
+}
+
 /// The entry of a member in the registry of a seal, if it has a name there.
 fn membership(
     db: &dyn Reader,

@@ -1,19 +1,17 @@
 //! When a node prunes: once a day, in small steps, and not what a member with an older program still needs.
 
-use std::collections::BTreeSet;
-
 use super::policy::{Retention, Room};
 use super::sweep::{self, Limit, Progress};
 use crate::blocks::chain::Chain;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::pruned::Floor;
+use crate::membership::versions::{self, Versions};
 use crate::p2p::peers::Peers;
-use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
-use crate::types::tx::{Body, Tx};
-use crate::types::version;
+use crate::types::tx::Tx;
+use crate::types::version::FIRST_THAT_JUMPS;
 
 /// The pause between two steps. It leaves most of the time to other work.
 const PAUSE_MS: u64 = 50;
@@ -26,8 +24,6 @@ pub struct Pruner {
     /// The pass that is under way, and the floor before it.
     pass: Option<(Limit, Floor)>,
     next: Monotonic,
-    /// Members whose last heartbeat since our start was of a program that can jump.
-    updated: BTreeSet<PublicKey>,
     waits_for: Option<PublicKey>,
 }
 
@@ -70,21 +66,13 @@ impl Pruner {
         (has_work && !self.is_paused).then_some(self.next)
     }
 
-    /// A block has joined the best chain.
-    pub fn applied(&mut self, messages: &[Tx]) {
-        if self.updated.len() > 2 * REGISTRY_MAX {
-            self.updated.clear();
-        }
-        for (sender, can_jump) in versions(messages) {
-            match can_jump {
-                true => self.updated.insert(sender),
-                false => self.updated.remove(&sender),
-            };
-        }
-    }
-
     /// Takes the step that is due. Returns whether the floor may have risen since the pass began.
-    pub fn tick(&mut self, ctx: &mut EventContext, chain: &Chain, peers: &Peers) -> bool {
+    pub fn tick(
+        &mut self,
+        ctx: &mut EventContext,
+        chain: &Chain,
+        (peers, versions): (&Peers, &Versions),
+    ) -> bool {
         let (now, network) = (ctx.now.mono, chain.network());
         if self.due().is_none_or(|at| now < at) {
             return false;
@@ -99,10 +87,12 @@ impl Pruner {
             .ready()
             .find(|peer| peer.masternode && peer.floor.is_none() && peer.tip.is_some());
         let needed_by = |messages: &[Tx]| {
-            let mut old = versions(messages).filter(|(_, can_jump)| !can_jump).map(|(key, _)| key);
+            let mut old =
+                versions::shown_in(messages).filter(|it| it.1 < FIRST_THAT_JUMPS).map(|it| it.0);
             let is_member =
                 |key: &PublicKey| sealed.state.member(&network.address_of(key)).is_some();
-            let heard = old.find(|key| !self.updated.contains(key) && is_member(key));
+            let heard =
+                old.find(|key| versions.since(key, FIRST_THAT_JUMPS).is_none() && is_member(key));
             connected.and_then(|peer| peer.key).or(heard).filter(|_| !must_prune)
         };
         let progress = sweep::step(&mut ctx.db, network, limit, &needed_by);
@@ -122,12 +112,4 @@ impl Pruner {
         }
         floor != before.height
     }
-}
-
-/// The senders of heartbeats, and whether their programs can start at the newest seal.
-fn versions(messages: &[Tx]) -> impl Iterator<Item = (PublicKey, bool)> {
-    messages.iter().filter_map(|message| {
-        let Body::Heartbeat { version, .. } = message.body else { return None };
-        Some((message.sender, version >= version::FIRST_THAT_JUMPS))
-    })
 }

@@ -37,7 +37,7 @@ impl Beats {
     /// Those that the members have decided on. Nothing under rules 1.
     pub fn decided(state: &SealedState, network: &Network) -> Option<Beats> {
         let rounds = state.later_parameter(BEAT_ROUNDS)?;
-        Some(Beats::every(rounds.min(APART_MS_MAX / network.clock.round_ms())))
+        Some(Beats::every(rounds.min(Beats::rarest(network).rounds)))
     }
 
     /// Those of a state under either rules.
@@ -45,10 +45,9 @@ impl Beats {
         Beats::decided(state, network).unwrap_or(Beats::ALWAYS)
     }
 
-    /// The farthest apart that this program can meet on a network, whatever its members have decided.
-    pub(crate) fn rarest(network: &Network) -> Beats {
-        let is_known = network.parameters_known > BEAT_ROUNDS;
-        Beats::every(u64::from(is_known) * APART_MS_MAX / network.clock.round_ms())
+    /// The farthest apart that they can be on a network, whatever its members have decided.
+    pub fn rarest(network: &Network) -> Beats {
+        Beats::every(APART_MS_MAX / network.clock.round_ms())
     }
 
     /// Rounds from one to the next.

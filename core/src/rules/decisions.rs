@@ -13,6 +13,7 @@
 //! - A vote counts for a week, so that nobody is admitted by votes that everybody has forgotten.
 
 use std::collections::BTreeMap;
+use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
@@ -156,8 +157,12 @@ pub fn decide(
 
 /// Whether a vote that somebody has cast in the round `since` still counts.
 pub fn is_fresh(since: Round, round: Round, network: &Network) -> bool {
-    let rounds = VOTE_LIFETIME_MS.div_ceil(network.clock.round_ms());
-    round.0 < since.0.saturating_add(rounds)
+    round < end_of_vote(since, network)
+}
+
+/// The first round in which such a vote no longer counts.
+pub(crate) fn end_of_vote(since: Round, network: &Network) -> Round {
+    Round(since.0.saturating_add(VOTE_LIFETIME_MS.div_ceil(network.clock.round_ms())))
 }
 
 impl Decided {
@@ -234,6 +239,14 @@ impl Decided {
         can_go_on.then_some(after)
     }
 
+    /// The values that a parameter of rules 1 can be given at present.
+    pub fn range(&self, parameter: Parameter, network: &Network) -> RangeInclusive<u64> {
+        match parameter == Parameter::RecordBytes && has_rules_2(&self.later_parameters) {
+            true => 0..=LARGE_SHARE_MAX,
+            false => parameter.range(&self.parameters, &network.constants, self.registry.len()),
+        }
+    }
+
     /// Gives a parameter another value; nothing if that is out of its bounds.
     ///
     /// The bounds of later parameters are not known here. All versions must come to the same state, so the value is taken as it is,
@@ -248,10 +261,7 @@ impl Decided {
             }
             return Some(());
         };
-        let range = match known == Parameter::RecordBytes && has_rules_2(&self.later_parameters) {
-            true => 0..=LARGE_SHARE_MAX,
-            false => known.range(&self.parameters, &network.constants, self.registry.len()),
-        };
+        let range = self.range(known, network);
         let value = u32::try_from(setting.value).ok().filter(|_| range.contains(&setting.value))?;
         self.parameters.set(known, value);
         Some(())

@@ -10,7 +10,7 @@ pub(crate) const BOUND_ROUNDS: u64 = 3;
 
 impl SealedState {
     /// Whether the members have decided on rules 2.
-    pub(crate) fn has_rules_2(&self) -> bool {
+    pub fn has_rules_2(&self) -> bool {
         has_rules_2(&self.later_parameters)
     }
 

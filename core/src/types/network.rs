@@ -18,11 +18,13 @@ mod bounds;
 mod file;
 mod listed;
 mod parameter;
+mod profile;
 
 pub use file::{NetworkError, is_name};
 pub use listed::Listed;
 pub use parameter::{BEAT_ROUNDS, LATER_PARAMETERS_MAX, PACE_MS, PRIVATE, Parameter, Setting};
 pub(crate) use parameter::{RECORD_BYTES_MAX, has_rules_2};
+pub use profile::Profile;
 
 /// The most that `depth` and `step` of the PoW ledger may be together. A node can take back twice as many blocks.
 pub(crate) const LEDGER_SPAN_MAX: usize = 4096;
@@ -48,6 +50,8 @@ pub struct Network {
     /// How many parameters this program knows: those with lower numbers. It is no part of the file. A test sets another number to
     /// play an older or a newer version.
     pub parameters_known: u16,
+    /// What its founders vote for from the start. It is no part of the network's identity.
+    pub profile: Option<Profile>,
     address_forms: AddressForms,
     id: Hash,
 }

@@ -8,7 +8,7 @@ use serde::{Deserialize, Serialize};
 /// The longest content of a record, in bytes.
 pub const CONTENT_MAX: usize = 1024;
 /// The same under rules 2.
-pub(crate) const LONG_CONTENT_MAX: usize = 60 * 1024;
+pub const LONG_CONTENT_MAX: usize = 60 * 1024;
 /// The longest topic, in bytes.
 pub const TOPIC_MAX: usize = 32;
 
@@ -33,7 +33,7 @@ impl Record {
     pub(crate) fn is_valid_by(&self, has_rules_2: bool) -> bool {
         let is_long_one = || {
             self.number > 0
-                && is_topic(&self.topic.replace(':', "."))
+                && is_topic_of_rules_2(&self.topic)
                 && self.content.len() <= LONG_CONTENT_MAX
         };
         self.is_valid() || has_rules_2 && is_long_one()
@@ -44,4 +44,9 @@ impl Record {
 pub fn is_topic(text: &str) -> bool {
     let is_plain = |byte: u8| byte.is_ascii_alphanumeric() || b"._-/".contains(&byte);
     text.len() <= TOPIC_MAX && text.bytes().all(is_plain)
+}
+
+/// The same under rules 2, which also allow `:`.
+pub fn is_topic_of_rules_2(text: &str) -> bool {
+    is_topic(&text.replace(':', "."))
 }

@@ -4,6 +4,8 @@
 pub const OWN: u32 = pack(env!("CARGO_PKG_VERSION"));
 /// The first version that can start at the newest seal. Earlier ones need every block.
 pub(crate) const FIRST_THAT_JUMPS: u32 = pack("0.2.0");
+/// The first version that knows rules 2.
+pub(crate) const FIRST_WITH_RULES_2: u32 = pack("0.2.0");
 
 /// `major.minor.patch` as a number; digits and dots only.
 const fn pack(text: &str) -> u32 {

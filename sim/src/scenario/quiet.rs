@@ -27,7 +27,7 @@ fn quiet(seed: &str) -> World {
 /// The same with slots of so many seconds, and these decisions.
 pub fn switched(seed: &str, slot_seconds: u64, settings: &[Setting]) -> World {
     let mut shape = Shape { record_bytes: 1 << 20, strangers: 1, ..Shape::new(NODES) };
-    (shape.slots, shape.slot_seconds, shape.knows_rules_2) = (5, slot_seconds, true);
+    (shape.slots, shape.slot_seconds) = (5, slot_seconds);
     (shape.activity_rounds, shape.voting_rounds) = (1, 3);
     let mut world = honest_network(seed, &shape);
     run_to(&mut world, 2);

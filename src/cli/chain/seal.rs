@@ -10,13 +10,14 @@ use hypernode_core::types::name::{Name, title};
 use crate::cli::exit::Exit;
 use crate::cli::failure::Outcome;
 use crate::cli::input::api::Api;
+use crate::cli::text::date;
 use crate::cli::text::duration::words;
 use crate::cli::text::number::whole;
 use crate::cli::text::output::Output;
 use crate::cli::text::table::Table;
 use crate::shell::http::document::{SealDocument, VoterDocument};
 
-/// Show a round seal, the newest by default: its block, who signed it, who votes on the next one.
+/// Show a seal, the newest round seal by default: its block, who signed it, who votes on the next one.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "seal")]
 pub struct Seal {
@@ -55,7 +56,13 @@ impl Seal {
         put("round", &seal.round.to_string())?;
         put("height", &seal.height.to_string())?;
         put("block", &seal.block.to_string())?;
-        put("state", &seal.state_digest.to_string())?;
+        match (seal.quick, seal.time) {
+            (false, _) => put("state", &seal.state_digest.to_string())?,
+            (true, None) => put("quick", "it makes the block final, and changes no state")?,
+            (true, Some(time)) => {
+                put("quick", &format!("the voters vouch for {}", date::in_words(time)))?
+            }
+        }
         put("decided", &decided(&seal))?;
         if seal.index > 0 {
             put("registry", change(seal.registry_changed))?;

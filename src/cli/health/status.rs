@@ -22,6 +22,7 @@ use crate::cli::text::duration::{self, precise, words};
 use crate::cli::text::number::count;
 use crate::cli::text::output::{Output, shortened};
 use crate::cli::text::repeat::repeat;
+use crate::cli::text::rules;
 use crate::cli::text::style::Style;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::StatusDocument;
@@ -137,6 +138,9 @@ fn screen(answer: &StatusDocument, style: Style) -> String {
         format!("{} {hash}  {place}", style.bold(format_args!("height {}", tip.point.height))),
     );
     put("seal", sealed(&report.seal));
+    if let Some(quick) = report.seal.quick {
+        put("", format!("quick seal {}, height {}", quick.index, quick.height));
+    }
     if let Some(open) = report.seal.open.as_ref().filter(|open| open.late) {
         put("", style.warn(waiting(open)));
         let voters = open.missing_members().take(MISSING_SHOWN);
@@ -145,6 +149,10 @@ fn screen(answer: &StatusDocument, style: Style) -> String {
         for line in missing(open, &voters).iter().flat_map(|text| wrapped(text)) {
             put("", style.warn(line));
         }
+    }
+    let rules = report.rules.iter().flat_map(|it| wrapped(&rules::sentence(it, beats_ms(report))));
+    for (at, line) in rules.enumerate() {
+        put(if at == 0 { "rules" } else { "" }, line);
     }
     let ledger = report.ledger.as_ref().map(|ledger| ledger::lines(ledger, style));
     for (at, line) in ledger.unwrap_or_default().into_iter().enumerate() {
@@ -182,6 +190,11 @@ fn screen(answer: &StatusDocument, style: Style) -> String {
     let writes = a_day(answer.bytes_written, answer.process_ms);
     put("uptime", words(report.uptime_ms) + &writes);
     lines.join("\n")
+}
+
+fn beats_ms(report: &Report) -> Option<u64> {
+    let quiet = report.beats.filter(|beats| beats.beat_rounds > 1);
+    quiet.map(|beats| beats.beat_rounds * report.round_ms)
 }
 
 /// The lines about peers, about members that are missing among them, and about our own port.
@@ -439,6 +452,7 @@ mod tests {
             age_rounds: Some(0),
             delay_ms: None,
             open: None,
+            quick: None,
         };
         assert_eq!(sealed(&seal), "none yet");
         (seal.index, seal.adopted, seal.round, seal.height) = (7, 7, Round(9), Height(31));

@@ -65,6 +65,7 @@ pub enum Vote {
     Parameter(SetParameter),
     Void(Void),
     Unvoid(Unvoid),
+    Upgrade(Upgrade),
 }
 
 /// Vote for new members. Those who have asked to join are admitted by their names: members admit anna ben. With a public key
@@ -172,6 +173,19 @@ pub struct Unvoid {
     pub member: String,
 }
 
+/// Vote for rules 2: writes are final in about a second, texts may have 60 KiB, an idle network forges only every half hour, and only
+/// members can read. With a PoW ledger only the way of sealing changes. There is no way back once more than two thirds have voted.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "upgrade")]
+pub struct Upgrade {
+    /// take the vote back
+    #[argh(switch)]
+    pub no: bool,
+    /// vote although a member is not updated: its node stops until it is
+    #[argh(switch)]
+    pub force: bool,
+}
+
 impl Members {
     /// Prints them, or votes.
     pub fn run(self, out: &mut Output) -> Outcome {
@@ -219,6 +233,7 @@ impl Members {
             Vote::Parameter(SetParameter { no, setting }) => (parameter(&setting)?, no),
             Vote::Void(Void { no, member }) => (WantedDecision::Void { member }, no),
             Vote::Unvoid(Unvoid { no, member }) => (WantedDecision::Unvoid { member }, no),
+            Vote::Upgrade(Upgrade { no, force }) => (WantedDecision::Upgrade { force }, no),
         };
         ballot.cast(vec![decision], !no, out)
     }

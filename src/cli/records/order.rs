@@ -52,7 +52,9 @@ impl Order<'_> {
         let (mut said_gone, mut said_stuck) = (false, false);
         while !record.sealed {
             let accepted = format!("record {} is accepted, and not sealed yet", record.number);
-            smol::block_on(Timer::after(PAUSE));
+            // A quick seal comes within milliseconds.
+            let waited = Duration::from_millis(clock.now().mono.0);
+            smol::block_on(Timer::after((waited / 8).clamp(PAUSE / 100, PAUSE)));
             match self.look(record.number) {
                 Ok((found, why_no_seal)) => {
                     (record, last_answer) = (found, clock.now().mono.0);

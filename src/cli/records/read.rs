@@ -6,7 +6,7 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::name::title;
-use hypernode_core::types::record::is_topic;
+use hypernode_core::types::record::is_topic_of_rules_2;
 use hypernode_core::types::text::plain;
 use smol::Timer;
 
@@ -78,7 +78,7 @@ impl Read {
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         for (option, text) in [("--topic", &self.topic), ("--prefix", &self.prefix)] {
-            if !text.as_deref().is_none_or(is_topic) {
+            if !text.as_deref().is_none_or(is_topic_of_rules_2) {
                 return Err(Failure::usage(format!(
                     "{option}: at most 32 letters, digits, and the characters . - _ /"
                 )));

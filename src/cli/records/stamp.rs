@@ -111,9 +111,7 @@ impl Stamp {
         let order = Order { api, new: &new, key: &new.content };
         let record = order.place()?;
         if !record.sealed && api.why_no_seal().is_none() {
-            note(
-                "the hash is on its way; waiting for the members to seal it, which they do once in a round",
-            );
+            note("the hash is on its way; waiting for the members to seal it");
         }
         let again = |failure: Failure| {
             failure.action("give the same command again: it goes on with the same record")
@@ -122,7 +120,9 @@ impl Stamp {
         let (Some(height), Some(id)) = (record.height, record.id) else {
             return Err(Failure::new(Exit::Later, "not_ready", "the record has no block"));
         };
-        let proof = fetch(api, height, &id).map_err(again)?;
+        // Only the first seal over the block has a time near that of the record.
+        let has_quick_seals = api.status().is_ok_and(|it| it.beats.is_some());
+        let proof = fetch(api, (height, &id), has_quick_seals).map_err(again)?;
         file::create(&path, &self.text_of(&proof), 0o644, "proof")?;
         Ok((proof, path))
     }
@@ -139,7 +139,7 @@ impl Stamp {
             return Err(Failure::new(Exit::Failed, "exists", message)
                 .action("it is never overwritten: name a new file with --out"));
         }
-        let proof = fetch(api, before.header.header.height, &before.message.id())?;
+        let proof = fetch(api, (before.header.header.height, &before.message.id()), false)?;
         match is_there {
             true => file::rewrite(&path, &self.text_of(&proof))?,
             false => file::create(&path, &self.text_of(&proof), 0o644, "proof")?,
@@ -169,8 +169,9 @@ fn exists(path: &Path, wanted: &NewRecord) -> Failure {
     Failure::new(Exit::Failed, "exists", message).action(action)
 }
 
-fn fetch(api: &Api, height: Height, id: &TxId) -> Result<Proof, Failure> {
-    let answer: ProofDocument = api.value(&format!("/v1/proofs/{id}?height={height}"))?;
+fn fetch(api: &Api, (height, id): (Height, &TxId), is_first: bool) -> Result<Proof, Failure> {
+    let first = if is_first { "&first=1" } else { "" };
+    let answer: ProofDocument = api.value(&format!("/v1/proofs/{id}?height={height}{first}"))?;
     Proof::parse(&answer.proof).map_err(|error| no_proof("the node's answer", &error))
 }
 

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::rules::proof::Proven;
 use hypernode_core::rules::proof::{ProofError, Root};
+use hypernode_core::types::clock::words;
 use hypernode_core::types::clock::{Slot, Timestamp};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::{PublicKey, Verifier};
@@ -53,6 +54,8 @@ struct Verified {
     seal_id: Hash,
     /// When the round of that seal began.
     sealed_round_began: Timestamp,
+    /// The time for which its voters vouch, within a slot; null unless it is a quick seal that has one.
+    vouched: Option<Timestamp>,
     /// How many voters have signed the seal, and how many there were. Null if the network file lists the seal.
     signed: Option<usize>,
     voters: Option<usize>,
@@ -106,6 +109,7 @@ impl Verify {
                     seal: proven.seal.index,
                     seal_id: proven.seal.id(),
                     sealed_round_began: sealed,
+                    vouched: proven.seal.vouched_time(),
                     signed: proven.signed.map(|(signed, _)| signed),
                     voters: proven.signed.map(|(_, voters)| voters),
                 },
@@ -118,6 +122,10 @@ impl Verify {
         let (date, writer) = (date::in_words(proven.at), title(proven.name, &address));
         let file = shown(&self.file);
         out.line(format_args!("{file} existed on {date}, written by {writer}, sealed by {seal}"))?;
+        if let Some(time) = proven.seal.vouched_time() {
+            let (date, slot) = (date::in_words(time), words(network.clock.slot_ms));
+            out.line(format_args!("By their own clocks, the members vouch that it existed on {date}, give or take {slot}."))?;
+        }
         let (index, id) = (proven.seal.index, proven.seal.id());
         out.line(format_args!(
             "Old keys may have been stolen since. To be sure, ask a member whom you trust what `hypernode seal {index}` shows: the id must be {id}"

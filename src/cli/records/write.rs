@@ -5,7 +5,7 @@ use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::hex;
-use hypernode_core::types::record::CONTENT_MAX;
+use hypernode_core::types::record::LONG_CONTENT_MAX;
 
 use super::order::Order;
 use crate::cli::exit::Exit;
@@ -18,7 +18,7 @@ use crate::shell::disk::text_encoding;
 use crate::shell::http::document::NewRecord;
 
 /// Bytes of standard input that can make a record: in UTF-16 a line end takes four.
-const INPUT_MAX: u64 = 4 * CONTENT_MAX as u64 + 6;
+const INPUT_MAX: u64 = 4 * LONG_CONTENT_MAX as u64 + 6;
 
 /// Write a text into the chain: all members have it, in one order, and nobody can change it any more.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -49,7 +49,7 @@ pub struct Write {
     #[argh(switch)]
     pub json: bool,
 
-    /// the text, of at most 1024 bytes; without it standard input is read
+    /// the text, of at most 60 KiB, or 1024 bytes under rules 1; without it standard input is read
     #[argh(positional)]
     pub text: Vec<String>,
 }
@@ -89,7 +89,7 @@ fn from_input() -> Result<String, Failure> {
         note("type the text, and end it with Ctrl-D");
     }
     let too_long = || {
-        let message = format!("the text has more than {CONTENT_MAX} bytes");
+        let message = format!("the text has more than {LONG_CONTENT_MAX} bytes");
         Failure::new(Exit::Failed, "too_long", message).action("write it in several records")
     };
     let bytes = file::input_bytes(INPUT_MAX)
@@ -101,5 +101,5 @@ fn from_input() -> Result<String, Failure> {
     })?;
     let text = text.replace("\r\n", "\n");
     let text = text.strip_suffix(['\n', '\r']).unwrap_or(&text);
-    if text.len() > CONTENT_MAX { Err(too_long()) } else { Ok(text.to_owned()) }
+    if text.len() > LONG_CONTENT_MAX { Err(too_long()) } else { Ok(text.to_owned()) }
 }

@@ -42,6 +42,7 @@ mod socket;
 mod stream;
 mod tokens;
 mod watch;
+mod writing;
 
 use access::Door;
 use connections::{CONNECTIONS_MAX, Connections, UNREAD_BYTES_MAX};
@@ -55,9 +56,10 @@ pub use socket::{SOCKET_PATH_MAX, SocketError, bind};
 pub(crate) use tokens::{NewToken, TokenOrder, TokensDocument};
 
 /// The memory that the API may take, in bytes. For socket and port each: a request on each connection, and the answers that clients
-/// have not read yet. And the streams.
+/// have not read yet. Long bodies, each as bytes, text and records. And the streams.
 pub const MEMORY_BYTES: usize = 2
     * (CONNECTIONS_MAX * (HEAD_BYTES_MAX + BODY_BYTES_MAX) + UNREAD_BYTES_MAX)
+    + 3 * service::LONG_BODIES_MAX * exchange::LONG_BODY_BYTES_MAX
     + stream::MEMORY_BYTES;
 /// Between two looks whether the socket is still there.
 const LOOK_EVERY_MS: u64 = 2_000;

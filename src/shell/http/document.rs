@@ -35,6 +35,7 @@ mod record_search;
 mod round;
 mod seal;
 mod search;
+mod vote;
 mod watch;
 
 pub(crate) use figures::PeriodDocument;
@@ -47,16 +48,17 @@ pub use listing::ListingDocument;
 pub(crate) use listing::RecoveryOrder;
 pub(crate) use members::called;
 pub use members::{
-    DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument, VoteError,
-    VoteOrder, WantedDecision,
+    DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument,
 };
 pub(crate) use overview::{OverviewDocument, Sighting, TrafficKind, without_places};
 pub(crate) use presence::DaysDocument;
+pub(crate) use record::WrittenDocument;
 pub use record::{NewRecord, ProofDocument, RecordDocument, RecordsDocument};
 pub(crate) use record_search::{Part, RecordSearch};
 pub use round::{RoundDocument, SlotDocument, SlotState};
 pub use seal::{SealDocument, VoterDocument};
 pub use search::{AccountDocument, FoundDocument, SentDocument};
+pub use vote::{VoteError, VoteOrder, WantedDecision};
 pub use watch::{AwayDocument, NoticeDocument, SentNotice, WatchDocument, WatchOrder};
 
 /// A body with the name and version of its form.

@@ -9,6 +9,7 @@ use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use super::{Breach, Chain, Change};
+use crate::contract::tables::Extra;
 use crate::contract::tables::{self, Overlay, Reader, StoredHeader, Table};
 use crate::rules::sealed::Anchor;
 use crate::rules::state::ChainState;
@@ -63,6 +64,9 @@ impl Chain {
         if ours != seal {
             self.finality.record_breach(Breach::State { index: seal.index, ours: ours.state });
             return false;
+        }
+        if state.has_rules_2() && !before.state.has_rules_2() {
+            db.put(Table::OwnRecords, Extra::Switch.key(&[]), &seal.index);
         }
         self.set_sealed(Anchor::new(seal, state), db);
         self.sweep(from, db);

@@ -37,6 +37,10 @@ impl WaitingRecords {
         }
     }
 
+    pub fn is_empty(&self) -> bool {
+        self.senders.is_empty()
+    }
+
     /// Number and bytes of all of them.
     pub fn size(&self) -> (usize, usize) {
         let queues = self.senders.values();

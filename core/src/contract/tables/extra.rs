@@ -27,6 +27,10 @@ pub(crate) enum Extra {
     Named = b'n',
     /// Nothing → `Swept`.
     Swept = b'p',
+    /// Nothing → the index of the seal that has brought rules 2.
+    Switch = b'j',
+    /// Nothing → the round from which our operator's vote for rules 2 no longer counts.
+    Upgrade = b'h',
     /// Height of a sealed block with records → that of the one before, or 0. These are the last rows of the table.
     RecordBlock = b'r',
 }

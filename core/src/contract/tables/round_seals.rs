@@ -3,14 +3,14 @@
 //! Thousands of quick seals can lie between two round seals. They are all of one round, and no others are, so a search finds the
 //! ends of such a *run*.
 
-use super::{Reader, StoredSeal, Table, index_key, parse, seal};
+use super::{Reader, StoredSeal, seal, seal_from};
 use crate::types::checkpoint::Checkpoint;
 
 /// The round seals from an index on.
 pub(crate) fn round_seals(db: &dyn Reader, mut from: u64) -> impl Iterator<Item = StoredSeal> {
     std::iter::from_fn(move || {
         loop {
-            let stored: StoredSeal = parse(&db.next(Table::Seals, &index_key(from))?.1)?;
+            let stored = seal_from(db, from)?;
             let found = stored.checkpoint();
             if !found.is_quick() {
                 from = found.index.max(from).checked_add(1)?;
@@ -22,7 +22,7 @@ pub(crate) fn round_seals(db: &dyn Reader, mut from: u64) -> impl Iterator<Item 
 }
 
 /// The index of the last round seal up to this one. Where seals are missing, that of a missing one.
-pub(crate) fn round_seal_up_to(db: &dyn Reader, index: u64) -> u64 {
+pub fn round_seal_up_to(db: &dyn Reader, index: u64) -> u64 {
     let quick = seal(db, index).filter(|it| it.checkpoint().is_quick());
     quick.map_or(index, |it| end_of_run(db, it.checkpoint(), u64::checked_sub).saturating_sub(1))
 }

@@ -28,11 +28,27 @@ pub fn hints(status: &Status) -> Vec<Reason> {
         let text = format!("{first}{more} would like to join: see `hypernode members`");
         hints.push(Reason::new("applicants", Health::Healthy, text));
     }
+    hints.extend(upgrade(status));
     hints.extend(standing::leaving(status));
     hints.extend(status.ports.iter().filter_map(closed_port));
     hints.extend(status.ports.iter().filter_map(disputed_address));
     hints.extend(status.wrong_name.as_ref().map(wrong_name));
     hints
+}
+
+fn upgrade(status: &Status) -> Option<Reason> {
+    status.rules.as_ref()?.upgrade.as_ref().filter(|upgrade| upgrade.offered)?;
+    let gain = match status.ledger {
+        Some(_) => "seals no longer depend on forks coming together",
+        None => {
+            "writes are final in about a second, idle nodes spare their cards, and only members can read"
+        }
+    };
+    let text = format!(
+        "the members are ready for rules 2, under which {gain}: `hypernode members upgrade` votes for them, and with --no you \
+         are not asked again"
+    );
+    Some(Reason::new("upgrade_ready", Health::Healthy, text))
 }
 
 fn disputed_address(port: &PortStatus) -> Option<Reason> {

@@ -1,8 +1,12 @@
-//! How old the newest block and the newest seal are. Rounds in which an idle network is silent by right do not count.
+//! Health on a quiet network. Rounds in which an idle network is silent by right do not count for the age of blocks and seals.
 
+use super::{Health, Reason};
 use crate::contract::status::Status;
 use crate::rules::beats::Beats;
 use crate::types::clock::Round;
+
+/// After so many rounds a voter should have voted.
+const FIRST_VOTE_ROUNDS: u64 = 4;
 
 /// Rounds since the newest seal. Nothing before the network's origin.
 pub fn seal_age(status: &Status) -> Option<u64> {
@@ -25,4 +29,20 @@ fn silent_after(status: &Status, last: Round) -> u64 {
     let Some(beats) = status.beats else { return 0 };
     let beat = Beats::every(beats.beat_rounds).from(last.next());
     beats.waiting_since.map_or(beat, |since| since.min(beat)).0.saturating_sub(last.next().0)
+}
+
+/// A voter shows with a vote that it works. Otherwise an update that cannot vote would pass its trial between two beats.
+pub fn first_vote(status: &Status) -> Option<Reason> {
+    status.beats.filter(|beats| beats.awaits_vote && status.sign_state.proven)?;
+    Some(match status.uptime_ms / status.round_ms.max(1) {
+        0..=FIRST_VOTE_ROUNDS => {
+            let text =
+                "this node has not voted on a seal since its start; it does within two rounds";
+            Reason::new("first_vote", Health::Starting, text)
+        }
+        _ => {
+            let text = "this node has not voted on a seal since its start: look at the other reasons, and at its log";
+            Reason::new("first_vote", Health::Degraded, text)
+        }
+    })
 }

@@ -36,7 +36,7 @@ pub struct Peer {
     pub key: Option<PublicKey>,
     pub address: Option<Address>,
     /// The version of its software.
-    version: Option<u32>,
+    pub(crate) version: Option<u32>,
     /// Registered, so that it may announce blocks and messages.
     pub masternode: bool,
     /// A masternode that has us on its dial list in this round.

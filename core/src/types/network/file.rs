@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::bounds::{Bound, check_parameters, wrong};
 use super::listed::{self, LISTED_MAX, Listed};
 use super::{
-    Constants, Founder, LEDGER_SPAN_MAX, LedgerRules, Network, Parameter, Parameters, SLOTS_MAX,
-    Source,
+    Constants, Founder, LEDGER_SPAN_MAX, LedgerRules, Network, PRIVATE, Parameters, Profile,
+    SLOTS_MAX, Source,
 };
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::{Clock, Round, Timestamp};
@@ -105,12 +105,13 @@ impl std::error::Error for NetworkError {}
 /// A network from the text of its file.
 pub(super) fn parse(text: &str) -> Result<Network, NetworkError> {
     let file: NetworkFile = toml::from_str(text).map_err(|error| syntax(text, &error))?;
-    checked(file)
+    Ok(Network { profile: Profile::of_file(text), ..checked(file)? })
 }
 
 /// The text that `parse` reads back as this network.
 pub(super) fn write(network: &Network) -> String {
-    toml::to_string(&file_of(network)).expect("a network is plain data")
+    let text = toml::to_string(&file_of(network)).expect("a network is plain data");
+    network.profile.map(Profile::line).unwrap_or_default() + &text
 }
 
 /// A network from its definition.
@@ -222,7 +223,8 @@ fn checked(file: NetworkFile) -> Result<Network, NetworkError> {
         founders: file.founders,
         peers: file.peers,
         checkpoints: file.checkpoint.into_iter().map(Listed::from).collect(),
-        parameters_known: u16::try_from(Parameter::ALL.len()).expect("they are few"),
+        parameters_known: PRIVATE + 1,
+        profile: None,
     };
     if is_implied(&network) {
         network.address_forms = AddressForms::All;

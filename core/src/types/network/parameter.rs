@@ -47,6 +47,18 @@ pub struct Setting {
     pub value: u64,
 }
 
+impl Setting {
+    /// The names of the parameters of rules 2, with their numbers.
+    pub const OF_RULES_2: [(&'static str, u16); 3] =
+        [("beat_rounds", BEAT_ROUNDS), ("pace_ms", PACE_MS), ("private", PRIVATE)];
+
+    /// The name of its parameter, if this version knows it.
+    pub fn name(&self) -> Option<&'static str> {
+        let later = || Setting::OF_RULES_2.into_iter().find(|it| it.1 == self.parameter);
+        Parameter::of(self.parameter).map(Parameter::name).or_else(|| Some(later()?.0))
+    }
+}
+
 /// Whether rules 2 hold with these later parameters.
 pub(crate) fn has_rules_2(later: &[Setting]) -> bool {
     later.iter().any(|it| it.parameter == BEAT_ROUNDS)

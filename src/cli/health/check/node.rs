@@ -32,6 +32,7 @@ pub fn look(status: &Result<StatusDocument, Failure>, is_ready: bool) -> Vec<Fin
     if let Some(status) = &document.status {
         findings.extend(open_ports(status));
         findings.extend(database(status));
+        findings.extend(readers(status));
         findings.extend(clock(status));
         findings.extend(duties(status));
         findings.extend(alerts::facts(status).into_iter().map(alert));
@@ -70,6 +71,26 @@ fn open_ports(status: &Status) -> impl Iterator<Item = Finding> {
 fn database(status: &Status) -> Option<Finding> {
     let message = Some(storage::sentences(status).join("; ")).filter(|it| !it.is_empty())?;
     Some(Finding { subject: "size", level: Level::Note, message, action: None })
+}
+
+/// Who can read. A network with a PoW ledger is public on purpose.
+fn readers(status: &Status) -> Option<Finding> {
+    let rules = status.rules.as_ref().filter(|_| status.ledger.is_none())?;
+    if rules.private {
+        return Some(Finding::good("readers", "this node serves records only to members"));
+    }
+    let action = match rules.upgrade {
+        Some(_) => "to end that: `hypernode members upgrade`",
+        None => "to end that: `hypernode members parameter private=1`",
+    };
+    let message =
+        "anybody who has the network file and reaches a member can read all records".to_owned();
+    Some(Finding {
+        subject: "readers",
+        level: Level::Note,
+        message,
+        action: Some(action.to_owned()),
+    })
 }
 
 fn alert((weight, message, action): Fact) -> Finding {

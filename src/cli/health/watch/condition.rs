@@ -17,7 +17,7 @@ use crate::shell::http::document::{
 };
 
 /// Reasons that leave the node healthy, and that the owner is told all the same.
-const TOLD_HINTS: [&str; 2] = ["voters_leaving", "disk_fills"];
+const TOLD_HINTS: [&str; 3] = ["voters_leaving", "disk_fills", "upgrade_ready"];
 
 /// What a message is about. Programs find the name in `HN_EVENT`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -203,6 +203,7 @@ fn event_of(reason: &Reason) -> Event {
         "clock" => Event::Clock,
         "storage" | "disk_fills" => Event::Disk,
         "update_needed" => Event::Update,
+        "upgrade_ready" => Event::DecisionOpen,
         "no_seal" | "first_seal" | "votes_missing" | "no_blocks" | "sealed_ahead"
         | "prepared_ahead" => Event::SealLate,
         _ => Event::Trouble,
@@ -270,6 +271,7 @@ fn wish(decision: &DecisionDocument) -> String {
         ("change", _, Some(weight)) => format!("give {subject} the weight {weight}"),
         ("admit", _, _) if decision.replaces.is_some() => format!("give {name} a new key"),
         ("admit", _, _) => format!("admit {name}"),
+        ("upgrade", _, _) => "switch to rules 2: see `hypernode members upgrade --help`".to_owned(),
         (_, Some(value), _) => format!("set {subject} to {value}"),
         _ => format!("{kind} {subject}"),
     };

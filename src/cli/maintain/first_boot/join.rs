@@ -81,7 +81,14 @@ impl Wish {
         let (words, as_whom, input) = match (&self.join, &self.network) {
             (Some(invitation), _) => (vec!["join"], "--name", invitation.as_str()),
             (None, network) => (
-                vec!["network", "new", "--name", network.as_deref().unwrap_or_default()],
+                vec![
+                    "network",
+                    "new",
+                    "--for",
+                    "friends",
+                    "--name",
+                    network.as_deref().unwrap_or_default(),
+                ],
                 "--as",
                 "",
             ),

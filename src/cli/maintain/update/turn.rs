@@ -124,6 +124,8 @@ packages = []"#;
             version: Some((*version).to_owned()),
         };
         MembersDocument {
+            later_parameters: Default::default(),
+            rules: None,
             leaving: Vec::new(),
             members: versions.iter().enumerate().map(member).collect(),
             parameters: Parameters::default(),

@@ -10,6 +10,7 @@ use crate::cli::failure::Failure;
 use crate::cli::input::api::{self, Api};
 use crate::cli::text::duration::words;
 use crate::cli::text::output::{Output, shell_word};
+use crate::cli::text::rules;
 use crate::cli::text::table::Table;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{
@@ -26,6 +27,9 @@ pub fn text(api: &Api, config: Option<&Path>, json: bool, out: &Output) -> Resul
     let mut answer: MembersDocument = api::parse(&text)?;
     answer.members.sort_by_key(|member| member.name);
     let mut text = members(&answer.members, work::of_month(api).as_ref(), out);
+    if let Some(rules) = &answer.rules {
+        text += &format!("\n\nRules {}.", rules::sentence(rules, None));
+    }
     for MemberDocument { name, address, .. } in &answer.leaving {
         let who = title(*name, address);
         text += &format!(

@@ -139,6 +139,7 @@ fn warning(decision: &WantedDecision, known: &MembersDocument) -> Option<String>
         }
         WantedDecision::Rename { .. }
         | WantedDecision::Parameter { .. }
+        | WantedDecision::Upgrade { .. }
         | WantedDecision::Unvoid { .. } => return None,
     };
     let member = known.members.iter().find(|it| is_called(it.name, &it.address, who))?;

@@ -10,6 +10,7 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hex;
 use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::network::Profile;
 use hypernode_core::types::network::{Network, Source};
 
 use super::directory::Directory;
@@ -206,7 +207,9 @@ forge_peers_min = 0
         slot = options.slot_seconds,
         slots = options.slots,
     );
-    if options.ledger {
+    if !options.ledger {
+        text.insert_str(0, &Profile::Devnet.line());
+    } else {
         // On a ledger of ours nobody needs the key of this controller.
         let controller = hex::encode(&secret::random::<28>()?);
         write!(

@@ -1,5 +1,6 @@
 //! `network new`: a network for friends, with this machine as its first member.
 
+use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 use std::str::FromStr;
 use std::time::Duration;
@@ -9,6 +10,7 @@ use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::Name;
+use hypernode_core::types::network::Profile;
 use hypernode_core::types::network::{ClockSource, Founder, Network};
 use serde::Serialize;
 
@@ -38,18 +40,20 @@ pub struct New {
     #[argh(option, long = "as", from_str_fn(typed))]
     pub member: Option<Name>,
 
-    /// how long a slot takes, in which one member may add a block; 10s by default
-    #[argh(option, from_str_fn(duration::parse), default = "Duration::from_secs(10)")]
-    pub slot: Duration,
-
+    /// friends (boards in different homes) or programs (machines in one room, with SSDs). At a terminal you are asked; a script
+    /// without it gets rules 1
+    #[argh(option, long = "for", from_str_fn(profile))]
+    pub profile: Option<Profile>,
+    /// how long a slot takes, in which one member may add a block; 10s by default, 1s for programs
+    #[argh(option, from_str_fn(duration::parse))]
+    pub slot: Option<Duration>,
     /// slots in a round, 5 by default; one more follows in which the round is sealed
     #[argh(option, from_str_fn(positive), default = "5")]
     pub slots: u64,
 
-    /// when the first round begins, 2m from now by default
-    #[argh(option, from_str_fn(duration::parse), default = "Duration::from_secs(120)")]
-    pub start: Duration,
-
+    /// when the first round begins, 2m from now by default, 3s for programs
+    #[argh(option, from_str_fn(duration::parse))]
+    pub start: Option<Duration>,
     /// synchronised (default), or local: also sign on a clock that no time server sets
     #[argh(option, from_str_fn(clock), default = "ClockSource::Synchronised")]
     pub clock: ClockSource,
@@ -100,12 +104,15 @@ struct Report<'a> {
 
 impl New {
     /// Makes it.
-    pub fn run(self, out: &mut Output) -> Outcome {
+    pub fn run(mut self, out: &mut Output) -> Outcome {
         let member = self.member.map_or_else(|| host_name::own("--as"), Ok)?;
+        if self.profile.is_none() && !self.json {
+            self.profile = ask_profile(out)?;
+        }
         let listen = self.listen.unwrap_or(anywhere(PORT));
         let now = SystemClock::start().now();
         // Checked with a key that means nothing, so that a wrong argument leaves no files behind.
-        let origin = (now.wall.0 + ms(self.start)).div_ceil(1000);
+        let origin = (now.wall.0 + ms(self.start())).div_ceil(1000);
         let network = |key| self.network(member, key, listen, origin);
         network(PublicKey([0; 32]))?;
         let node = NewNode::begin(self.dir.as_deref())?;
@@ -136,6 +143,18 @@ impl New {
         if self.no_start { Ok(Exit::Done) } else { launch::start(&node.config, out) }
     }
 
+    fn slot(&self) -> Duration {
+        self.slot.unwrap_or(Duration::from_secs(if self.is_for_programs() { 1 } else { 10 }))
+    }
+
+    fn start(&self) -> Duration {
+        self.start.unwrap_or(Duration::from_secs(if self.is_for_programs() { 3 } else { 120 }))
+    }
+
+    fn is_for_programs(&self) -> bool {
+        self.profile == Some(Profile::Programs)
+    }
+
     fn print(
         &self,
         network: &Network,
@@ -143,12 +162,15 @@ impl New {
         node: &NewNode,
         out: &mut Output,
     ) -> Result<(), Failure> {
-        let (round, start) = (words(network.clock.round_ms()), words(ms(self.start)));
+        let (round, start) = (words(network.clock.round_ms()), words(ms(self.start())));
         out.line(format_args!(
             "Network {} begins in {start}, with you as {member}.",
             network.name
         ))?;
-        out.line(format_args!("A round takes {round}; at its end it is sealed."))?;
+        out.line(match self.profile {
+            Some(_) => format!("A round takes {round}. From the fourth on, writes are final at once. Only members can read."),
+            None => format!("A round takes {round}; at its end it is sealed."),
+        })?;
         out.line(format_args!("Your key is {}.", node.key.display()))?;
         out.line(match self.members.is_empty() {
             true => "Keep a copy of it: until you are four, you alone can let others in.",
@@ -190,14 +212,15 @@ impl New {
             ClockSource::Synchronised => "synchronised",
             ClockSource::Local => "local",
         };
-        if ms(self.slot) % 1000 > 0 {
+        if ms(self.slot()) % 1000 > 0 {
             return Err(Failure::usage("--slot: expected whole seconds"));
         }
         let text = format!(
-            "name = {}\norigin = {origin}\nslot_seconds = {}\nslots = {}\nseal_slots = 1\nsource = \"members\"\n\
+            "{}name = {}\norigin = {origin}\nslot_seconds = {}\nslots = {}\nseal_slots = 1\nsource = \"members\"\n\
              [constants]\nclock = \"{clock}\"\n{}",
+            self.profile.map(Profile::line).unwrap_or_default(),
             toml::Value::String(self.name.clone()),
-            self.slot.as_secs(),
+            self.slot().as_secs(),
             self.slots,
             founders.concat()
         );
@@ -218,6 +241,33 @@ fn text(list: &List) -> String {
 
 fn ms(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX / 2)
+}
+
+fn profile(text: &str) -> Result<Profile, String> {
+    let is_meant = |it: &Profile| it.name().eq_ignore_ascii_case(text.trim());
+    let found = [Profile::Friends, Profile::Programs].into_iter().find(is_meant);
+    found.ok_or_else(|| format!("{text:?} is neither friends nor programs"))
+}
+
+/// Asks a person. A script gets the network of release 0.1.0, whose blocks it may count on.
+fn ask_profile(out: &mut Output) -> Result<Option<Profile>, Failure> {
+    if !(io::stdin().is_terminal() && out.is_terminal()) {
+        note(
+            "this network has rules 1. With --for friends or --for programs it is quiet, private and fast",
+        );
+        return Ok(None);
+    }
+    out.line("What is the network for?")?;
+    out.line("  friends   boards in different homes")?;
+    out.line("  programs  machines in one room, with SSDs")?;
+    out.text("[friends] ")?;
+    out.flush()?;
+    let mut answer = String::new();
+    match io::stdin().read_line(&mut answer).map(|bytes| (bytes, answer.trim())) {
+        Ok((1.., "")) => Ok(Some(Profile::Friends)),
+        Ok((1.., word)) => profile(word).map(Some).map_err(Failure::usage),
+        Ok((0, _)) | Err(_) => Err(Failure::usage("give --for friends or --for programs")),
+    }
 }
 
 fn clock(text: &str) -> Result<ClockSource, String> {

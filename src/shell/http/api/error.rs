@@ -4,7 +4,9 @@ use hyper::StatusCode;
 use hypernode_core::contract::event::WriteRefusal;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::decision::BALLOT_MAX;
-use hypernode_core::types::record::{CONTENT_MAX, TOPIC_MAX, is_topic};
+use hypernode_core::types::record::{
+    CONTENT_MAX, LONG_CONTENT_MAX, TOPIC_MAX, is_topic, is_topic_of_rules_2,
+};
 use serde_json::json;
 
 use crate::shell::http::document::{NewRecord, VoteError};
@@ -102,6 +104,8 @@ impl ApiError {
                 "look at the names, or update hypernode if it is a new one"
             }
             VoteError::OutOfBounds { .. } => "choose a value in between",
+            VoteError::LeftBehind(_) => "wait until they are updated and run, or give --force",
+            VoteError::NeedsRules2 => "see `hypernode members upgrade --help`",
         };
         let status = StatusCode::UNPROCESSABLE_ENTITY;
         ApiError::new(status, why.code(), why.to_string(), action)
@@ -124,24 +128,30 @@ impl ApiError {
         ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, why.code(), message, action)
     }
 
-    /// Whether something can be a record at all.
-    pub(super) fn check_record(new: &NewRecord) -> Result<(), ApiError> {
-        let status = StatusCode::UNPROCESSABLE_ENTITY;
+    /// Whether something can be a record under the rules that hold.
+    pub(super) fn check_record(new: &NewRecord, has_rules_2: bool) -> Result<(), ApiError> {
         if new.content.is_empty() {
-            return Err(ApiError::new(status, "empty", "there is nothing to write", "give a text"));
+            return Err(ApiError::unprocessable(
+                "empty",
+                "there is nothing to write",
+                "give a text",
+            ));
         }
-        if new.content.len() > CONTENT_MAX {
-            let message = format!(
-                "the text has {} bytes, at most {CONTENT_MAX} are possible",
-                new.content.len()
-            );
-            return Err(ApiError::new(status, "too_long", message, "write it in several records"));
+        let (most, marks) = if has_rules_2 { (LONG_CONTENT_MAX, " :") } else { (CONTENT_MAX, "") };
+        let bytes = new.content.len();
+        if bytes > most {
+            let message = format!("the text has {bytes} bytes, at most {most} are possible");
+            let action = match bytes <= LONG_CONTENT_MAX {
+                true => "write it in several records, or see `hypernode members upgrade --help`",
+                false => "write it in several records",
+            };
+            return Err(ApiError::unprocessable("too_long", message, action));
         }
-        if !is_topic(&new.topic) {
+        if !(is_topic(&new.topic) || has_rules_2 && is_topic_of_rules_2(&new.topic)) {
             let message = format!(
-                "a topic has at most {TOPIC_MAX} letters, digits, and the characters . - _ /"
+                "a topic has at most {TOPIC_MAX} letters, digits, and the characters . - _ /{marks}"
             );
-            return Err(ApiError::new(status, "bad_topic", message, "choose another topic"));
+            return Err(ApiError::unprocessable("bad_topic", message, "choose another topic"));
         }
         Ok(())
     }
@@ -173,7 +183,7 @@ impl ApiError {
                 StatusCode::TOO_MANY_REQUESTS,
                 "quota",
                 format!(
-                    "this node has as many texts waiting as it may have written in two rounds; there is room again when some of them are sealed, in about {next_round} s"
+                    "this node has as many texts waiting as it may; there is room again when some of them are sealed, in about {next_round} s"
                 ),
                 "try again then",
             ),

@@ -22,13 +22,15 @@ use super::answer::Answered;
 use super::error::ApiError;
 use super::service::Service;
 use super::stream::{self, RecordStream};
-use super::{history, metrics, overview, query, records, route, tokens};
+use super::{history, metrics, overview, query, route, tokens, writing};
 use crate::shell::http::page;
 
 /// Bytes of a request before its body.
 pub const HEAD_BYTES_MAX: usize = 16 * 1024;
 /// Bytes of a body: a message has at most 4,096, twice that in hex.
 pub const BODY_BYTES_MAX: usize = 16 * 1024;
+/// Bytes of a body with records. The longest text takes 360 KiB in JSON if every byte is escaped.
+pub const LONG_BODY_BYTES_MAX: usize = 512 * 1024;
 /// From accepting a connection to closing it, unless it waits for seals.
 const CONNECTION_MS: u64 = 10_000;
 const JSON: &str = "application/json";
@@ -154,9 +156,16 @@ async fn answer(
     let allowed = route::method(path).or_else(|| page::file(path).map(|_| "GET"));
     let allowed = allowed.ok_or_else(|| ApiError::not_found("there is nothing of this name"))?;
     match request.method {
+        Method::POST if path == "/v1/records" => {
+            write(service, place, (query, header("idempotency-key")), incoming).await.map(json)
+        }
         Method::POST if allowed.contains("POST") => {
-            let bytes = body(incoming).await?;
-            post(service, place, (path, query), header("idempotency-key"), &bytes).await.map(json)
+            let bytes = body(incoming, BODY_BYTES_MAX).await?;
+            query::no_query(query)?;
+            match path {
+                "/v1/tokens" => tokens::change(service, &bytes).map(json),
+                _ => route::post(&service.context, path, &bytes).await.map(json),
+            }
         }
         Method::GET if path == "/v1/stream" => {
             let records = RecordStream::open(service, client, query, header("last-event-id"))?;
@@ -200,23 +209,28 @@ fn get(service: &Service, client: Client, path: &str, query: &str) -> Result<Rep
     .map(json)
 }
 
-async fn post(
+/// Has records written. The body is dropped before the wait for their seal.
+async fn write(
     service: &Service,
     place: &Place,
-    (path, query): (&str, &str),
-    key: Option<&[u8]>,
-    body: &[u8],
+    (query, key): (&str, Option<&[u8]>),
+    incoming: Incoming,
 ) -> Answered {
-    if path == "/v1/records" && records::wants_seal(query)? {
+    let is_short = incoming.size_hint().upper().is_some_and(|it| it <= BODY_BYTES_MAX as u64);
+    place.is_queued.set(true);
+    let turn = if is_short { None } else { Some(service.long_bodies.acquire().await) };
+    place.is_queued.set(false);
+    let bytes = body(incoming, LONG_BODY_BYTES_MAX).await?;
+    let wait_ms = writing::wants_seal(query)?.then(|| writing::seal_wait_ms(&service.context));
+    if let Some(wait_ms) = wait_ms {
         place.make_long(service)?;
-        let wait_ms = records::seal_wait_ms(&service.context);
         place.keep_for(service, wait_ms + CONNECTION_MS);
-        return records::write_and_wait(service, key, body, wait_ms).await;
     }
-    query::no_query(query)?;
-    match path {
-        "/v1/tokens" => tokens::change(service, body),
-        _ => route::post(&service.context, path, key, body).await,
+    let ordered = writing::order(&service.context, key, &bytes).await?;
+    drop((bytes, turn));
+    match wait_ms {
+        Some(wait_ms) => ordered.answer_when_sealed(service, wait_ms).await,
+        None => ordered.answer(&service.context),
     }
 }
 
@@ -286,17 +300,17 @@ fn response(status: StatusCode, kind: &'static str, body: Bytes) -> Response<Ful
     response
 }
 
-async fn body<B>(body: B) -> Result<Bytes, ApiError>
+async fn body<B>(body: B, bytes_max: usize) -> Result<Bytes, ApiError>
 where
     B: Body,
     B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
 {
-    match Limited::new(body, BODY_BYTES_MAX).collect().await {
+    match Limited::new(body, bytes_max).collect().await {
         Ok(whole) => Ok(whole.to_bytes()),
         Err(error) if error.is::<LengthLimitError>() => Err(ApiError::new(
             StatusCode::PAYLOAD_TOO_LARGE,
             "too_large",
-            "the body is longer than 16 KiB",
+            format!("the body is longer than {} KiB", bytes_max / 1024),
             "send less",
         )),
         Err(_) => Err(ApiError::bad("bad_body", "the body did not arrive whole")),

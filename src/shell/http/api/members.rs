@@ -2,6 +2,7 @@
 
 use hyper::StatusCode;
 use hypernode_core::contract::event::{Answer, Request};
+use hypernode_core::contract::status::Status;
 use hypernode_core::node::Node;
 use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::types::address::Address;
@@ -11,7 +12,7 @@ use hypernode_core::types::network::{Listed, Network};
 use super::answer::{Answered, ask, failed, no_storage, ok, parse, unreadable};
 use super::{ApiContext, ApiError};
 use crate::shell::http::document::{
-    ListingDocument, MembersDocument, RecoveryOrder, VoteError, VoteOrder, called,
+    ListingDocument, MembersDocument, RecoveryOrder, VoteError, VoteOrder, WantedDecision, called,
 };
 
 /// The members, and what they are deciding.
@@ -25,15 +26,38 @@ pub fn list(context: &ApiContext) -> Answered {
 /// Votes for a decision, or takes the vote back.
 pub async fn vote(context: &ApiContext, body: &[u8]) -> Answered {
     let order: VoteOrder = parse(body, "bad_vote")?;
-    let decision = {
-        let engine = context.engine.borrow();
-        let state = engine.node().map_err(failed)?.sealed_state();
-        order.decision(state, engine.network()).map_err(|why| ApiError::bad_vote(&why))?
+    let request = {
+        let (engine, is_for) = (context.engine.borrow(), order.is_for);
+        let node = engine.node().map_err(failed)?;
+        let request = match order.decision {
+            WantedDecision::Upgrade { force } => {
+                let status = node.status(context.clock.now());
+                check_upgrade(&status, is_for && !force).map(|()| Request::Upgrade { is_for })
+            }
+            _ => order
+                .decision(node.sealed_state(), engine.network())
+                .map(|decision| Request::Vote { decision, is_for }),
+        };
+        request.map_err(|why| ApiError::bad_vote(&why))?
     };
-    match ask(context, Request::Vote { decision, is_for: order.is_for }).await? {
+    match ask(context, request).await? {
         Answer::Voted(Ok(())) => list(context),
         Answer::Voted(Err(why)) | Answer::Submitted(Err(why)) => Err(ApiError::refused_vote(why)),
-        Answer::Submitted(Ok(_)) | Answer::Written(_) | Answer::Watched(_) => Err(no_storage()),
+        Answer::Submitted(Ok(_))
+        | Answer::Written(_)
+        | Answer::WrittenAll(_)
+        | Answer::Watched(_) => Err(no_storage()),
+    }
+}
+
+/// Whether there is a switch to vote on. `needs_all` refuses while a member would be left behind.
+fn check_upgrade(status: &Status, needs_all: bool) -> Result<(), VoteError> {
+    let upgrade = status.rules.as_ref().and_then(|rules| rules.upgrade.as_ref());
+    match upgrade.ok_or(VoteError::IsSo)? {
+        upgrade if needs_all && upgrade.waits_for_count > 0 => {
+            Err(VoteError::LeftBehind(upgrade.waited_for()))
+        }
+        _ => Ok(()),
     }
 }
 
@@ -57,6 +81,7 @@ pub async fn recover(context: &ApiContext, body: &[u8]) -> Answered {
         }
         is_alone
     };
+    ask(context, Request::Heartbeat).await?;
     if is_alone {
         ask(context, Request::ForgeAlone).await?;
     }

@@ -3,6 +3,7 @@
 use std::fmt::{Display, Write};
 
 use hypernode_core::contract::status::Status;
+use hypernode_core::monitor::health;
 use hypernode_core::monitor::health::{Health, Verdict};
 
 use super::history::DELAY_BOUNDS_MS;
@@ -81,9 +82,21 @@ impl Metrics {
         let refused =
             status.refused_blocks.iter().map(|(code, count)| (label("code", code), count));
         self.family("blocks_refused_total", "Blocks that were against the rules.", refused);
-        self.one("seal_index", "Number of the newest seal.", seal.index);
-        self.one("seal_height", "Height up to which blocks are final.", seal.height);
-        self.some("seal_age_rounds", "Rounds since the newest seal.", seal.age_rounds);
+        self.one(
+            "seal_index",
+            "Number of the newest seal.",
+            seal.quick.map_or(seal.index, |it| it.index),
+        );
+        self.one(
+            "seal_height",
+            "Height up to which blocks are final.",
+            seal.quick.map_or(seal.height, |it| it.height),
+        );
+        self.some(
+            "seal_age_rounds",
+            "Rounds since the newest round seal, without those in which the network is idle.",
+            health::seal_age(status),
+        );
         self.flag(
             "seal_late",
             "Whether the next seal is late.",

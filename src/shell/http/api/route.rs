@@ -4,6 +4,8 @@ use std::ops::Range;
 
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::pruned::Floor;
+use hypernode_core::contract::tables;
+use hypernode_core::node::Node;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Height, Round};
 use hypernode_core::types::hash::{Hash, TxId};
@@ -95,13 +97,12 @@ pub fn read(context: &ApiContext, path: &str, query: &str) -> Answered {
 }
 
 /// Answers a POST to a path that takes one. `key` is the header `Idempotency-Key`.
-pub async fn post(context: &ApiContext, path: &str, key: Option<&[u8]>, body: &[u8]) -> Answered {
+pub async fn post(context: &ApiContext, path: &str, body: &[u8]) -> Answered {
     match path {
         "/v1/votes" => members::vote(context, body).await,
         "/v1/recovery" => members::recover(context, body).await,
         "/v1/invitations" => invitations::change(context, body).await,
         "/v1/watch" => watch::call(context, body).await,
-        "/v1/records" => records::write(context, key, body).await,
         _ => submit(context, body).await,
     }
 }
@@ -114,20 +115,23 @@ pub async fn submit(context: &ApiContext, body: &[u8]) -> Answered {
     match ask(context, Request::Submit(Box::new(tx))).await? {
         Answer::Submitted(Ok(id)) => ok("hypernode.tx/1", TxIdDocument { id }),
         Answer::Submitted(Err(why)) | Answer::Voted(Err(why)) => Err(ApiError::refused(why)),
-        Answer::Voted(Ok(())) | Answer::Written(_) | Answer::Watched(_) => Err(no_storage()),
+        Answer::Voted(Ok(())) | Answer::Written(_) | Answer::WrittenAll(_) | Answer::Watched(_) => {
+            Err(no_storage())
+        }
     }
 }
 
 /// The proof that a message is in a sealed block. `height` says in which.
 fn proof(context: &ApiContext, id: &str, query: &str) -> Answered {
-    let height = numbers(query, &["height"])?.get("height").copied().map(Height);
-    let height = height.ok_or_else(|| {
+    let query = numbers(query, &["height", "first"])?;
+    let height = query.get("height").copied().map(Height).ok_or_else(|| {
         ApiError::bad("bad_query", "say in which block the message is: ?height=H")
     })?;
     let id = message_id(id)?;
     let engine = context.engine.borrow();
     let node = engine.node().map_err(failed)?;
-    match engine.read(|db| node.prove(db, height, &id)).map_err(unreadable)? {
+    let prove = if query.get("first") > Some(&0) { Node::prove_with_time } else { Node::prove };
+    match engine.read(|db| prove(node, db, height, &id)).map_err(unreadable)? {
         Some(proof) => ok("hypernode.proof/1", ProofDocument { proof: proof.to_text() }),
         None => {
             past::require_records(&engine, height)?;
@@ -263,7 +267,11 @@ fn seal(context: &ApiContext, name: &str) -> Answered {
     let engine = context.engine.borrow();
     let found = engine.read(|db| {
         let newest = SealDocument::newest(db);
-        let document = SealDocument::at(db, engine.names(), wanted.unwrap_or(newest));
+        let document = SealDocument::at(
+            db,
+            engine.names(),
+            wanted.unwrap_or_else(|| tables::round_seal_up_to(db, newest)),
+        );
         document.ok_or(newest)
     });
     match found.map_err(unreadable)? {

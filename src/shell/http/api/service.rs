@@ -6,10 +6,12 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use hyper::StatusCode;
+use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Monotonic};
 use smol::Timer;
 use smol::channel::{Receiver, Sender};
 use smol::lock::Mutex;
+use smol::lock::Semaphore;
 
 use super::context::ApiContext;
 use super::error::ApiError;
@@ -24,6 +26,8 @@ mod traffic;
 
 /// Streams, and writers that wait for a seal.
 pub const LONG_MAX: usize = 256;
+/// Long bodies of writers that are read at the same time. Others wait.
+pub const LONG_BODIES_MAX: usize = 4;
 /// After so many milliseconds of work for the port and for streams, they pause for as long.
 const WORK_MS: u64 = 4;
 
@@ -34,10 +38,12 @@ pub struct Service {
     pub history: RefCell<History>,
     pub traffic: RefCell<Traffic>,
     pub blocks: RefCell<BlockCache>,
+    pub long_bodies: Semaphore,
     tokens: Option<Tokens>,
     /// Each long connection holds a copy.
     long: Rc<()>,
     sealed: Cell<Height>,
+    round_seal: Cell<u64>,
     /// Nothing is ever sent. The sender is dropped at each seal, which wakes all who listen.
     seal_signal: RefCell<(Sender<()>, Receiver<()>)>,
     /// Milliseconds of work since the last pause.
@@ -52,9 +58,11 @@ impl Service {
             history: RefCell::new(History::new(&context, data_dir)),
             traffic: RefCell::default(),
             blocks: RefCell::default(),
+            long_bodies: Semaphore::new(LONG_BODIES_MAX),
             tokens: data_dir.map(Tokens::of),
             long: Rc::new(()),
             sealed: Cell::default(),
+            round_seal: Cell::default(),
             seal_signal: RefCell::new(smol::channel::bounded(1)),
             worked: Mutex::new(0),
             context,
@@ -63,9 +71,12 @@ impl Service {
 
     /// Called after each input of the node.
     pub fn tick(&self, now: Monotonic) {
-        let sealed = self.context.engine.borrow().node().ok().map(|node| node.sealed_height());
+        let newest = |node: &Node| (node.sealed_height(), node.newest_seal().index);
+        let (sealed, round_seal) = self.context.engine.borrow().node().ok().map(newest).unzip();
         if sealed.is_some_and(|sealed| self.sealed.replace(sealed) != sealed) {
             self.seal_signal.replace(smol::channel::bounded(1));
+        }
+        if round_seal.is_some_and(|index| self.round_seal.replace(index) != index) {
             self.history.borrow_mut().note_seal(&self.context);
         }
         self.history.borrow_mut().tick(&self.context, now);

@@ -82,7 +82,7 @@ impl FiguresDocument {
             FigureDocument {
                 name: state.name_of(&member.address),
                 reward,
-                ..FigureDocument::new(&founders, member, rounds, last)
+                ..FigureDocument::new(db, &founders, member, rounds, last)
             }
         });
         Some(FiguresDocument { from, to: last, rounds, members: members.collect() })
@@ -106,11 +106,11 @@ impl PeriodDocument {
         let Figures { rounds, members } = period.figures;
         let document = |figures: &MemberFigures, entry: Option<&Registered>, until: Round| {
             let reward = entry.and_then(|entry| reward(network, entry));
-            let rounds = rounds.min(until.next().0.saturating_sub(from.0));
+            let rounds = rounds.min(counted(db, from, until));
             FigureDocument {
                 name: entry.and_then(|entry| entry.name),
                 reward: reward.map(|reward| ledger.text_of(&reward)),
-                ..FigureDocument::new(&founders, figures, rounds, until)
+                ..FigureDocument::new(db, &founders, figures, rounds, until)
             }
         };
         let members = members.iter().map(|it| document(it, period.entries.get(&it.address), last));
@@ -122,9 +122,25 @@ impl PeriodDocument {
     }
 }
 
+/// How many rounds from the first to the last count in the figures: on a quiet network only the beats do.
+fn counted(db: &dyn Reader, first: Round, last: Round) -> u64 {
+    let all = last.next().0.saturating_sub(first.0);
+    let readings = tables::figures_from(db, first).zip(tables::figures_from(db, last));
+    // Without a reading of the round before, the first one after it is taken to have one round of the period.
+    let beats = |((at, early), (_, late)): ((Round, Figures), (Round, Figures))| {
+        let before = (first.0 > 0).then(|| tables::figures_from(db, first.previous())).flatten();
+        match before.filter(|(round, _)| *round < at) {
+            Some((_, before)) => late.rounds.saturating_sub(before.rounds),
+            None => late.rounds.saturating_sub(early.rounds) + 1,
+        }
+    };
+    readings.map_or(all, beats).min(all)
+}
+
 impl FigureDocument {
     /// Without name and reward address, for a period with so many rounds up to the last.
     fn new(
+        db: &dyn Reader,
         founders: &BTreeSet<Address>,
         member: &MemberFigures,
         rounds: u64,
@@ -137,7 +153,7 @@ impl FigureDocument {
             address: member.address.to_string(),
             reward: None,
             rounds: member.rounds,
-            of_rounds: rounds.min(last.next().0.saturating_sub(first)).max(member.rounds),
+            of_rounds: rounds.min(counted(db, Round(first), last)).max(member.rounds),
             slots: member.slots,
             blocks: member.blocks,
             shares: member.shares,

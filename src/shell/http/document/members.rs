@@ -1,11 +1,13 @@
 //! Who belongs to the network, its parameters, and what its members are deciding.
 
+use super::vote::WantedDecision;
 use std::collections::BTreeMap;
-use std::fmt;
 use std::net::IpAddr;
 
+use hypernode_core::contract::status::RulesStatus;
 use hypernode_core::membership::join_requests::Invited;
 use hypernode_core::node::Node;
+use hypernode_core::rules::beats::Beats;
 use hypernode_core::rules::decisions::{Ballots, Decided, Tally, tally};
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
@@ -16,7 +18,7 @@ use hypernode_core::types::invitation::INVITATION_MS;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::{self, Name, is_called};
 use hypernode_core::types::network::Source;
-use hypernode_core::types::network::{Network, Parameter, Parameters, Setting};
+use hypernode_core::types::network::{BEAT_ROUNDS, Network, Parameters, Setting};
 use hypernode_core::types::version;
 use serde::{Deserialize, Serialize};
 
@@ -35,6 +37,12 @@ pub struct MembersDocument {
     pub leaving: Vec<MemberDocument>,
     /// Those in force since the newest seal.
     pub parameters: Parameters,
+    /// The parameters of rules 2 that are decided, by their names.
+    #[serde(default)]
+    pub later_parameters: BTreeMap<String, u64>,
+    /// Null if the node is of a version that does not tell it.
+    #[serde(default)]
+    pub rules: Option<RulesStatus>,
     /// The address of this node.
     pub own: String,
     /// Who wants to become a member.
@@ -120,49 +128,6 @@ pub struct DecisionDocument {
     pub decision: Option<WantedDecision>,
 }
 
-/// What a client wants this node to vote for.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct VoteOrder {
-    pub decision: WantedDecision,
-    /// False takes the vote back.
-    #[serde(rename = "for", default = "yes")]
-    pub is_for: bool,
-}
-
-/// A decision in the words of people. `member` is a name or an address.
-#[derive(Debug, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum WantedDecision {
-    Admit { name: Name, public_key: PublicKey, weight: u8 },
-    Drop { member: String },
-    Rename { member: String, name: Name },
-    Parameter { name: String, value: u64 },
-    Void { member: String },
-    Unvoid { member: String },
-}
-
-/// Why nobody can be for a decision.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum VoteError {
-    /// This is neither name nor address of a member.
-    NoMember(String),
-    /// Another member has the new name.
-    NameTaken(Name),
-    /// The registry is like that already.
-    IsSo,
-    /// Nobody who can decide would be left.
-    LastVoter,
-    /// This version knows no such parameter.
-    NoParameter(String),
-    /// The parameter cannot have this value.
-    OutOfBounds { name: &'static str, least: u64, most: u64 },
-}
-
-fn yes() -> bool {
-    true
-}
-
 impl MembersDocument {
     /// What a node knows.
     pub fn new(node: &Node, network: &Network, now: Now) -> MembersDocument {
@@ -176,6 +141,12 @@ impl MembersDocument {
             members: state.registry.iter().map(listed).collect(),
             leaving: leaving.map(listed).collect(),
             parameters: state.parameters,
+            later_parameters: state
+                .later_parameters
+                .iter()
+                .filter_map(|it| Some((it.name()?.to_owned(), it.value)))
+                .collect(),
+            rules: Some(node.rules_status(now)),
             own: node.address().to_string(),
             requests: node.join_requests().map(|it| request(it, node, state, network)).collect(),
             decisions: Vec::new(),
@@ -239,7 +210,8 @@ fn member(
     // Connections tell it sooner than blocks. Of members that were away when this node started, only blocks tell.
     let since = heard.and_then(|heard| {
         let (last, key) = (end_of(heard.last_round), &heard.public_key);
-        let is_silent = heard.last_round.0 + UP_ROUNDS <= state.round.0;
+        let is_silent = Beats::of(state, network).from(heard.last_round.next()).0 + UP_ROUNDS - 1
+            <= state.round.0;
         // A sign of life counts as long as a block would, or while the connection lasts.
         let is_connected = versions.contains_key(&hn.address.to_string());
         let lately = end_of(Round(state.round.0.saturating_sub(UP_ROUNDS - 1)));
@@ -287,6 +259,7 @@ fn decision(tally: &Tally, ballots: &Ballots, node: &Node, network: &Network) ->
             (if is_member { "change" } else { "admit" }, Some(name), Some(weight))
         }
         Decision::Drop { .. } => ("drop", None, None),
+        Decision::Set(setting) if is_switch(&setting, node) => ("upgrade", None, None),
         Decision::Set(_) => ("parameter", None, None),
         Decision::Void { .. } => ("void", None, None),
         Decision::Unvoid { .. } => ("unvoid", None, None),
@@ -296,11 +269,12 @@ fn decision(tally: &Tally, ballots: &Ballots, node: &Node, network: &Network) ->
         | Decision::Drop { member }
         | Decision::Void { member }
         | Decision::Unvoid { member } => (title(&member, state), None),
-        Decision::Set(Setting { parameter, value }) => {
-            let known = Parameter::of(parameter).map(|it| it.name().to_owned());
-            // Only a newer version has its name.
-            (known.unwrap_or_else(|| format!("parameter {parameter}")), Some(value))
-        }
+        Decision::Set(setting) if is_switch(&setting, node) => ("rules 2".to_owned(), None),
+        // Only a newer version has the name of an unknown one.
+        Decision::Set(setting) => match setting.name() {
+            Some(name) => (name.to_owned(), Some(setting.value)),
+            None => (format!("parameter {}", setting.parameter), Some(setting.value)),
+        },
     };
     let has_name = |hn: &&Registered| name.is_some() && hn.name == name;
     let holder = state.registry.iter().find(has_name).map(|hn| hn.address);
@@ -332,102 +306,20 @@ fn wanted(decision: &Decision, node: &Node, network: &Network) -> Option<WantedD
         Decision::Drop { member } => WantedDecision::Drop { member: member.to_string() },
         Decision::Void { member } => WantedDecision::Void { member: member.to_string() },
         Decision::Unvoid { member } => WantedDecision::Unvoid { member: member.to_string() },
-        Decision::Set(Setting { parameter, value }) => {
-            WantedDecision::Parameter { name: Parameter::of(parameter)?.name().to_owned(), value }
+        Decision::Set(setting) if is_switch(&setting, node) => {
+            WantedDecision::Upgrade { force: false }
+        }
+        Decision::Set(setting) => {
+            WantedDecision::Parameter { name: setting.name()?.to_owned(), value: setting.value }
         }
     })
+}
+
+fn is_switch(setting: &Setting, node: &Node) -> bool {
+    setting.parameter == BEAT_ROUNDS && !node.sealed_state().has_rules_2()
 }
 
 /// How people call a member: by its name, or by its address if it has none.
 fn title(address: &Address, state: &SealedState) -> String {
     name::title(state.name_of(address), &address.to_string())
-}
-
-impl VoteOrder {
-    /// The decision meant, if a member can be for it.
-    pub fn decision(&self, state: &SealedState, network: &Network) -> Result<Decision, VoteError> {
-        let find = |who: &String| {
-            called(state.registry.iter(), who).ok_or_else(|| VoteError::NoMember(who.clone()))
-        };
-        let decision = match &self.decision {
-            WantedDecision::Admit { name, public_key, weight } => {
-                let member = network.address_of(public_key);
-                Decision::Admit { member, name: *name, weight: *weight }
-            }
-            WantedDecision::Drop { member } => Decision::Drop { member: find(member)?.address },
-            WantedDecision::Void { member } => Decision::Void { member: find(member)?.address },
-            WantedDecision::Unvoid { member } => Decision::Unvoid { member: find(member)?.address },
-            WantedDecision::Rename { member, name } => {
-                let Registered { address, weight, .. } = *find(member)?;
-                let mut others = state.registry.iter().filter(|hn| hn.address != address);
-                if others.any(|hn| hn.name == Some(*name)) {
-                    return Err(VoteError::NameTaken(*name));
-                }
-                Decision::Admit { member: address, name: *name, weight }
-            }
-            WantedDecision::Parameter { name, value } => {
-                let known = Parameter::named(&name.to_ascii_lowercase());
-                let known = known.ok_or_else(|| VoteError::NoParameter(name.clone()))?;
-                Decision::Set(Setting { parameter: known.number(), value: *value })
-            }
-        };
-        match self.is_for {
-            true if state.is_decided(&decision) => Err(VoteError::IsSo),
-            true if !state.can_decide(&decision, network) => {
-                Err(why_impossible(&decision, state, network))
-            }
-            _ => Ok(decision),
-        }
-    }
-}
-
-/// Why members cannot carry out a decision.
-fn why_impossible(decision: &Decision, state: &SealedState, network: &Network) -> VoteError {
-    let parameter = match decision {
-        Decision::Set(setting) => Parameter::of(setting.parameter),
-        Decision::Admit { .. }
-        | Decision::Drop { .. }
-        | Decision::Void { .. }
-        | Decision::Unvoid { .. } => None,
-    };
-    parameter.map_or(VoteError::LastVoter, |parameter| {
-        let members = state.registry.len();
-        let range = parameter.range(&state.parameters, &network.constants, members);
-        let (least, most) = range.into_inner();
-        VoteError::OutOfBounds { name: parameter.name(), least, most }
-    })
-}
-
-impl VoteError {
-    /// Its name in JSON.
-    pub fn code(&self) -> &'static str {
-        match self {
-            VoteError::NoMember(_) => "no_member",
-            VoteError::NameTaken(_) => "name_taken",
-            VoteError::IsSo => "is_so",
-            VoteError::LastVoter => "last_voter",
-            VoteError::NoParameter(_) => "no_parameter",
-            VoteError::OutOfBounds { .. } => "out_of_bounds",
-        }
-    }
-}
-
-impl fmt::Display for VoteError {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        match self {
-            VoteError::NoMember(who) => write!(f, "no member has the name or address {who}"),
-            VoteError::NameTaken(name) => write!(f, "another member is called {name}"),
-            VoteError::IsSo => f.write_str("it is so already"),
-            VoteError::LastVoter => {
-                f.write_str("nobody would be left who can decide anything on this network")
-            }
-            VoteError::NoParameter(name) => {
-                let names = Parameter::ALL.map(Parameter::name).join(", ");
-                write!(f, "there is no parameter {name}; there are {names}")
-            }
-            VoteError::OutOfBounds { name, least, most } => {
-                write!(f, "{name} can be {least} to {most} on this network at present")
-            }
-        }
-    }
 }

@@ -7,6 +7,7 @@ use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Now, Round, Slot, Timestamp};
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Network;
+use hypernode_core::types::record::{CONTENT_MAX, LONG_CONTENT_MAX};
 use serde::Serialize;
 
 use super::members::{MemberState, MembersDocument};
@@ -28,6 +29,8 @@ pub(crate) struct OverviewDocument {
     time: Timestamp,
     slot_ms: u64,
     round_ms: u64,
+    /// The longest text of a record, in bytes.
+    text_max: usize,
     height: Height,
     seal: Option<SealView>,
     member_count: usize,
@@ -140,18 +143,20 @@ impl OverviewDocument {
             connected: peer_of(&member.address).is_some(),
             round_trip_ms: peer_of(&member.address).and_then(|peer| peer.round_trip_ms),
         });
-        let voters = SealDocument::at(db, node.names(), status.seal.index).map(|seal| seal.voters);
+        let index = status.seal.quick.map_or(status.seal.index, |quick| quick.index);
+        let voters = SealDocument::at(db, node.names(), index).map(|seal| seal.voters);
         let signers = voters.iter().flatten().filter(|voter| voter.signed == Some(true));
         let round =
             status.round.map(|round| RoundDocument::at(db, (node, network), now.wall, round));
         let seal = &status.seal;
         OverviewDocument {
+            text_max: if status.beats.is_some() { LONG_CONTENT_MAX } else { CONTENT_MAX },
             height: status.tip.point.height,
             seal: (seal.index > 0).then_some(SealView {
-                index: seal.index,
+                index,
                 round: seal.round,
-                height: seal.height,
-                delay_ms: seal.delay_ms,
+                height: seal.quick.map_or(seal.height, |quick| quick.height),
+                delay_ms: seal.delay_ms.filter(|_| seal.quick.is_none()),
             }),
             member_count,
             members: members.collect(),

@@ -50,6 +50,15 @@ pub struct RecordsDocument {
     pub older: Option<Height>,
 }
 
+/// `hypernode.written/1`: the answer to a list of new records.
+#[derive(Debug, Serialize)]
+pub(crate) struct WrittenDocument {
+    /// In the order of the list.
+    pub numbers: Vec<u64>,
+    /// Whether a seal covers all of them.
+    pub sealed: bool,
+}
+
 /// `hypernode.proof/1`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ProofDocument {

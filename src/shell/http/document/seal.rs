@@ -9,6 +9,7 @@ use hypernode_core::rules::quorum::Electorate;
 use hypernode_core::rules::sealed::Anchor;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::checkpoint::{Checkpoint, Voter};
+use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::clock::{Height, Round};
 use hypernode_core::types::hash::{BlockHash, Hash};
 use hypernode_core::types::key::PublicKey;
@@ -31,6 +32,12 @@ pub struct SealDocument {
     pub registry_digest: Hash,
     pub signers_digest: Hash,
     pub voters_digest: Hash,
+    /// Whether it is a quick seal, which changes no state. Then `state_digest` is no digest.
+    #[serde(default)]
+    pub quick: bool,
+    /// The time for which the voters of a quick seal vouch, in Unix milliseconds; null if there is none.
+    #[serde(default)]
+    pub time: Option<Timestamp>,
     /// Whether the network file lists it: then it counts without a certificate.
     pub listed: bool,
     /// Null for genesis, and for a listed one whose certificate nobody had.
@@ -129,6 +136,8 @@ impl SealDocument {
             registry_digest: registry,
             signers_digest: signers,
             voters_digest: voters,
+            quick: checkpoint.is_quick(),
+            time: checkpoint.vouched_time(),
             listed: false,
             certificate: None,
             registry_changed: false,

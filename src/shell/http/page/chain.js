@@ -112,6 +112,7 @@ function OneSeal({ overview, index }) {
       facts({
         Round: number(seal.round),
         "Seals up to": blockLink(seal.height),
+        Kind: seal.quick ? "quick: it makes a block final" : "round: it also settles members, votes and figures",
         "Signed by": seal.certificate ? `${seal.certificate.percent} % of the voters, by weight` : "nobody: it comes from the network file",
         Id: html`<code>${seal.id}</code>`,
       }),

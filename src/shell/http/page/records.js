@@ -7,7 +7,6 @@ import { Card, Problem, html, useRef, useState } from "./ui.js";
 
 /** @import { Overview, Written } from "./types.js" */
 
-const BYTES_MAX = 1024;
 const [FEW, MANY] = [6, 50];
 
 /** `crypto.randomUUID` exists only with TLS. */
@@ -57,7 +56,7 @@ function Write({ overview }) {
     </div>
     <p class="spread soft small">
       <span role="status">${followed ? `Your record ${progress(followed)}.` : "A record is not secret, and can never be deleted."}</span>
-      ${size > BYTES_MAX * 0.8 && html`<span class=${size > BYTES_MAX ? "over" : ""}>${number(size)} of ${number(BYTES_MAX)} bytes</span>`}
+      ${size > overview.text_max * 0.8 && html`<span class=${size > overview.text_max ? "over" : ""}>${number(size)} of ${number(overview.text_max)} bytes</span>`}
     </p>
     <${Problem} error=${error} />
   </form>`;

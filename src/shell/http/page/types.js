@@ -11,6 +11,7 @@
  * @property {string} health
  * @property {{health: string, code: string, text: string}[]} reasons
  * @property {number} slot_ms
+ * @property {number} text_max
  * @property {number} height
  * @property {{index: number, round: number, height: number, delay_ms: number | null} | null} seal
  * @property {number} member_count
@@ -49,7 +50,7 @@
  *   seal: {index: number}, forger_address: string, forger_name: string | null}} Header
  * @typedef {{id: string, kind: string, round: number, sender_address: string, sender_name: string | null,
  *   body: Record<string, any>, signature: string}} Message
- * @typedef {{index: number, id: string, round: number, height: number, block: string, listed: boolean,
+ * @typedef {{index: number, id: string, round: number, height: number, block: string, listed: boolean, quick: boolean,
  *   certificate: {signed_weight: number, total_weight: number, percent: number} | null,
  *   voters: {address: string, name: string | null, weight: number, signed: boolean | null}[]}} Seal
  */

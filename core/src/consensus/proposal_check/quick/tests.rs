@@ -29,8 +29,7 @@ struct Voter {
 
 impl Voter {
     fn new() -> Voter {
-        let mut network = Network::clone(&fixture::network(4, &[("slots = 19", "slots = 4")]));
-        network.parameters_known += 2;
+        let network = Network::clone(&fixture::network(4, &[("slots = 19", "slots = 4")]));
         let (builder, disk) = (ChainBuilder::new(Rc::new(network)), Disk::default());
         let mut chain = builder.chain(&disk);
         chain.switch(PACE_MS);

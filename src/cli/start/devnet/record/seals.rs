@@ -128,6 +128,7 @@ mod tests {
             age_rounds: Some(0),
             delay_ms,
             open: None,
+            quick: None,
         }
     }
 

@@ -1,0 +1,70 @@
+//! Our votes for rules 2 (`docs/protocol/19-rules-2.md`).
+//!
+//! They follow from one wish and the sealed state, and are never among the stored votes of `ballot.rs`. Release 0.1.0 would go on
+//! casting those after a rollback. So it withdraws them by itself.
+
+use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::rules::decisions;
+use crate::rules::sealed::SealedState;
+use crate::types::clock::Round;
+use crate::types::decision::Decision;
+use crate::types::network::{Network, PACE_MS, PRIVATE, Parameter, Profile, Setting, Source};
+
+/// Whether our operator wants rules 2.
+pub(crate) struct Upgrade {
+    /// The round from which the operator's vote no longer counts. Without a vote the network file decides.
+    until: Option<Round>,
+}
+
+impl Upgrade {
+    /// As it was before a restart.
+    pub fn open(db: &dyn Reader) -> Upgrade {
+        let row = db.get(Table::OwnRecords, &Extra::Upgrade.key(&[]));
+        Upgrade { until: row.and_then(|bytes| tables::parse(&bytes)) }
+    }
+
+    /// Votes in a round, or takes the vote back.
+    pub fn vote(&mut self, db: &mut Overlay, is_for: bool, round: Round, network: &Network) {
+        let until = if is_for { decisions::end_of_vote(round, network) } else { Round(0) };
+        db.put(Table::OwnRecords, Extra::Upgrade.key(&[]), &until);
+        self.until = Some(until);
+    }
+
+    /// Whether the operator has never said yes or no.
+    pub fn is_undecided(&self) -> bool {
+        self.until.is_none()
+    }
+
+    /// What we vote for by this state. Nothing once the pace is decided: from then on members change single values.
+    pub fn decisions(&self, state: &SealedState, round: Round, network: &Network) -> Vec<Decision> {
+        let Some(profile) = self.profile(state, round, network) else { return Vec::new() };
+        let is_open = |it: &Setting| match Parameter::of(it.parameter) {
+            Some(known) => u64::from(state.parameters.value(known)) < it.value,
+            None => state.later_parameter(it.parameter).is_none(),
+        };
+        let settings = match state.has_rules_2() {
+            true => profile.settings(),
+            false => vec![profile.switch(&network.clock)],
+        };
+        settings.into_iter().filter(is_open).map(Decision::Set).collect()
+    }
+
+    /// Whether we want a private network, and the members have not decided on that yet.
+    pub fn wants_private(&self, state: &SealedState, round: Round, network: &Network) -> bool {
+        let settings = self.profile(state, round, network).map(Profile::settings);
+        state.later_parameter(PRIVATE).is_none()
+            && settings.iter().flatten().any(|it| it.parameter == PRIVATE)
+    }
+
+    fn profile(&self, state: &SealedState, round: Round, network: &Network) -> Option<Profile> {
+        let usual = match network.source {
+            Source::Members => Profile::Friends,
+            Source::Ledger => Profile::Ledger,
+        };
+        let profile = match self.until {
+            Some(until) => (round < until).then(|| network.profile.unwrap_or(usual)),
+            None => network.profile,
+        };
+        profile.filter(|_| state.later_parameter(PACE_MS).is_none())
+    }
+}

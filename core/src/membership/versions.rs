@@ -1,0 +1,39 @@
+//! Which version each member runs, by its last heartbeat since our start.
+
+use std::collections::BTreeMap;
+
+use crate::types::checkpoint::REGISTRY_MAX;
+use crate::types::clock::Monotonic;
+use crate::types::key::PublicKey;
+use crate::types::tx::{Body, Tx};
+
+/// The version of each member, and since when we know of it.
+#[derive(Default)]
+pub(crate) struct Versions(BTreeMap<PublicKey, (u32, Monotonic)>);
+
+impl Versions {
+    /// A block has joined the best chain.
+    pub fn applied(&mut self, now: Monotonic, messages: &[Tx]) {
+        if self.0.len() > 2 * REGISTRY_MAX {
+            self.0.clear();
+        }
+        for (sender, version) in shown_in(messages) {
+            if self.0.get(&sender).is_none_or(|(known, _)| *known != version) {
+                self.0.insert(sender, (version, now));
+            }
+        }
+    }
+
+    /// Since when a member runs this version or a later one.
+    pub fn since(&self, member: &PublicKey, least: u32) -> Option<Monotonic> {
+        self.0.get(member).filter(|(version, _)| *version >= least).map(|(_, since)| *since)
+    }
+}
+
+/// The senders of heartbeats, with their versions.
+pub(crate) fn shown_in(messages: &[Tx]) -> impl Iterator<Item = (PublicKey, u32)> {
+    messages.iter().filter_map(|message| {
+        let Body::Heartbeat { version, .. } = message.body else { return None };
+        Some((message.sender, version))
+    })
+}

@@ -1,0 +1,98 @@
+//! What a peer that knows only rules 1 is told after the switch (`docs/protocol/19-rules-2.md`).
+//!
+//! It would ban whoever shows it a quick seal, a further block or a long record. So for it our chain ends at the seal of the switch,
+//! from which it learns that it needs an update.
+
+use std::rc::Rc;
+
+use super::Node;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::tables::{self, Extra, Reader, Table};
+use crate::types::message::{Message, Tip};
+use crate::types::version::FIRST_WITH_RULES_2;
+
+impl Node {
+    /// Takes from the messages of this event what old peers must not see.
+    pub(super) fn spare_old_peers(&self, ctx: &mut EventContext) {
+        let old = self.peers.ready().filter(|peer| peer.version < Some(FIRST_WITH_RULES_2));
+        let old: Vec<PeerId> = old.map(|peer| peer.id).collect();
+        if old.is_empty() || ctx.out.count() == 0 {
+            return;
+        }
+        match self.chain.has_rules_2() {
+            true => {
+                let end = tip_at_switch(&ctx.db);
+                ctx.out.edit_for(&old, |message| up_to(end, message));
+            }
+            // While we catch up, we can hold seals from after a switch that we have not reached.
+            false => ctx.out.edit_for(&old, |message| Some(without_quick_seals(message))),
+        }
+    }
+}
+
+/// Nothing if we have jumped over the switch, or pruned it.
+fn tip_at_switch(db: &dyn Reader) -> Option<Tip> {
+    let index = tables::parse(&db.get(Table::OwnRecords, &Extra::Switch.key(&[]))?)?;
+    let seal = *tables::seal(db, index)?.checkpoint();
+    let (point, block) = (seal.point(), tables::header(db, &seal.point())?);
+    let (slot, weight) = (block.header.header.slot, block.weight);
+    Some(Tip { point, round: seal.round, slot, weight, seal: seal.seal(), forger: None })
+}
+
+fn without_quick_seals(message: &Rc<Message>) -> Rc<Message> {
+    let Message::Seals { request, seals } = &**message else { return message.clone() };
+    let seals = seals.iter().take_while(|seal| !seal.certificate.checkpoint.is_quick());
+    Rc::new(Message::Seals { request: *request, seals: seals.cloned().collect() })
+}
+
+/// A message as a node would send it whose chain ends there.
+fn up_to(end: Option<Tip>, message: &Rc<Message>) -> Option<Rc<Message>> {
+    let (index, height) = end.map(|tip| (tip.seal.index, tip.point.height)).unwrap_or_default();
+    let edited = match &**message {
+        Message::Tip(_) => Message::Tip(end?),
+        Message::Seals { request, seals } => {
+            let seals = seals.iter().filter(|seal| seal.certificate.checkpoint.index <= index);
+            Message::Seals { request: *request, seals: seals.cloned().collect() }
+        }
+        Message::Headers { request, headers } => {
+            let headers = headers.iter().filter(|signed| signed.header.height <= height);
+            Message::Headers { request: *request, headers: headers.cloned().collect() }
+        }
+        Message::Have(_)
+        | Message::NewBlock { .. }
+        | Message::Proposal(_)
+        | Message::Vote(_)
+        | Message::Votes(_)
+        | Message::Prepared(_) => return None,
+        Message::Hello(_)
+        | Message::Ping { .. }
+        | Message::Pong { .. }
+        | Message::Want(_)
+        | Message::Messages(_)
+        | Message::WantBodies { .. }
+        | Message::Bodies { .. }
+        | Message::Find { .. }
+        | Message::Intersect { .. }
+        | Message::WantHeaders { .. }
+        | Message::WantAncestors { .. }
+        | Message::Gone { .. }
+        | Message::WantVotes { .. }
+        | Message::WantSeals { .. }
+        | Message::WantState { .. }
+        | Message::State { .. }
+        | Message::Addresses(_)
+        | Message::Join(_)
+        | Message::Joined { .. }
+        | Message::Watch(_)
+        | Message::Test(_)
+        | Message::Bye(_)
+        | Message::Sending(_)
+        | Message::Revoked(_)
+        | Message::Recoveries(_)
+        | Message::Floor(_)
+        | Message::WantPast { .. }
+        | Message::Past { .. } => return Some(message.clone()),
+    };
+    Some(Rc::new(edited))
+}

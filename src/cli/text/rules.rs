@@ -1,0 +1,35 @@
+//! Which rules hold, in words.
+
+use hypernode_core::contract::status::RulesStatus;
+use hypernode_core::types::clock::words;
+
+/// The number of the rules, and what they bring or whom the switch waits for. `beats_ms` is the time between beats, if the network is quiet.
+pub fn sentence(rules: &RulesStatus, beats_ms: Option<u64>) -> String {
+    let Some(upgrade) = &rules.upgrade else {
+        let parts = [
+            rules.pace_ms.map(|_| "records are sealed at once".to_owned()),
+            beats_ms.map(|ms| format!("when idle, blocks come every {}", words(ms))),
+            Some(
+                if rules.private {
+                    "only members can read"
+                } else {
+                    "anybody who connects can read"
+                }
+                .to_owned(),
+            ),
+        ];
+        return format!(
+            "{}: {}",
+            rules.version,
+            parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
+        );
+    };
+    let voted = if upgrade.voted { "; this node votes for rules 2" } else { "" };
+    match (upgrade.waits_for_count, upgrade.voted) {
+        (0, false) => {
+            "1; all members know rules 2: see `hypernode members upgrade --help`".to_owned()
+        }
+        (0, true) => format!("1{voted}"),
+        _ => format!("1{voted}; not known to run a version with rules 2: {}", upgrade.waited_for()),
+    }
+}

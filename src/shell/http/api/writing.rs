@@ -1,0 +1,172 @@
+//! The part of the API that writes records: one, or a list.
+
+use std::time::Duration;
+
+use hyper::StatusCode;
+use hypernode_core::contract::event::{Answer, Request, WriteOrder, WriteRefusal};
+use hypernode_core::monitor::health::{self, Health};
+use hypernode_core::records::own_records;
+use hypernode_core::types::clock::Slot;
+use hypernode_core::types::clock::words;
+use hypernode_core::types::hash::hash;
+use smol::Timer;
+use smol::future::FutureExt;
+
+use super::super::document::{NewRecord, WrittenDocument, verdict};
+use super::answer::{Answered, ask, failed, no_storage, ok, parse, unreadable};
+use super::service::Service;
+use super::{ApiContext, ApiError, query, records};
+
+/// The most records in a list.
+const LIST_MAX: usize = 1_000;
+/// A writer waits for a seal so many rounds, and at least so long. The quota may keep a record back for two rounds.
+const WAIT_ROUNDS: u64 = 5;
+const WAIT_MS_MIN: u64 = 30_000;
+
+/// Records that are on disk.
+pub struct Ordered {
+    numbers: Vec<u64>,
+    is_list: bool,
+}
+
+/// Whether the query of a write asks to wait for its seal.
+pub fn wants_seal(query: &str) -> Result<bool, ApiError> {
+    query::numbers_beside(query, &[], &["wait"])?;
+    match query::text(query, "wait")?.as_deref() {
+        None => Ok(false),
+        Some("sealed") => Ok(true),
+        Some(_) => Err(ApiError::bad("bad_query", "the only value of wait is sealed")),
+    }
+}
+
+/// How long a writer waits for a seal.
+pub fn seal_wait_ms(context: &ApiContext) -> u64 {
+    (WAIT_ROUNDS * context.engine.borrow().network().clock.round_ms()).max(WAIT_MS_MIN)
+}
+
+/// Has the records of a body written, all or none. `key` is the header `Idempotency-Key`.
+pub async fn order(
+    context: &ApiContext,
+    key: Option<&[u8]>,
+    body: &[u8],
+) -> Result<Ordered, ApiError> {
+    // Also in UTF-16, and behind a byte order mark.
+    let is_list = body.iter().find(|byte| byte.is_ascii_graphic()) == Some(&b'[');
+    let list = match is_list {
+        true => parse(body, "bad_record")?,
+        false => vec![parse(body, "bad_record")?],
+    };
+    check(context, &list, is_list)?;
+    let order = |(at, NewRecord { topic, content, number }): (u32, NewRecord)| {
+        let key = key.map(|key| match at {
+            0 => hash("order", &[key]),
+            _ => hash("order of a list", &[&at.to_be_bytes(), key]),
+        });
+        WriteOrder { topic, content, number, key }
+    };
+    match ask(context, Request::WriteAll((0..).zip(list).map(order).collect())).await? {
+        Answer::WrittenAll(Ok(numbers)) => Ok(Ordered { numbers, is_list }),
+        Answer::WrittenAll(Err(why)) => Err(refusal(context, why)),
+        Answer::Submitted(_) | Answer::Voted(_) | Answer::Written(_) | Answer::Watched(_) => {
+            Err(no_storage())
+        }
+    }
+}
+
+fn check(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Result<(), ApiError> {
+    if list.is_empty() {
+        return Err(ApiError::unprocessable("empty", "the list is empty", "give a record"));
+    }
+    if list.len() > LIST_MAX {
+        let message =
+            format!("the list has {} records, at most {LIST_MAX} are possible", list.len());
+        return Err(ApiError::unprocessable("too_many", message, "send several lists"));
+    }
+    let engine = context.engine.borrow();
+    let node = engine.node().map_err(failed)?;
+    let state = node.sealed_state();
+    for (place, new) in (1..).zip(list) {
+        ApiError::check_record(new, state.has_rules_2()).map_err(|error| match is_list {
+            true => ApiError {
+                message: format!("record {place} of the list: {}", error.message),
+                ..error
+            },
+            false => error,
+        })?;
+    }
+    // To try again later would never help.
+    let bytes: u64 = list.iter().map(|new| own_records::size(&new.topic, &new.content)).sum();
+    let most = own_records::waiting_max(state.record_share(&node.address()));
+    if is_list && most > 0 && bytes > most {
+        let message = format!(
+            "the list takes {bytes} bytes in blocks, and at most {most} may wait for a seal"
+        );
+        return Err(ApiError::unprocessable("too_many", message, "send shorter lists"));
+    }
+    Ok(())
+}
+
+impl Ordered {
+    /// The answer as things are now.
+    pub fn answer(self, context: &ApiContext) -> Answered {
+        match (self.is_list, self.is_sealed(context)?) {
+            (true, sealed) => {
+                ok("hypernode.written/1", WrittenDocument { numbers: self.numbers, sealed })
+            }
+            (false, _) => ok("hypernode.record/1", records::own_record(context, self.numbers[0])?),
+        }
+    }
+
+    /// The answer when all are sealed. After `wait_ms` it is 202: the records are held, and will be sealed.
+    pub async fn answer_when_sealed(self, service: &Service, wait_ms: u64) -> Answered {
+        let mut late = Timer::after(Duration::from_millis(wait_ms));
+        while !self.is_sealed(&service.context)? {
+            let sealed = async {
+                service.next_seal().await;
+                false
+            };
+            let is_late = async {
+                (&mut late).await;
+                true
+            };
+            if is_late.or(sealed).await {
+                return self.answer(&service.context).map(|(_, json)| (StatusCode::ACCEPTED, json));
+            }
+        }
+        service.in_turn(|| self.answer(&service.context)).await
+    }
+
+    /// The chain takes records in the order of their numbers.
+    fn is_sealed(&self, context: &ApiContext) -> Result<bool, ApiError> {
+        let (engine, last) = (context.engine.borrow(), self.numbers.iter().max().unwrap_or(&0));
+        let node = engine.node().map_err(failed)?;
+        engine.read(|db| node.is_sealed_record(db, *last)).map_err(unreadable)
+    }
+}
+
+/// Why nothing was written, with what the health of the node says about it.
+fn refusal(context: &ApiContext, why: WriteRefusal) -> ApiError {
+    let (engine, now) = (context.engine.borrow(), context.clock.now());
+    let (clock, first) = (engine.network().clock, engine.network().first_round);
+    let next = clock.at(now.wall).map_or(first, |(round, _)| round.next().max(first));
+    let wait_ms = clock.start_of(next, Slot(0)).since(now.wall);
+    let mut error = ApiError::refused_record(why, wait_ms.div_ceil(1000));
+    let verdict = verdict(engine.status(now).as_ref().map_err(|failure| *failure));
+    let worst = verdict.reasons.first().filter(|reason| reason.health > Health::Healthy);
+    match (why, health::why_no_seal(&verdict), worst) {
+        (WriteRefusal::NotReady, _, _) if next == first => {
+            error.message = format!("the network begins in {}", words(wait_ms));
+            error.action = "write then".to_owned();
+            error.retry_after = Some(wait_ms.div_ceil(1000));
+        }
+        (WriteRefusal::NotReady | WriteRefusal::NoMember, _, Some(reason)) => {
+            error.message = format!("this node cannot write at present: {}", reason.text);
+        }
+        (WriteRefusal::Share, Some(why), _) => {
+            error.message = format!("too many texts of this node wait for a seal: {why}");
+            error.action = "try again when rounds are sealed again".to_owned();
+        }
+        _ => {}
+    }
+    error
+}

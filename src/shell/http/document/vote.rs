@@ -1,0 +1,206 @@
+//! What a client wants this node to vote for, and why nobody can.
+
+use std::fmt;
+
+use hypernode_core::rules::beats::Beats;
+use hypernode_core::rules::decisions::Decided;
+use hypernode_core::rules::sealed::SealedState;
+use hypernode_core::types::checkpoint::Registered;
+use hypernode_core::types::decision::Decision;
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::name::Name;
+use hypernode_core::types::network::{BEAT_ROUNDS, Network, PACE_MS, Parameter, Setting};
+use serde::{Deserialize, Serialize};
+
+use super::members::called;
+
+/// What a client wants this node to vote for.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct VoteOrder {
+    pub decision: WantedDecision,
+    /// False takes the vote back.
+    #[serde(rename = "for", default = "yes")]
+    pub is_for: bool,
+}
+
+/// A decision in the words of people. `member` is a name or an address.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum WantedDecision {
+    Admit {
+        name: Name,
+        public_key: PublicKey,
+        weight: u8,
+    },
+    Drop {
+        member: String,
+    },
+    Rename {
+        member: String,
+        name: Name,
+    },
+    Parameter {
+        name: String,
+        value: u64,
+    },
+    Void {
+        member: String,
+    },
+    Unvoid {
+        member: String,
+    },
+    /// The switch to rules 2. With `force` also if a member would be left behind.
+    Upgrade {
+        #[serde(default)]
+        force: bool,
+    },
+}
+
+/// Why nobody can be for a decision.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum VoteError {
+    /// This is neither name nor address of a member.
+    NoMember(String),
+    /// Another member has the new name.
+    NameTaken(Name),
+    /// The registry is like that already.
+    IsSo,
+    /// Nobody who can decide would be left.
+    LastVoter,
+    /// This version knows no such parameter.
+    NoParameter(String),
+    /// The parameter cannot have this value.
+    OutOfBounds { name: &'static str, least: u64, most: u64 },
+    /// These members are not known to run a version with rules 2.
+    LeftBehind(String),
+    /// The parameter is one of rules 2, which do not hold yet.
+    NeedsRules2,
+}
+
+fn yes() -> bool {
+    true
+}
+
+impl VoteOrder {
+    /// The decision meant, if a member can be for it.
+    pub fn decision(&self, state: &SealedState, network: &Network) -> Result<Decision, VoteError> {
+        let find = |who: &String| {
+            called(state.registry.iter(), who).ok_or_else(|| VoteError::NoMember(who.clone()))
+        };
+        let decision = match &self.decision {
+            WantedDecision::Admit { name, public_key, weight } => {
+                let member = network.address_of(public_key);
+                Decision::Admit { member, name: *name, weight: *weight }
+            }
+            WantedDecision::Drop { member } => Decision::Drop { member: find(member)?.address },
+            WantedDecision::Void { member } => Decision::Void { member: find(member)?.address },
+            WantedDecision::Unvoid { member } => Decision::Unvoid { member: find(member)?.address },
+            WantedDecision::Rename { member, name } => {
+                let Registered { address, weight, .. } = *find(member)?;
+                let mut others = state.registry.iter().filter(|hn| hn.address != address);
+                if others.any(|hn| hn.name == Some(*name)) {
+                    return Err(VoteError::NameTaken(*name));
+                }
+                Decision::Admit { member: address, name: *name, weight }
+            }
+            WantedDecision::Parameter { name, value } => {
+                Decision::Set(setting((name, *value), state, network)?)
+            }
+            // It is a wish of the operator, from which the node makes its votes.
+            WantedDecision::Upgrade { .. } => return Err(VoteError::NeedsRules2),
+        };
+        match self.is_for {
+            true if state.is_decided(&decision) => Err(VoteError::IsSo),
+            true if !state.can_decide(&decision, network) => {
+                Err(why_impossible(&decision, state, network))
+            }
+            _ => Ok(decision),
+        }
+    }
+}
+
+/// A parameter by its name. A seal takes any value for those of rules 2, so their bounds are checked here.
+fn setting(
+    (name, value): (&str, u64),
+    state: &SealedState,
+    network: &Network,
+) -> Result<Setting, VoteError> {
+    if let Some(known) = Parameter::named(&name.to_ascii_lowercase()) {
+        return Ok(Setting { parameter: known.number(), value });
+    }
+    let later = Setting::OF_RULES_2.into_iter().find(|it| it.0.eq_ignore_ascii_case(name));
+    let (name, parameter) = later.ok_or_else(|| VoteError::NoParameter(name.to_owned()))?;
+    let (least, most) = match parameter {
+        BEAT_ROUNDS => (1, Beats::rarest(network).rounds()),
+        PACE_MS => (0, network.clock.slot_ms),
+        _ => (0, 1),
+    };
+    match (state.has_rules_2(), (least..=most).contains(&value)) {
+        (false, _) => Err(VoteError::NeedsRules2),
+        (true, false) => Err(VoteError::OutOfBounds { name, least, most }),
+        (true, true) => Ok(Setting { parameter, value }),
+    }
+}
+
+/// Why members cannot carry out a decision.
+fn why_impossible(decision: &Decision, state: &SealedState, network: &Network) -> VoteError {
+    let parameter = match decision {
+        Decision::Set(setting) => Parameter::of(setting.parameter),
+        Decision::Admit { .. }
+        | Decision::Drop { .. }
+        | Decision::Void { .. }
+        | Decision::Unvoid { .. } => None,
+    };
+    parameter.map_or(VoteError::LastVoter, |parameter| {
+        let (least, most) = Decided::from(state).range(parameter, network).into_inner();
+        VoteError::OutOfBounds { name: parameter.name(), least, most }
+    })
+}
+
+impl VoteError {
+    /// Its name in JSON.
+    pub fn code(&self) -> &'static str {
+        match self {
+            VoteError::NoMember(_) => "no_member",
+            VoteError::NameTaken(_) => "name_taken",
+            VoteError::IsSo => "is_so",
+            VoteError::LastVoter => "last_voter",
+            VoteError::NoParameter(_) => "no_parameter",
+            VoteError::OutOfBounds { .. } => "out_of_bounds",
+            VoteError::LeftBehind(_) => "left_behind",
+            VoteError::NeedsRules2 => "needs_rules_2",
+        }
+    }
+}
+
+impl fmt::Display for VoteError {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            VoteError::NoMember(who) => write!(f, "no member has the name or address {who}"),
+            VoteError::NameTaken(name) => write!(f, "another member is called {name}"),
+            VoteError::IsSo => f.write_str("it is so already"),
+            VoteError::LastVoter => {
+                f.write_str("nobody would be left who can decide anything on this network")
+            }
+            VoteError::NoParameter(name) => {
+                let names = Parameter::ALL.map(Parameter::name).join(", ");
+                let later = Setting::OF_RULES_2.map(|it| it.0).join(", ");
+                write!(
+                    f,
+                    "there is no parameter {name}; there are {names}, and under rules 2 {later}"
+                )
+            }
+            VoteError::LeftBehind(who) => write!(
+                f,
+                "not known to run a version with rules 2: {who}; after the switch such a node stops until it is updated"
+            ),
+            VoteError::NeedsRules2 => {
+                f.write_str("this parameter is one of rules 2, and the network has rules 1")
+            }
+            VoteError::OutOfBounds { name, least, most } => {
+                write!(f, "{name} can be {least} to {most} on this network at present")
+            }
+        }
+    }
+}
