@@ -9,7 +9,7 @@
 //!    `begin_round` prepares for it.
 //! 2. The event goes to its machine. If it is a message of a peer, `node/routing.rs` says which one that is.
 //! 3. `settle` lets every machine do what has become possible, so that no machine has to wake another. It runs after each event
-//!    but a ping or pong that has changed nothing: most events are such.
+//!    but a ping, pong, vote or proposal that has changed nothing: most events are such.
 //! 4. The effects of all that are returned in order, and [`Node::next_wake`] says when to call again at the latest.
 //!
 //! Where several machines work together, the methods are in `node/`: blocks, seals, votes, messages and so on.
@@ -50,6 +50,7 @@ use crate::blocks::mempool::Mempool;
 use crate::blocks::relay::Relay;
 use crate::consensus::Consensus;
 use crate::contract::event::{Effect, Event, Outbox};
+use crate::contract::event::{Request, RequestId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::note::ClockDistrust;
 use crate::contract::tables::{Overlay, Reader};
@@ -241,6 +242,17 @@ impl Node {
 
     /// Takes in one event. The caller carries out the effects in their order (`contract/event.rs`).
     pub fn handle(&mut self, now: Now, event: Event, db: &dyn Reader) -> Vec<Effect> {
+        self.handle_with(now, event, Vec::new(), db)
+    }
+
+    /// The same with requests of clients that have come at the same time. All share one flush.
+    pub fn handle_with(
+        &mut self,
+        now: Now,
+        event: Event,
+        requests: Vec<(RequestId, Request)>,
+        db: &dyn Reader,
+    ) -> Vec<Effect> {
         let (db, out, budget) = (Overlay::new(db), Outbox::default(), SignatureBudget::default());
         let mut ctx = EventContext { now, db, out, budget };
         let (built, ahead) = (self.built, self.peers.is_clock_ahead(now));
@@ -253,23 +265,34 @@ impl Node {
             // Our record may have waited for a clock that we can trust.
             self.addresses_reviewed = Monotonic(0);
         }
-        let is_quiet = steady && now.mono < self.quiet_until;
+        let is_quiet = steady && now.mono < self.quiet_until && requests.is_empty();
         if is_quiet && matches!(event, Event::Wake) {
             self.next_wake = self.quiet_until.min(now.mono.plus(WAKE_MS));
             return Vec::new();
         }
-        let is_keep_alive = matches!(&event, Event::Received { message, .. }
-            if matches!(**message, Message::Ping { .. } | Message::Pong { .. }));
-        let standing = (is_quiet && is_keep_alive).then(|| self.peers.standing(now));
+        let is_routine =
+            matches!(&event, Event::Received { message, .. } if self.is_routine(message));
+        let standing = |node: &Node| (node.peers.standing(now), node.consensus.due(), node.signed);
+        let before = (is_quiet && is_routine).then(|| standing(self));
         self.begin_round(&mut ctx);
         self.route(&mut ctx, event);
-        if standing.is_some_and(|before| before == self.peers.standing(now)) {
+        for (id, request) in requests {
+            self.route(&mut ctx, Event::Request { id, request });
+        }
+        if before.is_some_and(|before| before == standing(self)) {
             self.next_wake = self.quiet_until.min(now.mono.plus(WAKE_MS));
         } else {
             self.settle(&mut ctx);
         }
         self.spare_old_peers(&mut ctx);
         ctx.out.take(ctx.db.into_batch())
+    }
+
+    /// Whether a message concerns nothing but its connection and the voting. Our own votes concern double-sign protection, too.
+    fn is_routine(&self, message: &Message) -> bool {
+        let is_vote = matches!(message, Message::Vote(_) | Message::Proposal(_));
+        matches!(message, Message::Ping { .. } | Message::Pong { .. })
+            || is_vote && message.votes().iter().all(|vote| vote.voter != self.key.public())
     }
 
     /// When the driver has to send `Wake` if nothing else happens before. It may send it earlier.

@@ -11,6 +11,7 @@ use std::path::PathBuf;
 use std::rc::Rc;
 use std::time::Duration;
 
+use hypernode_core::contract::event::Request;
 use hypernode_core::contract::event::{Answer, Event, RequestId, StopReason};
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::Timestamp;
@@ -363,18 +364,28 @@ impl Driver {
         self.give(event);
     }
 
-    fn submit(&mut self, submission: Submission) {
-        // Dropping the sender says that the storage has failed.
+    /// Gives the core this submission and all that wait behind it, so that they share a flush.
+    fn submit(&mut self, first: Submission) {
+        let waiting = std::iter::from_fn(|| self.submissions.try_recv().ok());
+        let all: Vec<_> = std::iter::once(first).chain(waiting).collect();
+        // Dropping a sender says that the storage has failed.
         if self.engine.borrow().node().is_err() || self.waiting.len() >= WAITING_MAX {
             return;
         }
-        self.last_request += 1;
-        let id = RequestId(self.last_request);
-        self.waiting.insert(id, submission.answer);
-        self.give(Event::Request { id, request: submission.request });
+        let mut requests = Vec::new();
+        for Submission { request, answer } in all {
+            self.last_request += 1;
+            self.waiting.insert(RequestId(self.last_request), answer);
+            requests.push((RequestId(self.last_request), request));
+        }
+        self.give_with(Event::Wake, requests);
     }
 
     fn give(&mut self, event: Event) {
+        self.give_with(event, Vec::new());
+    }
+
+    fn give_with(&mut self, event: Event, requests: Vec<(RequestId, Request)>) {
         let from = match &event {
             Event::Received { peer, message, .. } => {
                 self.api.saw(*peer, message, false);
@@ -389,7 +400,7 @@ impl Driver {
             | Event::Discovery(_)
             | Event::Request { .. } => None,
         };
-        let step = self.engine.borrow_mut().handle(self.clock.now(), event);
+        let step = self.engine.borrow_mut().handle_with(self.clock.now(), event, requests);
         let Step { outward, is_lost, stop } = step;
         self.ended = self.ended.or(stop);
         for effect in outward {
@@ -397,6 +408,10 @@ impl Driver {
                 Outward::Send { peers, message } => {
                     peers.iter().for_each(|peer| self.api.saw(*peer, &message, true));
                     self.tcp.send(&peers, &message);
+                    // The next input may wait for the disk, and peers must not wait for that.
+                    if is_awaited(&message) {
+                        self.in_a_row = INPUTS_IN_A_ROW;
+                    }
                 }
                 Outward::Dial { endpoint } => self.tcp.dial(endpoint),
                 Outward::Resolve { name, member } => self.discoverer.resolve(name, member),
@@ -444,6 +459,19 @@ impl Driver {
             }
         }
     }
+}
+
+/// Whether a seal waits for this message.
+fn is_awaited(message: &Message) -> bool {
+    matches!(
+        message,
+        Message::Have(_)
+            | Message::Want(_)
+            | Message::Messages(_)
+            | Message::NewBlock { .. }
+            | Message::Proposal(_)
+            | Message::Vote(_)
+    )
 }
 
 fn listen(at: Endpoint) -> Result<std::net::TcpListener, RunError> {

@@ -10,6 +10,7 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::rc::Rc;
 
+use hypernode_core::contract::event::Request;
 use hypernode_core::contract::event::{Answer, Effect, Event, PeerId, RequestId, StopReason};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::Note;
@@ -157,13 +158,23 @@ impl Engine {
 
     /// Gives the core an event and does what follows from it, up to what is for others.
     pub fn handle(&mut self, now: Now, event: Event) -> Step {
+        self.handle_with(now, event, Vec::new())
+    }
+
+    /// The same with requests that have come at the same time.
+    pub(crate) fn handle_with(
+        &mut self,
+        now: Now,
+        event: Event,
+        requests: Vec<(RequestId, Request)>,
+    ) -> Step {
         let Some(node) = self.supervisor.node_mut() else {
             self.open_again(now);
             return Step::lost();
         };
         self.room.look(now, &mut self.parts.store, node, self.parts.network.clock.round_ms());
         let reader = self.parts.store.reader();
-        let effects = node.handle(now, event, &reader);
+        let effects = node.handle_with(now, event, requests, &reader);
         // When a read failed, the core saw nothing there and decided by that: these effects must not happen.
         if let Err(error) = reader.finish() {
             self.fail(now, &error, error.action());

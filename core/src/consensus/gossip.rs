@@ -2,6 +2,8 @@
 //!
 //! A voter sends its vote to all its peers. If each of them did the same, everybody would get it from every peer. So they pass it on to
 //! a few, drawn by lot. That leaves out a few nodes for each vote, and these ask early.
+//!
+//! A node that is connected with all voters passes votes on only to peers that have asked it for some: the others get them first hand.
 
 use crate::contract::event::PeerId;
 use crate::p2p::peers::Peers;
@@ -33,10 +35,17 @@ impl Gossip {
     }
 
     /// Draws the members that get a vote which a peer has sent.
-    pub fn draw(&mut self, peers: &Peers, from: PeerId, voter: &PublicKey) -> Vec<PeerId> {
-        let others = peers
-            .ready()
-            .filter(|it| it.masternode && it.id != from && it.key.as_ref() != Some(voter));
+    pub fn draw(
+        &mut self,
+        peers: &Peers,
+        (from, voter): (PeerId, &PublicKey),
+        voters: usize,
+    ) -> Vec<PeerId> {
+        let members = || peers.ready().filter(|it| it.masternode);
+        let reaches_all = members().count() + 1 >= voters;
+        let others = members()
+            .filter(|it| it.id != from && it.key.as_ref() != Some(voter))
+            .filter(|it| it.has_asked_for_votes || !reaches_all);
         let mut others: Vec<PeerId> = others.map(|peer| peer.id).collect();
         while others.len() > PASSED_ON {
             others.swap_remove(self.lot.index(others.len()));

@@ -191,7 +191,11 @@ impl OpenInstance {
                 }
                 self.input(ctx.now, Input::Vote(indexed), outcomes);
                 if self.instance.holds(&indexed) {
-                    let drawn = self.gossip.draw(inputs.peers, checked.from, &vote.voter);
+                    let drawn = self.gossip.draw(
+                        inputs.peers,
+                        (checked.from, &vote.voter),
+                        self.electorate.voters().len(),
+                    );
                     ctx.out.broadcast(drawn, Message::Vote(vote));
                 }
             }

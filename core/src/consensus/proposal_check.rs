@@ -139,7 +139,9 @@ impl ProposalCheck {
         let found = if basis.is_late {
             self.step(basis, (chain, ledger), db)
         } else {
-            let last = basis.finished.and_then(|it| chain.last_before(it.next(), db));
+            // The way back to a closed round leads through all blocks of the present one.
+            let open = basis.finished.filter(|it| !chain.adopted().closes(*it));
+            let last = open.and_then(|it| chain.last_before(it.next(), db));
             let last = last.and_then(|it| Some((it.at?.0, it.point)));
             match last.filter(|(round, _)| !chain.adopted().closes(*round)) {
                 Some(last) => self.round_seal(last, (chain, ledger), db),

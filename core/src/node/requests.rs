@@ -77,6 +77,7 @@ impl Node {
                 self.answer_past(ctx, to, *request, question)
             }
             Message::WantVotes { index, view, prepares, commits } => {
+                self.peers.peer_mut(to).into_iter().for_each(|it| it.has_asked_for_votes = true);
                 self.consensus.serve(ctx, to, (*index, *view), (prepares, commits));
                 unread_bytes = ctx.out.bytes_after(sent_before);
             }

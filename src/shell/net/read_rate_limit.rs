@@ -130,7 +130,9 @@ impl ReadRateLimit {
     }
 
     fn charge(&self, now: Instant, records: u64, messages: u32) -> Option<Instant> {
-        let units = u32::try_from(records).unwrap_or(u32::MAX / 2) + messages + READ_UNITS;
+        // Each quick seal brings a dozen messages that come alone.
+        let read = if self.class.get() == PeerClass::Masternode { 1 } else { READ_UNITS };
+        let units = u32::try_from(records).unwrap_or(u32::MAX / 2) + messages + read;
         let rate = match self.class.get() {
             PeerClass::Unknown => UNKNOWN,
             PeerClass::Stranger => self.strangers.rate(),

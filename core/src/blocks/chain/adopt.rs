@@ -18,6 +18,9 @@ use crate::types::clock::Height;
 use crate::types::hash::BlockHash;
 use crate::types::network::{Listed, Source};
 
+/// Final further blocks that stay in memory, for peers that still announce them.
+const FURTHER_KEPT: u64 = 4;
+
 impl Chain {
     /// Whether the best chain has reached the block of the next seal, and nothing keeps us from adopting it.
     pub(super) fn is_adoption_due(&self) -> bool {
@@ -86,6 +89,13 @@ impl Chain {
         self.finality.show(seal);
         self.sweep(from, db);
         self.first_headers.forget_up_to(seal);
+        // A round can have thousands of further blocks, and each seal looks at all blocks in memory.
+        let old = tables::main_hash(db, Height(seal.height.0.saturating_sub(FURTHER_KEPT)));
+        let is_further =
+            |hash: &BlockHash| self.tree.get(hash).is_some_and(|it| it.header.header.is_further());
+        if let Some(hash) = old.filter(is_further) {
+            self.tree.evict_one(hash, &self.tip);
+        }
         true
     }
 

@@ -215,7 +215,7 @@ impl Chain {
     pub fn is_main(&self, point: &Point, db: &dyn Reader) -> bool {
         *point == self.tip.point
             || *point == self.tree.genesis().point
-            || tables::main_record(db, point.height).is_some_and(|it| it.hash == point.hash)
+            || tables::main_hash(db, point.height) == Some(point.hash)
     }
 
     /// What has to be undone and applied to come to a full block. Nothing when a block on the way cannot be read.

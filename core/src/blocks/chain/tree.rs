@@ -261,19 +261,22 @@ impl Tree {
         }
         let candidates: Vec<BlockHash> =
             self.slots.range(..(old, Slot(0))).flat_map(|(_, hashes)| hashes).copied().collect();
-        for hash in candidates {
-            let is_full = |hash: &BlockHash| self.entries.get(hash).is_some_and(|it| it.full);
-            let children = self.children.get(&hash);
-            let safe = hash == tip.point.hash
-                || !is_full(&hash)
-                || children.is_none_or(|children| !children.iter().all(is_full));
-            if !safe {
-                // Its children stay, and name it as their parent: whoever needs it reads it back.
-                let entry = self.entries.remove(&hash).expect("it is a candidate");
-                let header = &entry.header.header;
-                forget(&mut self.slots, &(header.round, header.slot), &hash);
-                forget(&mut self.children, &header.previous, &hash);
-            }
+        candidates.into_iter().for_each(|hash| self.evict_one(hash, tip));
+    }
+
+    /// The same for one block.
+    pub(super) fn evict_one(&mut self, hash: BlockHash, tip: &ChainTip) {
+        let is_full = |hash: &BlockHash| self.entries.get(hash).is_some_and(|it| it.full);
+        let children = self.children.get(&hash);
+        let safe = hash == tip.point.hash
+            || !is_full(&hash)
+            || children.is_none_or(|children| !children.iter().all(is_full));
+        if !safe {
+            // Its children stay, and name it as their parent: whoever needs it reads it back.
+            let entry = self.entries.remove(&hash).expect("it is full");
+            let header = &entry.header.header;
+            forget(&mut self.slots, &(header.round, header.slot), &hash);
+            forget(&mut self.children, &header.previous, &hash);
         }
     }
 }

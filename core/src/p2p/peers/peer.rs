@@ -56,6 +56,8 @@ pub struct Peer {
     pub early_blocks: u32,
     /// It has shown a quorum in which our signature does not hold: our votes are not looked for in its quorums any more.
     pub shows_invalid_quorums: bool,
+    /// Not all votes reach it first hand.
+    pub(crate) has_asked_for_votes: bool,
     /// Why it said that it closes.
     pub bye: Option<ByeReason>,
     connected: Monotonic,
@@ -96,6 +98,7 @@ impl Peer {
             unanswered: 0,
             early_blocks: 0,
             shows_invalid_quorums: false,
+            has_asked_for_votes: false,
             bye: None,
             connected: now,
             round_trip_ms: None,
