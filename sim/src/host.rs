@@ -50,6 +50,9 @@ pub struct Host {
     pub drops_after_bodies: bool,
     /// Its owner pays for traffic.
     pub is_metered: bool,
+    /// How long a flush of its disk takes, and when the last one ends. What it sends leaves no earlier.
+    pub(crate) flush_ms: u64,
+    pub(crate) flushed_at: u64,
     /// For how long it keeps blocks.
     pub retention: Retention,
     /// Registered, and never breaks the protocol on purpose.
@@ -116,6 +119,8 @@ impl Host {
             script: None,
             drops_after_bodies: false,
             is_metered: false,
+            flush_ms: 0,
+            flushed_at: 0,
             retention: Retention::default(),
             honest: true,
             supervisor: None,

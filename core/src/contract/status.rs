@@ -261,6 +261,9 @@ pub struct SyncStatus {
     pub seconds_left: Option<u64>,
     /// How long ago our tip or our newest certificate has changed, or fetching has begun or ended.
     pub still_ms: u64,
+    /// Whether peers refuse to send what is missing, as they do to strangers on a private network.
+    #[serde(default)]
+    pub refused: bool,
 }
 
 /// Connections.

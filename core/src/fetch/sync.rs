@@ -97,6 +97,8 @@ pub(crate) struct Sync {
     unknown_since: BTreeMap<PeerId, (BlockHash, Monotonic)>,
     /// Whether blocks are being fetched or applied.
     running: bool,
+    /// Whether a peer has refused a request since bodies last came.
+    is_refused: bool,
     /// Whether a note has said that blocks are missing.
     is_told: bool,
     /// Heights reached lately, for the rate.
@@ -134,6 +136,7 @@ impl Sync {
             looked_at: BTreeMap::new(),
             unknown_since: BTreeMap::new(),
             running: false,
+            is_refused: false,
             is_told: false,
             reached: VecDeque::new(),
             ticked_at: Monotonic(0),
@@ -192,6 +195,7 @@ impl Sync {
 
     /// A peer answers that it lacks what we asked for. The number belongs to one request at most, which may be of any kind.
     pub fn gone(&mut self, now: Now, (from, number): (PeerId, u32), peers: &mut Peers) {
+        self.is_refused = true;
         self.headers_gone(now, from, number);
         self.ancestors_gone(now.mono, from, number);
         self.bodies_gone(now.mono, peers, from, number);
@@ -251,7 +255,14 @@ impl Sync {
             (Some(left), Some(rate)) if rate > 0 => Some(left / rate),
             _ => None,
         };
-        SyncStatus { behind, target, blocks_per_second: rate, seconds_left, still_ms }
+        SyncStatus {
+            behind,
+            target,
+            blocks_per_second: rate,
+            seconds_left,
+            still_ms,
+            refused: behind && self.is_refused,
+        }
     }
 
     /// Whether a peer may have a chain better than ours that we do not know.

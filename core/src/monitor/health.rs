@@ -353,6 +353,10 @@ fn peers(status: &Status) -> Option<Reason> {
 }
 
 fn syncing(status: &Status) -> Reason {
+    if status.sync.refused && !status.masternode && status.ledger.is_none() {
+        let text = "the members send this node no blocks: on a private network it gets them once it is admitted";
+        return Reason::new("not_served", Health::Syncing, text);
+    }
     let height = status.tip.point.height;
     let target = status.sync.target.map_or(String::new(), |target| format!(" of {target}"));
     let at = format!("at height {height}{target}");

@@ -34,11 +34,13 @@ fn write(world: &mut World, host: usize) -> u64 {
     world.write_texts(host, world.round().unwrap(), 1);
     let until = since + 3 * round_ms(world);
     assert!(run_while(world, until, 5, |world| final_records(world, host) == before));
-    world.now - since
+    world.now.max(world.hosts[host].flushed_at) - since
 }
 
-/// The waits of 100 single writes at random times, sorted.
+/// The waits of 100 single writes at random times, sorted. Links take 30 ms, and flushes 15.
 fn waits(world: &mut World, hosts: usize) -> Vec<u64> {
+    world.net.level(30);
+    world.hosts.iter_mut().for_each(|host| host.flush_ms = 15);
     let mut rng = Rng::from_text("writes");
     let one = |_| {
         world.run_until(world.now + 1_000 + rng.below(9_000));
@@ -57,7 +59,6 @@ fn waits(world: &mut World, hosts: usize) -> Vec<u64> {
 #[test]
 fn write_among_friends_is_final_within_a_second() {
     let mut world = paced("friends", 10, 30, 1_000);
-    world.net.level(30);
     assert!(waits(&mut world, NODES)[50] < 1_000);
     assert!((0..NODES).all(|host| health(&world, host) == Health::Healthy));
     assert_sound(world);
@@ -66,7 +67,6 @@ fn write_among_friends_is_final_within_a_second() {
 #[test]
 fn writes_go_on_with_a_dead_member() {
     let mut world = paced("dead", 10, 30, 1_000);
-    world.net.level(30);
     world.switch_off(NODES - 1);
     assert!(waits(&mut world, NODES - 1)[99] < round_ms(&world));
     assert_sound(world);

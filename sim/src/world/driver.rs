@@ -182,6 +182,11 @@ impl World {
             return Ok(());
         }
         self.trace.effect(index, &effect, None);
+        if matches!(effect, Effect::Guard(_) | Effect::Persist(_)) {
+            // The sign state has two copies, and LMDB flushes its pages and then its root.
+            let host = &mut self.hosts[index];
+            host.flushed_at = host.flushed_at.max(time) + 2 * host.flush_ms;
+        }
         match effect {
             Effect::Guard(record) => {
                 if let SignRecord::Block(block) = &record {

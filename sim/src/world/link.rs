@@ -167,7 +167,7 @@ impl World {
     }
 
     pub(super) fn carry(&mut self, peer: PeerId, frame: &Frame) {
-        let now = self.now;
+        let now = self.now.max(self.hosts[self.net.end(peer).host].flushed_at);
         let arrive = || Task::Arrive { peer: other(peer), frame: frame.clone() };
         match self.net.send(peer, frame, now) {
             Sent::Arrives(at) => self.queue.add(at, arrive()),

@@ -46,7 +46,6 @@ pub use invitation::{ENDPOINTS_MAX, Invitation, one_time_key};
 pub(crate) use invitation::{EndedInvitations, InvitationChange};
 pub use listing::ListingDocument;
 pub(crate) use listing::RecoveryOrder;
-pub(crate) use members::called;
 pub use members::{
     DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument,
 };
@@ -58,6 +57,7 @@ pub(crate) use record_search::{Part, RecordSearch};
 pub use round::{RoundDocument, SlotDocument, SlotState};
 pub use seal::{SealDocument, VoterDocument};
 pub use search::{AccountDocument, FoundDocument, SentDocument};
+pub(crate) use vote::called;
 pub use vote::{VoteError, VoteOrder, WantedDecision};
 pub use watch::{AwayDocument, NoticeDocument, SentNotice, WatchDocument, WatchOrder};
 

@@ -50,12 +50,13 @@ fn newest_records_are_shown_as_they_were_typed() {
     for bytes in [&b"hi\r\n"[..], b"\xff\xfeh\0i\0\r\0\n\0", b"\xef\xbb\xbfhi\n"] {
         assert_eq!(from_input(bytes)["content"], "hi");
     }
-    for long in [format!("a{}", "ü".repeat(513)), "a".repeat(5_000)] {
+    for long in [format!("a{}", "ü".repeat(30 * 1024)), "a".repeat(62_000)] {
         assert_eq!(
             from_input(long.as_bytes())["error"]["message"],
-            "the text has more than 1024 bytes"
+            "the text has more than 61440 bytes"
         );
     }
+    assert_eq!(from_input(&[b'a'; 1025])["error"]["code"], "too_long", "under rules 1");
     assert_eq!(net.ask("anna", &["write", "please", "help"])["content"], "please help");
     let last = net.ask("anna", &["write", "--wait", "--topic", "a/b", "\u{9b}31m\u{202e}"]);
     let shown = text(&net.on("anna", &["tx", last["id"].as_str().unwrap()]));

@@ -92,3 +92,41 @@ fn friends_make_a_network_and_join_it() {
     assert_eq!(cleo.ask("invite", &[])["error"]["code"], "cannot_invite");
     assert_eq!(anna.ask("members", &["admit", "ben"])["error"]["code"], "no_request");
 }
+
+#[test]
+fn invited_stranger_reads_nothing_of_a_private_network_until_he_is_admitted() {
+    const SECRET: &str = "the key is under the mat";
+    let folder = tempfile::tempdir().expect("a folder");
+    let new = ["network", "new", "--for", "programs", "--name", "private", "--as", "anna"];
+    let times = ["--clock", "local", "--slots", "2", "--start", "1s"];
+    let anna = Member::start(folder.path(), "anna", 11, &[&new[..], &times].concat());
+    wait_for("the pace", || anna.ask("status", &[])["rules"]["pace_ms"].as_u64());
+    let long = SECRET.repeat(60 * 1024 / SECRET.len());
+    assert_eq!(anna.ask("write", &["--wait", "--topic", "kv1:door", &long])["sealed"], true);
+    assert_eq!(anna.ask("write", &[&long, SECRET])["error"]["code"], "too_long");
+
+    let ben = Member::start(folder.path(), "ben", 12, &["join", &anna.invite(), "--name", "ben"]);
+    let network = anna.dir.join("network.toml").display().to_string();
+    let verified = wait_for("a proof with a time", || {
+        let file = tempfile::NamedTempFile::new_in(folder.path()).expect("a file");
+        let path = file.path().display().to_string();
+        fs::write(&path, &path).expect("it is written");
+        anna.ask("stamp", &[&path]);
+        let verified = json(&hypernode(&["verify", "--json", "--network", &network, &path]));
+        verified["vouched"].is_u64().then_some(verified)
+    });
+    assert_eq!(verified["vouched"], verified["timestamp"]);
+    wait_for("that seal at ben, and the reason why he has no blocks", || {
+        let status = ben.ask("status", &[]);
+        let is_told = status["reasons"].as_array()?.iter().any(|it| it["code"] == "not_served");
+        (status["seal"]["index"].as_u64() >= verified["seal"].as_u64() && is_told).then_some(())
+    });
+    let stored = fs::read(ben.dir.join("data/chain/data.mdb")).expect("it is there");
+    assert!(!stored.windows(SECRET.len()).any(|bytes| bytes == SECRET.as_bytes()));
+
+    anna.ask("members", &["admit", "ben"]);
+    wait_for("a record of ben", || {
+        (ben.ask("write", &["--wait", "hello"])["sealed"] == true).then_some(())
+    });
+    assert_eq!(ben.ask("read", &["--topic", "kv1:door"])["content"], long);
+}

@@ -47,7 +47,7 @@ fn members_write_and_all_read_the_same_in_one_order() {
     assert_eq!((&again["number"], &again["height"]), (&1.into(), &first["height"]));
     assert_eq!(write(1, &["--number", "1", "sun"])["error"]["code"], "number_taken");
     assert_eq!(write(1, &["--number", "9", "sun"])["error"]["code"], "gap");
-    assert_eq!(write(1, &[&"x".repeat(1025)])["error"]["code"], "too_long");
+    assert_eq!(write(1, &[&"x".repeat(60 * 1024 + 1)])["error"]["code"], "too_long");
     assert_eq!(write(2, &["--wait", "\u{1b}[2Jhello"])["number"], 1);
 
     let socket = net.dir.join("node-2/api.sock");
@@ -75,4 +75,33 @@ fn members_write_and_all_read_the_same_in_one_order() {
     assert!(weather.ends_with("node-1 1  weather  rain again\n"), "{weather}");
     let screen = text(&ask(3, &["read"]));
     assert!(screen.contains("\\u{1b}[2Jhello") && !screen.contains('\u{1b}'), "{screen}");
+}
+
+#[test]
+fn list_is_written_whole_and_once_or_not_at_all() {
+    let mut net = Devnet::start(&["--nodes", "1", "--slot", "1s", "--slots", "2", "--no-records"]);
+    net.wait_for_height(1, 1);
+    let socket = net.dir.join("node-1/api.sock");
+    let list = |texts: &[&str]| {
+        let records = texts.iter().map(|text| serde_json::json!({ "content": text }));
+        records.collect::<Value>().to_string()
+    };
+    let numbers = |key: &str, body: &str| post(&socket, key, body).1["numbers"].clone();
+    let code = |key: &str, body: &str| post(&socket, key, body).1["error"]["code"].clone();
+    let first = list(&["a", "b", "a"]);
+    let written =
+        wait_for("a node that is ready", || Some(numbers("1", &first)).filter(Value::is_array));
+    assert_eq!(written, serde_json::json!([1, 2, 3]));
+    assert_eq!(numbers("1", &first), written);
+
+    assert_eq!(code("1", &list(&["a", "other", "a", "d"])), "key_used");
+    assert_eq!(code("2", &list(&["d", ""])), "empty");
+    assert_eq!(code("2", r#"[{"content":"d"}, {"content":"e","number":6}]"#), "gap");
+    assert_eq!(code("2", "[]"), "empty");
+    assert_eq!(code("2", &list(&["x"; 1_001])), "too_many");
+    let many = numbers("2", &format!("\u{feff} {}", list(&["x"; 900])));
+    assert_eq!((&many[0], &many[899]), (&4.into(), &903.into()), "nothing was written in between");
+    net.wait("the seal of the last", |_| {
+        (post(&socket, "2", &list(&["x"; 900])).1["sealed"] == true).then_some(())
+    });
 }

@@ -154,6 +154,7 @@ impl Sync {
         }
         let Some(mut request) = self.bodies.remove(&from) else { return Ok(false) };
         self.wake();
+        self.is_refused = false;
         if request.purpose != Purpose::OtherChain {
             self.progress_at = ctx.now.mono;
         }

@@ -21,6 +21,9 @@ use crate::scenario::runner::{self, Notes};
 use crate::script::{Scene, Script};
 use crate::world::World;
 
+#[cfg(test)]
+mod outage;
+
 /// The first round that is not sealed in time, and the rounds that wait.
 const STALL: u64 = 3;
 const STALLED: u64 = 200;

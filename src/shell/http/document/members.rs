@@ -16,7 +16,7 @@ use hypernode_core::types::clock::{Now, Round};
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::invitation::INVITATION_MS;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::name::{self, Name, is_called};
+use hypernode_core::types::name::{self, Name};
 use hypernode_core::types::network::Source;
 use hypernode_core::types::network::{BEAT_ROUNDS, Network, Parameters, Setting};
 use hypernode_core::types::version;
@@ -165,14 +165,6 @@ impl MembersDocument {
         }
         document
     }
-}
-
-/// The one of these whom somebody means by a name or an address.
-pub(crate) fn called<'a>(
-    mut among: impl Iterator<Item = &'a Registered>,
-    who: &str,
-) -> Option<&'a Registered> {
-    among.find(|hn| is_called(hn.name, &hn.address.to_string(), who))
 }
 
 fn request(

@@ -9,10 +9,9 @@ use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::Name;
+use hypernode_core::types::name::is_called;
 use hypernode_core::types::network::{BEAT_ROUNDS, Network, PACE_MS, Parameter, Setting};
 use serde::{Deserialize, Serialize};
-
-use super::members::called;
 
 /// What a client wants this node to vote for.
 #[derive(Debug, Serialize, Deserialize)]
@@ -80,6 +79,14 @@ pub enum VoteError {
 
 fn yes() -> bool {
     true
+}
+
+/// The one of these whom somebody means by a name or an address.
+pub(crate) fn called<'a>(
+    mut among: impl Iterator<Item = &'a Registered>,
+    who: &str,
+) -> Option<&'a Registered> {
+    among.find(|hn| is_called(hn.name, &hn.address.to_string(), who))
 }
 
 impl VoteOrder {

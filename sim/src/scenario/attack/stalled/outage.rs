@@ -1,0 +1,98 @@
+//! A long outage under rules 2. Each honest member has forged alone, and two of seven never vote, show a new heavy chain
+//! in each slot, and deliver none of its bodies. So a seal needs all five, whose forks are kept apart.
+
+use hypernode_core::types::hash::hash;
+use hypernode_core::types::network::{BEAT_ROUNDS, Setting};
+
+use super::*;
+use crate::participants::Shape;
+use crate::scenario::honest_network::{all_sealed_round, honest_network};
+
+const NODES: usize = 7;
+const HOSTILE: usize = 2;
+/// The rounds in which the outage begins and ends, and those that sealing may take to catch up.
+const FROM: u64 = 6;
+const UNTIL: u64 = 46;
+const ROUNDS_MAX: u64 = 12;
+
+/// Claims each new chain, and keeps its bodies.
+struct Flooder {
+    shower: Shower,
+    shown: Option<BlockHash>,
+}
+
+impl Script for Flooder {
+    fn hides(&mut self, event: &Event, scene: &Scene) -> bool {
+        self.shower.hides(event, scene)
+    }
+
+    fn bend(&mut self, event: &Event, effects: Vec<Effect>, scene: &Scene) -> Vec<Effect> {
+        let newest = self.shower.chain.borrow().last().map(SignedHeader::hash);
+        if std::mem::replace(&mut self.shown, newest) != newest {
+            self.shower.claimed.clear();
+        }
+        let mut bent = self.shower.bend(event, effects, scene);
+        bent.retain(|it| !matches!(it, Effect::Send { message, .. } if matches!(**message, Message::Bodies { .. })));
+        bent
+    }
+}
+
+/// The chain up to the last seal, and above it the same slots with other messages.
+fn variant(
+    world: &World,
+    (below, forged): (&[SignedHeader], &[SignedHeader]),
+) -> Vec<SignedHeader> {
+    let Participants { network, verifier, keys, .. } = &*world.participants;
+    let mut chain = below.to_vec();
+    for header in forged.iter().map(|signed| signed.header.clone()) {
+        let key = keys.iter().find(|key| key.public() == header.forger).unwrap();
+        let previous = chain.last().unwrap().hash();
+        let messages_root = hash("nothing", &[&world.now.to_be_bytes()]);
+        chain.push(Header { previous, messages_root, ..header }.sign(key, network, verifier));
+    }
+    chain
+}
+
+/// The rounds after the outage until all honest members have sealed its last round.
+fn rounds_to_resume(seed: &str, settings: &[Setting]) -> Option<u64> {
+    let shape = Shape { slots: 5, slot_seconds: 10, forge_peers_min: 0, ..Shape::new(NODES) };
+    let mut world = honest_network(seed, &shape);
+    world.run_until(world.start_of(1));
+    for (host, setting) in (0..NODES).flat_map(|host| settings.iter().map(move |it| (host, *it))) {
+        world.vote_on_setting(host, Round(1), setting);
+    }
+    world.run_until(world.start_of(FROM));
+    let (root, shown) = (world.checks.tips[0], Shown::default());
+    let header = |block: &_| tables::header(&world.hosts[0].disk, block).unwrap().header;
+    let below: Vec<_> =
+        world.checks.oracle.chain(&root.hash).iter().map(|it| header(&it.point)).collect();
+    for host in 0..HOSTILE {
+        let mute = Mute { from: world.now, until: u64::MAX };
+        let shower = Shower { mute, chain: shown.clone(), claimed: BTreeSet::new() };
+        world.corrupt(host, Box::new(Flooder { shower, shown: None }));
+    }
+    let alone: Vec<usize> = (0..NODES).collect();
+    world.split(&alone, true);
+    world.run_until(world.start_of(UNTIL));
+    let tips: BTreeSet<_> = (HOSTILE..NODES).map(|host| world.checks.tips[host].hash).collect();
+    assert_eq!(tips.len(), NODES - HOSTILE, "each has a fork of its own");
+    world.rejoin(&alone);
+    let keys = world.participants.keys[..HOSTILE].to_vec();
+    let forged = forge(&mut world, &keys, root, FROM..UNTIL);
+    let resumed = (0..6 * ROUNDS_MAX).find(|_| {
+        *shown.borrow_mut() = variant(&world, (&below, &forged));
+        world.run_until(world.now + 10_000);
+        all_sealed_round(&world, HOSTILE..NODES, UNTIL)
+    });
+    assert_eq!(world.checks.violations, []);
+    resumed.map(|slots| slots / 6 + 1)
+}
+
+#[test]
+fn seals_resume_after_a_long_outage_with_hostile_jurors() {
+    let rules_2 = [Setting { parameter: BEAT_ROUNDS, value: 1 }];
+    let rounds = ["1", "2", "3"].map(|seed| rounds_to_resume(seed, &rules_2));
+    println!("rounds until sealing has caught up: {rounds:?}");
+    println!("RULES1 {:?}", ["1", "2", "3"].map(|seed| rounds_to_resume(seed, &[])));
+    assert!(rounds.iter().all(Option::is_some));
+}
