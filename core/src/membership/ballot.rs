@@ -202,6 +202,7 @@ fn counted(choice: &Choice) -> OwnVote {
 mod tests {
     use super::*;
     use crate::fixture::{self, Disk, key};
+    use crate::types::network::Profile;
 
     #[test]
     fn withdrawn_vote_is_sent_although_no_seal_has_shown_it() {
@@ -223,5 +224,20 @@ mod tests {
         let mut keeper = BallotKeeper::open(key(1).public(), &disk);
         assert_eq!(keeper.due(&mut ctx, &state, Round(2)), Some(vec![]));
         assert_eq!(keeper.due(&mut ctx, &state, Round(3)), None);
+    }
+
+    #[test]
+    fn founders_vote_on_their_profile_before_anybody_is_admitted() {
+        let mut network = Network::test();
+        network.profile = Some(Profile::Friends);
+        let (own, mut sealed) = (PublicKey([1; 32]), Anchor::genesis(&network));
+        let decision = Decision::Drop { member: network.address_of(&own) };
+        let votes = vec![OwnVote { decision, since: Round(0), is_counted: false }];
+        let (ballot, upgrade) = (Some(OwnBallot { votes, sent: Vec::new() }), Upgrade::default());
+        let keeper = BallotKeeper { own, ballot, sent_in: None, compared: None, upgrade };
+        let switch = Decision::Set(Profile::Friends.switch(&network.clock));
+        assert_eq!(keeper.whole(&sealed, Round(0), &network), [switch]);
+        sealed.seal.index = FOUNDING_SEALS;
+        assert_eq!(keeper.whole(&sealed, Round(9), &network), [decision, switch]);
     }
 }

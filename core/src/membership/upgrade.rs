@@ -11,6 +11,7 @@ use crate::types::decision::Decision;
 use crate::types::network::{Network, PACE_MS, PRIVATE, Parameter, Profile, Setting, Source};
 
 /// Whether our operator wants rules 2.
+#[derive(Default)]
 pub(crate) struct Upgrade {
     /// The round from which the operator's vote no longer counts. Without a vote the network file decides.
     until: Option<Round>,

@@ -1,17 +1,75 @@
-//! What else comes with rules 2: several decisions in one seal, long records, and private networks.
+//! What else comes with rules 2: the switch, several decisions in one seal, long records, and private networks.
 //!
 //! May import: `honest_network`, `quick`, `quiet`.
 
+use hypernode_core::contract::event::Request;
 use hypernode_core::contract::tables::{self, Table};
+use hypernode_core::membership::leavers;
+use hypernode_core::monitor::health::judge;
 use hypernode_core::types::clock::Round;
+use hypernode_core::types::decision::Decision;
 use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, PRIVATE, Parameter, Setting};
 
 use super::honest_network::{adopted, round_ms, run_while, state_of};
 use super::quick::final_records;
 use super::quiet::{NODES, assert_sound, run_to, switched};
+use crate::world::World;
 
 const SWITCH: Setting = Setting { parameter: BEAT_ROUNDS, value: 1 };
 const STRANGER: usize = NODES;
+
+fn upgrade(world: &mut World, host: usize, is_for: bool) {
+    world.request(host, world.round().unwrap(), Request::Upgrade { is_for });
+}
+
+#[test]
+fn switch_is_offered_after_a_day_and_brings_the_values_for_friends() {
+    let mut world = switched("offer", 900, &[]);
+    let is_offered = |world: &World, host| {
+        judge(&world.status(host).unwrap()).reasons.iter().any(|it| it.code == "upgrade_ready")
+    };
+    assert!(!is_offered(&world, 0), "after 18 hours");
+    run_to(&mut world, 17);
+    assert!((0..NODES).all(|host| is_offered(&world, host)));
+    upgrade(&mut world, 0, false);
+    (1..NODES - 1).for_each(|host| upgrade(&mut world, host, true));
+    world.restart(1, 100);
+    run_to(&mut world, 20);
+    assert_eq!((0..NODES).filter(|host| is_offered(&world, *host)).count(), 1);
+    assert_eq!(state_of(&world, 0).unwrap().later_parameters, [], "three of five are too few");
+    upgrade(&mut world, NODES - 1, true);
+    run_to(&mut world, 24);
+    let [pace, private] =
+        [(PACE_MS, 1_000), (PRIVATE, 1)].map(|(parameter, value)| Setting { parameter, value });
+    let state = state_of(&world, 0).unwrap();
+    assert_eq!((state.later_parameters, state.ballots), (vec![SWITCH, pace, private], vec![]));
+    assert_sound(world);
+}
+
+#[test]
+fn member_that_leaves_between_beats_earns_nothing_by_its_writes() {
+    let [beats, pace] =
+        [(BEAT_ROUNDS, 10), (PACE_MS, 1)].map(|(parameter, value)| Setting { parameter, value });
+    let mut world = switched("leaver", 10, &[beats, pace]);
+    let network = world.participants.network.clone();
+    let member = network.address_of(&world.hosts[4].public());
+    let before = state_of(&world, 0).unwrap().figures;
+    for round in 12..24 {
+        run_to(&mut world, round);
+        (0..4)
+            .filter(|_| round == 14)
+            .for_each(|host| world.vote(host, Round(round), Decision::Drop { member }, true));
+        world.write_texts(if round < 15 { 4 } else { 0 }, Round(round), 1);
+    }
+    run_to(&mut world, 25);
+    let period =
+        leavers::of_period(&world.hosts[0].disk, &network, (Round(11), Round(23)), &before)
+            .unwrap();
+    let left: Vec<_> =
+        period.leavers.iter().map(|it| (it.entry.address, it.figures.shares)).collect();
+    assert_eq!((left, period.figures.rounds), (vec![(member, 0)], 1));
+    assert_sound(world);
+}
 
 #[test]
 fn one_seal_sets_all_parameters_and_a_share_that_rules_1_refuse() {

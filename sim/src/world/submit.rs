@@ -91,7 +91,7 @@ impl World {
         self.request(host, round, Request::Write(Box::new(order)));
     }
 
-    fn request(&mut self, host: usize, round: Round, request: Request) {
+    pub(crate) fn request(&mut self, host: usize, round: Round, request: Request) {
         let id = RequestId(self.requests.len() as u64);
         self.requests.push(round);
         self.deliver(host, Event::Request { id, request }, 0);

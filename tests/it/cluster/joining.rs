@@ -129,4 +129,12 @@ fn invited_stranger_reads_nothing_of_a_private_network_until_he_is_admitted() {
         (ben.ask("write", &["--wait", "hello"])["sealed"] == true).then_some(())
     });
     assert_eq!(ben.ask("read", &["--topic", "kv1:door"])["content"], long);
+    let sealed_round = || anna.ask("status", &[])["seal"]["round"].as_u64().expect("a round");
+    let first = sealed_round();
+    wait_for("three more rounds", || {
+        ben.ask("write", &["--wait", "again"]);
+        (sealed_round() > first + 2).then_some(())
+    });
+    let figures = anna.ask("members", &["ben"]);
+    assert_eq!(figures["of_rounds"], 0, "only beats count: {figures}");
 }

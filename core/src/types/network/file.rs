@@ -105,7 +105,8 @@ impl std::error::Error for NetworkError {}
 /// A network from the text of its file.
 pub(super) fn parse(text: &str) -> Result<Network, NetworkError> {
     let file: NetworkFile = toml::from_str(text).map_err(|error| syntax(text, &error))?;
-    Ok(Network { profile: Profile::of_file(text), ..checked(file)? })
+    let profile = Profile::of_file(text).map_err(|why| value(None, ("Rules 2 for", why)))?;
+    Ok(Network { profile, ..checked(file)? })
 }
 
 /// The text that `parse` reads back as this network.

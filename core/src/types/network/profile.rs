@@ -39,11 +39,15 @@ impl Profile {
         format!("{LINE} {}\n", self.name())
     }
 
-    /// The one that the text of a network file names.
-    pub(super) fn of_file(text: &str) -> Option<Profile> {
-        let name = text.lines().find_map(|line| line.trim().strip_prefix(LINE))?.trim();
+    /// The one that the text of a network file names, in any case and spacing.
+    pub(super) fn of_file(text: &str) -> Result<Option<Profile>, String> {
+        let plain = |line: &str| line.to_ascii_lowercase().replace(char::is_whitespace, "");
+        let start = plain(LINE);
+        let name = text.lines().find_map(|line| Some(plain(line).strip_prefix(&start)?.to_owned()));
+        let Some(name) = name else { return Ok(None) };
         let all = [Profile::Friends, Profile::Programs, Profile::Devnet, Profile::Ledger];
-        all.into_iter().find(|profile| profile.name() == name)
+        let found = all.into_iter().find(|profile| profile.name() == name);
+        found.map(Some).ok_or_else(|| format!("{name:?} is neither friends nor programs"))
     }
 
     /// The setting that switches the rules.

@@ -106,7 +106,7 @@ impl PeriodDocument {
         let Figures { rounds, members } = period.figures;
         let document = |figures: &MemberFigures, entry: Option<&Registered>, until: Round| {
             let reward = entry.and_then(|entry| reward(network, entry));
-            let rounds = rounds.min(counted(db, from, until));
+            let rounds = rounds.min(counted(db, from.previous(), (from, until)));
             FigureDocument {
                 name: entry.and_then(|entry| entry.name),
                 reward: reward.map(|reward| ledger.text_of(&reward)),
@@ -122,19 +122,15 @@ impl PeriodDocument {
     }
 }
 
-/// How many rounds from the first to the last count in the figures: on a quiet network only the beats do.
-fn counted(db: &dyn Reader, first: Round, last: Round) -> u64 {
+/// How many rounds from the first to the last count in the figures: on a quiet network only the beats do. `sealed` is a sealed
+/// round just before them.
+fn counted(db: &dyn Reader, sealed: Round, (first, last): (Round, Round)) -> u64 {
     let all = last.next().0.saturating_sub(first.0);
-    let readings = tables::figures_from(db, first).zip(tables::figures_from(db, last));
-    // Without a reading of the round before, the first one after it is taken to have one round of the period.
-    let beats = |((at, early), (_, late)): ((Round, Figures), (Round, Figures))| {
-        let before = (first.0 > 0).then(|| tables::figures_from(db, first.previous())).flatten();
-        match before.filter(|(round, _)| *round < at) {
-            Some((_, before)) => late.rounds.saturating_sub(before.rounds),
-            None => late.rounds.saturating_sub(early.rounds) + 1,
-        }
-    };
-    readings.map_or(all, beats).min(all)
+    let before = tables::figures_from(db, sealed).filter(|(round, _)| *round < first);
+    let readings = before.zip(tables::figures_from(db, last));
+    readings
+        .map_or(all, |((_, before), (_, after))| after.rounds.saturating_sub(before.rounds))
+        .min(all)
 }
 
 impl FigureDocument {
@@ -153,7 +149,9 @@ impl FigureDocument {
             address: member.address.to_string(),
             reward: None,
             rounds: member.rounds,
-            of_rounds: rounds.min(counted(db, Round(first), last)).max(member.rounds),
+            of_rounds: rounds
+                .min(counted(db, member.since, (Round(first), last)))
+                .max(member.rounds),
             slots: member.slots,
             blocks: member.blocks,
             shares: member.shares,
