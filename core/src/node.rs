@@ -83,11 +83,11 @@ use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 use crate::types::rng::Rng;
 use crate::types::sign::SignState;
-use crate::types::sign::VoteRecord;
 use crate::validator::double_sign::DoubleSignProtection;
 use crate::validator::duty::{self, DutyKeeper};
 use crate::validator::evidence::EvidenceKeeper;
 use crate::validator::timekeeper::Timekeeper;
+use crate::validator::waking::Waking;
 
 use blocks::Announced;
 use report::Progress;
@@ -123,6 +123,7 @@ pub struct Node {
     join_requests: JoinRequests,
     ballot: BallotKeeper,
     versions: Versions,
+    waking: Waking,
     own_records: OwnRecords,
     record_index: RecordIndex,
     past: Past,
@@ -135,10 +136,6 @@ pub struct Node {
     was_member: bool,
     /// Whether we have had all blocks at some time since the start.
     has_caught_up: bool,
-    /// See `Request::Heartbeat`.
-    is_heartbeat_wanted: bool,
-    /// Our last vote before the start.
-    first_vote_after: Option<VoteRecord>,
     /// See `Request::ForgeAlone`: the last seal when our operator asked for it.
     forges_alone_after: Option<u64>,
     /// The present round, once an event has come in it.
@@ -200,13 +197,12 @@ impl Node {
             join_requests: JoinRequests::open(db),
             ballot: BallotKeeper::open(key.public(), db),
             versions: Versions::default(),
-            first_vote_after: signed.vote,
+            waking: Waking::new(chain.sealed(), &public, signed.vote),
             own_records: OwnRecords::open(db),
             record_index: RecordIndex::open(db),
             past: Past::open(&network, &verifier, db),
             was_member: past::was_member(db, &network, chain.sealed().seal.index, &own),
             has_caught_up: false,
-            is_heartbeat_wanted: false,
             forges_alone_after: None,
             presence: Presence::default(),
             watchers: Watchers::open(key.public(), setup.contact, now.mono, db),
@@ -314,11 +310,11 @@ impl Node {
         }
         self.settle_chain(ctx);
         self.run_double_sign_protection(ctx);
+        self.send_records(ctx);
         self.forge(ctx);
         self.run_member_tests(ctx);
         self.heartbeat(ctx);
         self.send_ballot(ctx);
-        self.send_records(ctx);
         self.settle_votes(ctx);
         self.settle_past(ctx);
         self.record_index.set_waiting(self.past.backfill.lacks_records());

@@ -7,3 +7,4 @@ pub(crate) mod double_sign;
 pub(crate) mod duty;
 pub(crate) mod evidence;
 pub mod timekeeper;
+pub(crate) mod waking;

@@ -64,7 +64,7 @@ pub struct Status {
     /// Null on a network that has no PoW ledger: there, the network file lists the masternodes.
     pub ledger: Option<LedgerStatus>,
     pub sync: SyncStatus,
-    /// Null if the node is of a version that does not tell it.
+    /// Null if the node does not know it, or is of a version that does not tell it.
     #[serde(default)]
     pub rules: Option<RulesStatus>,
     /// Only there under rules 2.
@@ -235,7 +235,7 @@ pub struct OpenSeal {
     #[serde(default)]
     pub missing_names: Vec<Option<Name>>,
     pub missing_count: u32,
-    /// The round of the checkpoint that more than two thirds have prepared last; null if they have prepared none.
+    /// The round of the round seal that more than two thirds have prepared last; null if they have prepared none.
     #[serde(default)]
     pub prepared_round: Option<Round>,
 }

@@ -98,7 +98,7 @@ pub(crate) struct Sync {
     /// Whether blocks are being fetched or applied.
     running: bool,
     /// Whether a peer has refused a request since bodies last came.
-    is_refused: bool,
+    pub(crate) is_refused: bool,
     /// Whether a note has said that blocks are missing.
     is_told: bool,
     /// Heights reached lately, for the rate.

@@ -137,7 +137,12 @@ pub fn judge(status: &Status) -> Verdict {
         // By a wrong clock others seem to be late, or silent.
         reasons.extend(tip(status));
         let ahead = sealed_ahead(status).or_else(|| prepared_ahead(status));
-        reasons.extend(ahead.or_else(|| progress(status)).or_else(|| quiet::first_vote(status)));
+        reasons.extend(
+            ahead
+                .or_else(|| progress(status))
+                .or_else(|| quiet::voters_away(status))
+                .or_else(|| quiet::first_vote(status)),
+        );
     }
     reasons.extend(hints::hints(status));
     reasons.extend(storage::reasons(status));

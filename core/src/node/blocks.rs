@@ -357,6 +357,7 @@ impl Node {
     /// Tells the other parts of the node that a newer seal is adopted.
     pub(super) fn adopted(&mut self, ctx: &mut EventContext) {
         self.forget_sealed_records(ctx);
+        self.waking.adopted(self.chain.sealed(), &self.key.public());
         let state = &self.chain.sealed().clone().state;
         self.address_book.retain(ctx, state);
         self.join_requests.retain(ctx, state, &self.network);

@@ -14,7 +14,7 @@ impl Node {
             Request::Write(order) => Answer::Written(self.write(ctx, vec![*order]).map(|it| it[0])),
             Request::WriteAll(orders) => Answer::WrittenAll(self.write(ctx, orders)),
             Request::Heartbeat => {
-                self.is_heartbeat_wanted = true;
+                self.waking.is_wanted = true;
                 Answer::Voted(Ok(()))
             }
             Request::Watch(call) => Answer::Watched(self.call_watch(ctx, &call)),

@@ -109,11 +109,10 @@ impl Node {
         if self.duty.has_sent(round) || round < self.network.first_round {
             return;
         }
-        // Between beats one is sent after a start, until we have voted on a seal, and to become active.
-        let is_known = self.duty.has_sent_any()
-            && !self.awaits_first_vote()
-            && self.chain.sealed().state.active_at(&self.own).is_some();
-        if is_known && !self.is_heartbeat_wanted && !self.chain.beats(round).has(round) {
+        let wakes = self.waking.is_wanted
+            || self.waking.awaits_vote(self.signed.vote)
+            || self.chain.sealed().state.active_at(&self.own).is_none();
+        if !wakes && !self.chain.beats(round).has(round) {
             return;
         }
         let may_sign =
@@ -122,7 +121,7 @@ impl Node {
             return;
         }
         if self.duty.heartbeat(ctx.now, round, &self.network, ctx.out.is_guarded()) {
-            self.is_heartbeat_wanted = false;
+            self.waking.is_wanted = false;
             self.send_heartbeat(ctx, round);
             self.send_test_reports(ctx, round);
         }

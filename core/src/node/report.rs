@@ -18,8 +18,10 @@ use crate::rules::decisions::{self, Ballots};
 use crate::rules::names::Names;
 use crate::rules::plan::Plan;
 use crate::rules::proof::Proof;
+use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::{Heard, SealedState};
 use crate::types::address::Address;
+use crate::types::checkpoint::Voter;
 use crate::types::clock::{Height, Monotonic, Now, Round, Slot};
 use crate::types::hash::TxId;
 use crate::types::key::PublicKey;
@@ -115,7 +117,7 @@ impl Node {
                 self.is_behind(now.mono),
                 now.mono.since(self.progress.moved_at),
             ),
-            rules: Some(self.rules_status(now)),
+            rules: self.rules_status(now),
             beats: self.beat_status(),
             kept: Some(self.kept_status()),
             disk: None,
@@ -312,7 +314,27 @@ impl Node {
         let waiting = self.mempool.waiting().filter_map(|id| Some(self.mempool.get(&id)?.round));
         let unsealed = self.progress.unsealed_since;
         let waiting_since = waiting.chain(unsealed).min();
-        Some(BeatStatus { beat_rounds, waiting_since, awaits_vote: self.awaits_first_vote() })
+        Some(BeatStatus {
+            beat_rounds,
+            waiting_since,
+            awaits_vote: self.waking.awaits_vote(self.signed.vote),
+            lacks_voters: self.lacks_voters(),
+        })
+    }
+
+    /// Whether so many voters are known to be missing that the others could not seal.
+    fn lacks_voters(&self) -> bool {
+        let is_connected = |key| self.peers.ready().any(|peer| peer.key == Some(key));
+        let (mut here, mut all) = (0, 0);
+        for &Voter { public_key: key, weight } in &self.sealed_state().voters {
+            let is_missing = self.presence.away(&key).is_some()
+                || self.presence.cut_off().is_some()
+                    && key != self.key.public()
+                    && !is_connected(key);
+            all += u64::from(weight);
+            here += u64::from(weight) * u64::from(!is_missing);
+        }
+        !is_two_thirds(here, all)
     }
 
     /// Keeps track of when our chain has last moved, and since when half of the others or more have been on another tip. Runs

@@ -41,22 +41,16 @@ impl Node {
             || self.ballot.upgrade.wants_private(state, round, &self.network)
     }
 
-    /// Whether we are a voter, and have signed no vote since the start. Until then nothing shows that this program can.
-    pub(super) fn awaits_first_vote(&self) -> bool {
-        let is_own = |key| key == self.key.public();
-        self.signed.vote == self.first_vote_after
-            && self.sealed_state().voters.iter().any(|voter| is_own(voter.public_key))
-    }
-
-    /// Which rules hold.
-    pub fn rules_status(&self, now: Now) -> RulesStatus {
+    /// Which rules hold. Nothing if this node is a stranger that is not served, and so has only an old state.
+    pub fn rules_status(&self, now: Now) -> Option<RulesStatus> {
         let state = self.sealed_state();
-        RulesStatus {
+        let is_served = self.is_masternode() || !self.sync.is_refused || !self.is_behind(now.mono);
+        is_served.then(|| RulesStatus {
             version: 1 + u8::from(state.has_rules_2()),
             pace_ms: state.pace_ms(),
             private: self.is_private(),
             upgrade: (!state.has_rules_2()).then(|| self.upgrade_status(now)),
-        }
+        })
     }
 
     fn upgrade_status(&self, now: Now) -> UpgradeStatus {

@@ -101,7 +101,11 @@ impl SealedStateBuilder {
             has_beat: false,
             slot: None,
             history: state.history.clone(),
-            named: before.seal,
+            // The round seal before the last can be hundreds of indices older, and blocks may still name it.
+            named: SealRef {
+                index: if state.has_rules_2() { 0 } else { before.seal.index },
+                ..before.seal
+            },
             first_round: None,
             seen: BTreeMap::new(),
             beacon: Beacon::new(&state.beacon),
@@ -394,4 +398,23 @@ fn next_voters(
         voters.push(Voter { public_key: *public_key, weight: hn.weight });
     }
     is_two_thirds(present - heaviest, total).then_some(voters)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::evidence::OffenceKind;
+    use crate::types::network::{BEAT_ROUNDS, Setting};
+
+    #[test]
+    fn offence_is_kept_while_blocks_may_name_an_earlier_round_seal() {
+        let mut before = Anchor::genesis(&Network::test());
+        before.seal.index = 300;
+        before.state.later_parameters = vec![Setting { parameter: BEAT_ROUNDS, value: 1 }];
+        before.state.offences =
+            vec![Offence { kind: OffenceKind::Votes { index: 6 }, offender: PublicKey([1; 32]) }];
+        let mut builder = SealedStateBuilder::new(Rc::new(before));
+        builder.forget_before(Round(1));
+        assert_eq!(builder.offences.len(), 1);
+    }
 }

@@ -155,11 +155,6 @@ impl DutyKeeper {
         self.heartbeat_sent == Some(round)
     }
 
-    /// Whether we have sent any.
-    pub fn has_sent_any(&self) -> bool {
-        self.heartbeat_sent.is_some()
-    }
-
     /// Whether the heartbeat of this round is due. If so, it counts as sent, and the caller has to send it. Not in an event that `is_guarded`:
     /// it has written to the sign state already, and the next event is soon enough.
     pub fn heartbeat(

@@ -125,7 +125,7 @@ fn seal_is_late_when_a_beat_or_a_record_has_none() {
             judge(&world.status(0).unwrap())
                 .reasons
                 .iter()
-                .any(|it| ["votes_missing", "no_seal"].contains(&&*it.code))
+                .any(|it| ["votes_missing", "no_seal"].contains(&&*it.code) && it.text.starts_with("no round"))
         };
         run_to(&mut world, 16);
         assert_eq!(is_late(&world), writes);

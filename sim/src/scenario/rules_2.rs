@@ -5,14 +5,14 @@
 use hypernode_core::contract::event::Request;
 use hypernode_core::contract::tables::{self, Table};
 use hypernode_core::membership::leavers;
-use hypernode_core::monitor::health::judge;
+use hypernode_core::monitor::health::{Health, judge};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::network::{BEAT_ROUNDS, PACE_MS, PRIVATE, Parameter, Setting};
 
 use super::honest_network::{adopted, round_ms, run_while, state_of};
 use super::quick::final_records;
-use super::quiet::{NODES, assert_sound, run_to, switched};
+use super::quiet::{NODES, assert_sound, health, run_to, switched};
 use crate::world::World;
 
 const SWITCH: Setting = Setting { parameter: BEAT_ROUNDS, value: 1 };
@@ -68,6 +68,30 @@ fn member_that_leaves_between_beats_earns_nothing_by_its_writes() {
     let left: Vec<_> =
         period.leavers.iter().map(|it| (it.entry.address, it.figures.shares)).collect();
     assert_eq!((left, period.figures.rounds), (vec![(member, 0)], 1));
+    assert_sound(world);
+}
+
+#[test]
+fn idle_network_without_two_of_five_voters_is_not_healthy() {
+    let mut world = switched("away", 10, &[Setting { parameter: BEAT_ROUNDS, value: 30 }]);
+    for (host, round, expected) in [(4, 16, Health::Healthy), (3, 20, Health::Degraded)] {
+        world.switch_off(host);
+        run_to(&mut world, round);
+        assert_eq!(health(&world, 0), expected);
+    }
+}
+
+#[test]
+fn voters_change_without_waiting_for_a_beat() {
+    let mut world = switched("voters", 10, &[Setting { parameter: BEAT_ROUNDS, value: 100 }]);
+    let member = world.participants.network.address_of(&world.hosts[4].public());
+    // No round has the ballots of two thirds.
+    for host in 0..4 {
+        run_to(&mut world, 13 + 2 * host as u64);
+        world.vote(host, world.round().unwrap(), Decision::Drop { member }, true);
+    }
+    run_to(&mut world, 23);
+    assert_eq!(state_of(&world, 0).unwrap().voters.len(), 4);
     assert_sound(world);
 }
 

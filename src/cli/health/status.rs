@@ -6,7 +6,7 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::note::Ruling;
 use hypernode_core::contract::status::{
-    ClockStatus, ConflictStatus, Duties, EvidenceStatus, PeerCounts, SealStatus, Status as Report,
+    ClockStatus, ConflictStatus, EvidenceStatus, PeerCounts, SealStatus, Status as Report,
     SyncStatus,
 };
 use hypernode_core::monitor::health::{Health, Verdict};
@@ -161,7 +161,7 @@ fn screen(answer: &StatusDocument, style: Style) -> String {
     if report.sync.behind {
         put("sync", sync(&report.sync));
     }
-    put("duties", duties(&report.duties, report.time.0, style));
+    put("duties", duties(report, style));
     for duty in report.duties.recent.iter().rev().take(DUTIES_SHOWN) {
         put("", super::duties::line(duty, style));
     }
@@ -365,11 +365,13 @@ fn sync(sync: &SyncStatus) -> String {
     text
 }
 
-fn duties(duties: &Duties, now_ms: u64, style: Style) -> String {
+fn duties(report: &Report, style: Style) -> String {
+    let (duties, now_ms) = (&report.duties, report.time.0);
+    let verb = if beats_ms(report).is_some() { "may forge" } else { "forges" };
     let next = match duties.next {
         Some(next) => {
             let wait = words(next.starts_at.0.saturating_sub(now_ms));
-            format!("forges round {} slot {} in {wait}", next.round, next.slot)
+            format!("{verb} round {} slot {} in {wait}", next.round, next.slot)
         }
         None => "no slot of ours in the rounds known".to_owned(),
     };

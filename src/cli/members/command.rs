@@ -233,7 +233,7 @@ impl Members {
             Vote::Parameter(SetParameter { no, setting }) => (parameter(&setting)?, no),
             Vote::Void(Void { no, member }) => (WantedDecision::Void { member }, no),
             Vote::Unvoid(Unvoid { no, member }) => (WantedDecision::Unvoid { member }, no),
-            Vote::Upgrade(Upgrade { no, force }) => (WantedDecision::Upgrade { force }, no),
+            Vote::Upgrade(Upgrade { no, force }) => return ballot.upgrade(force, !no, out),
         };
         ballot.cast(vec![decision], !no, out)
     }

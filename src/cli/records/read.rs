@@ -73,6 +73,14 @@ struct Place {
     is_empty: bool,
 }
 
+/// Why a node has none.
+fn no_records(api: &Api) -> &'static str {
+    match api.status().is_ok_and(|status| status.sync.behind) {
+        true => "this node does not have the blocks yet: see `hypernode status`",
+        false => "there are no records yet",
+    }
+}
+
 impl Read {
     /// Prints them.
     pub fn run(self, out: &mut Output) -> Outcome {
@@ -107,7 +115,7 @@ impl Read {
                         } else if self.prefix.is_some() || self.sender.is_some() {
                             "there is no such record"
                         } else {
-                            "there are no records yet"
+                            no_records(&api)
                         });
                     }
                     return Ok(Exit::Done);

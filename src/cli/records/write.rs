@@ -32,7 +32,7 @@ pub struct Write {
     #[argh(option)]
     pub api: Option<PathBuf>,
 
-    /// what it is about, so that others can read only this: at most 32 letters, digits and . - _ /
+    /// what it is about, so that others can read only this: at most 32 letters, digits and . - _ / and under rules 2 :
     #[argh(option, default = "String::new()")]
     pub topic: String,
 

@@ -223,6 +223,9 @@ fn print(network: &Subject, out: &mut Output) -> Result<(), Failure> {
     let (slots, seal_slots) = (clock.slots, clock.seal_slots);
     out.line(format_args!("round        {slots} + {seal_slots} slots of {slot}: {round}"))?;
     out.line(format_args!("first round  {}", network.first_round))?;
+    if let Some(profile) = network.profile {
+        out.line(format_args!("rules 2      for {}", profile.name()))?;
+    }
     let source = match network.source {
         Source::Members => "the founders, and whom the members admit",
         Source::Ledger => "the PoW ledger",

@@ -96,7 +96,13 @@ fn list_is_written_whole_and_once_or_not_at_all() {
 
     assert_eq!(code("1", &list(&["a", "other", "a", "d"])), "key_used");
     assert_eq!(code("2", &list(&["d", ""])), "empty");
-    assert_eq!(code("2", r#"[{"content":"d"}, {"content":"e","number":6}]"#), "gap");
+    assert_eq!(code("2", r#"[{"content":"d","number":5}]"#), "gap");
+    assert_eq!(code("2", r#"[{"content":"d"}, {"content":"e","number":4}]"#), "bad_record");
+    assert_eq!(
+        code("2", r#"[{"content":"d","number":3}, {"content":"e","number":4}]"#),
+        "number_taken"
+    );
+    assert_eq!(numbers("3", r#"[{"content":"a","number":3}]"#)[0], 3);
     assert_eq!(code("2", "[]"), "empty");
     assert_eq!(code("2", &list(&["x"; 1_001])), "too_many");
     let many = numbers("2", &format!("\u{feff} {}", list(&["x"; 900])));

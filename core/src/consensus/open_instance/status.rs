@@ -34,7 +34,12 @@ impl OpenInstance {
             missing_count: u32::try_from(turnout.missing.len()).unwrap_or(u32::MAX),
             missing,
             missing_names,
-            prepared_round: self.prepared.as_ref().map(|quorum| quorum.checkpoint.round),
+            prepared_round: self
+                .prepared
+                .as_ref()
+                .map(|quorum| quorum.checkpoint)
+                .filter(|it| !it.is_quick())
+                .map(|it| it.round),
         })
     }
 }

@@ -16,7 +16,7 @@ pub fn hints(status: &Status) -> Vec<Reason> {
                         `hypernode registry register`"
             }
             None => {
-                "this node is no member: it follows the chain and signs nothing until the members admit it \
+                "this node is no member: it signs nothing until the members admit it \
                      (`hypernode members admit` on one of their nodes)"
             }
         };

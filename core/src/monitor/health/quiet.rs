@@ -31,6 +31,13 @@ fn silent_after(status: &Status, last: Round) -> u64 {
     beats.waiting_since.map_or(beat, |since| since.min(beat)).0.saturating_sub(last.next().0)
 }
 
+/// Between beats no seal is late, so only the members that are away show that none could come.
+pub fn voters_away(status: &Status) -> Option<Reason> {
+    let text = "no write could be sealed: a third of the voters or more is away; `hypernode members` says who. Tell their \
+                operators, or see `hypernode members gone --help` if they will never come back";
+    status.beats?.lacks_voters.then(|| Reason::new("votes_missing", Health::Degraded, text))
+}
+
 /// A voter shows with a vote that it works. Otherwise an update that cannot vote would pass its trial between two beats.
 pub fn first_vote(status: &Status) -> Option<Reason> {
     status.beats.filter(|beats| beats.awaits_vote && status.sign_state.proven)?;

@@ -51,6 +51,19 @@ impl Ballot<'_> {
         Ok(Exit::Done)
     }
 
+    /// Votes for rules 2.
+    pub fn upgrade(&self, force: bool, is_for: bool, out: &mut Output) -> Outcome {
+        if self.api.status()?.kept.is_none() {
+            return Err(Failure::new(
+                Exit::Failed,
+                "update_needed",
+                "the running node is of a version without rules 2",
+            )
+            .action("restart it with this program"));
+        }
+        self.cast(vec![WantedDecision::Upgrade { force }], is_for, out)
+    }
+
     /// Ends a request to join, as far as this node can.
     pub fn decline(&self, who: &str, out: &mut Output) -> Outcome {
         let mut requests = self.members()?.requests;
@@ -111,7 +124,7 @@ impl Ballot<'_> {
     fn outcome(&self, answer: &MembersDocument, is_for: bool) -> String {
         let has_vote = answer.members.iter().any(|it| it.address == answer.own && it.votes);
         match (is_for, has_vote, self.api.why_no_seal()) {
-            (false, _, _) => "Your node does not vote for it any more. If a block of this round has the vote already, it still counts at the end of \
+            (false, _, _) => "Your node does not vote for it. If a block of this round has the vote already, it still counts at the end of \
                               the round."
                 .to_owned(),
             (true, _, Some(why)) => format!("Your node is for it. But only a seal decides, and none can come at present: {why}."),

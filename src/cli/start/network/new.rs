@@ -260,13 +260,18 @@ fn ask_profile(out: &mut Output) -> Result<Option<Profile>, Failure> {
     out.line("What is the network for?")?;
     out.line("  friends   boards in different homes")?;
     out.line("  programs  machines in one room, with SSDs")?;
-    out.text("[friends] ")?;
-    out.flush()?;
-    let mut answer = String::new();
-    match io::stdin().read_line(&mut answer).map(|bytes| (bytes, answer.trim())) {
-        Ok((1.., "")) => Ok(Some(Profile::Friends)),
-        Ok((1.., word)) => profile(word).map(Some).map_err(Failure::usage),
-        Ok((0, _)) | Err(_) => Err(Failure::usage("give --for friends or --for programs")),
+    loop {
+        out.text("[friends] ")?;
+        out.flush()?;
+        let mut answer = String::new();
+        match io::stdin().read_line(&mut answer).map(|bytes| (bytes, profile(&answer))) {
+            Ok((0, _)) | Err(_) => {
+                return Err(Failure::usage("give --for friends or --for programs"));
+            }
+            Ok((_, Ok(profile))) => return Ok(Some(profile)),
+            Ok(_) if answer.trim().is_empty() => return Ok(Some(Profile::Friends)),
+            Ok(_) => out.line("Type friends or programs.")?,
+        }
     }
 }
 

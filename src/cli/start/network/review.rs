@@ -3,6 +3,7 @@
 use std::fmt;
 
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::network::Profile;
 use hypernode_core::types::network::{ClockSource, Founder, Network, NetworkError};
 use serde::Serialize;
 use toml::de::{DeTable, DeValue};
@@ -70,7 +71,7 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
             ),
         );
     }
-    if network.clock.slot_ms < SLOT_MS_LOW {
+    if network.clock.slot_ms < SLOT_MS_LOW && network.profile != Some(Profile::Programs) {
         warn("slot_seconds", None, "short for boards: 2 or more are advised".to_owned());
     }
     let is_loopback = |founder: &Founder| founder.endpoint.map(|it| it.ip.is_loopback());

@@ -96,7 +96,7 @@ impl ApiError {
         let action = match why {
             VoteError::NoMember(_) => "see who there is with `hypernode members`",
             VoteError::NameTaken(_) => "choose another name",
-            VoteError::IsSo => "nothing: see `hypernode members`",
+            VoteError::IsSo | VoteError::HasRules2 => "see `hypernode members`",
             VoteError::LastVoter => {
                 "have others admitted who can decide: all that run, from four members on"
             }
@@ -142,7 +142,9 @@ impl ApiError {
         if bytes > most {
             let message = format!("the text has {bytes} bytes, at most {most} are possible");
             let action = match bytes <= LONG_CONTENT_MAX {
-                true => "write it in several records, or see `hypernode members upgrade --help`",
+                true => {
+                    "write it in several records, or wait until `hypernode status` shows rules 2"
+                }
                 false => "write it in several records",
             };
             return Err(ApiError::unprocessable("too_long", message, action));
@@ -151,7 +153,11 @@ impl ApiError {
             let message = format!(
                 "a topic has at most {TOPIC_MAX} letters, digits, and the characters . - _ /{marks}"
             );
-            return Err(ApiError::unprocessable("bad_topic", message, "choose another topic"));
+            let action = match is_topic_of_rules_2(&new.topic) {
+                true => "choose another topic, or wait until `hypernode status` shows rules 2",
+                false => "choose another topic",
+            };
+            return Err(ApiError::unprocessable("bad_topic", message, action));
         }
         Ok(())
     }

@@ -5,6 +5,7 @@ use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::status::Status;
 use hypernode_core::node::Node;
 use hypernode_core::rules::quorum::is_two_thirds;
+use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Now;
 use hypernode_core::types::network::{Listed, Network};
@@ -32,6 +33,10 @@ pub async fn vote(context: &ApiContext, body: &[u8]) -> Answered {
         let request = match order.decision {
             WantedDecision::Upgrade { force } => {
                 let status = node.status(context.clock.now());
+                status
+                    .rules
+                    .as_ref()
+                    .ok_or_else(|| ApiError::refused_vote(Refusal::Unregistered))?;
                 check_upgrade(&status, is_for && !force).map(|()| Request::Upgrade { is_for })
             }
             _ => order
@@ -53,7 +58,7 @@ pub async fn vote(context: &ApiContext, body: &[u8]) -> Answered {
 /// Whether there is a switch to vote on. `needs_all` refuses while a member would be left behind.
 fn check_upgrade(status: &Status, needs_all: bool) -> Result<(), VoteError> {
     let upgrade = status.rules.as_ref().and_then(|rules| rules.upgrade.as_ref());
-    match upgrade.ok_or(VoteError::IsSo)? {
+    match upgrade.ok_or(VoteError::HasRules2)? {
         upgrade if needs_all && upgrade.waits_for_count > 0 => {
             Err(VoteError::LeftBehind(upgrade.waited_for()))
         }

@@ -9,13 +9,15 @@ use hypernode_core::records::own_records;
 use hypernode_core::types::clock::Slot;
 use hypernode_core::types::clock::words;
 use hypernode_core::types::hash::hash;
+use serde_json::Value;
 use smol::Timer;
 use smol::future::FutureExt;
 
-use super::super::document::{NewRecord, WrittenDocument, verdict};
+use super::super::document::{NewRecord, RecordDocument, WrittenDocument, verdict};
 use super::answer::{Answered, ask, failed, no_storage, ok, parse, unreadable};
 use super::service::Service;
 use super::{ApiContext, ApiError, query, records};
+use crate::shell::engine::Engine;
 
 /// The most records in a list.
 const LIST_MAX: usize = 1_000;
@@ -53,7 +55,7 @@ pub async fn order(
     // Also in UTF-16, and behind a byte order mark.
     let is_list = body.iter().find(|byte| byte.is_ascii_graphic()) == Some(&b'[');
     let list = match is_list {
-        true => parse(body, "bad_record")?,
+        true => records_of(parse(body, "bad_record")?)?,
         false => vec![parse(body, "bad_record")?],
     };
     check(context, &list, is_list)?;
@@ -73,7 +75,40 @@ pub async fn order(
     }
 }
 
+fn records_of(list: Vec<Value>) -> Result<Vec<NewRecord>, ApiError> {
+    let record = |(place, value): (usize, Value)| {
+        let record = match value.is_object() {
+            true => serde_json::from_value(value).map_err(|error| error.to_string()),
+            false => Err(r#"expected an object, such as {"content": "hello"}"#.to_owned()),
+        };
+        record.map_err(|why| {
+            ApiError::bad("bad_record", format!("record {place} of the list: {why}"))
+        })
+    };
+    (1..).zip(list).map(record).collect()
+}
+
+/// The answer to a list has no texts. So its client cannot see that a number was taken, and is told.
+fn check_numbers(engine: &Engine, list: &[NewRecord]) -> Result<(), ApiError> {
+    let next = |new: &NewRecord| new.number.map(|number| number.saturating_add(1));
+    if list[0].number == Some(0) || list.windows(2).any(|pair| pair[1].number != next(&pair[0])) {
+        let message =
+            "the numbers in a list must follow each other, from 1 or higher; or no record has one";
+        return Err(ApiError::bad("bad_record", message));
+    }
+    let node = engine.node().map_err(failed)?;
+    let taken =
+        engine.read(|db| RecordDocument::first_taken(db, node, list)).map_err(unreadable)?;
+    taken.map_or(Ok(()), |number| {
+        let message = format!("record {number} of this node has another text");
+        Err(ApiError::unprocessable("number_taken", message, "give numbers that are free, or none"))
+    })
+}
+
 fn check(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Result<(), ApiError> {
+    if !is_list && list[0].number == Some(0) {
+        return Err(ApiError::not_found("this node has written no record 0"));
+    }
     if list.is_empty() {
         return Err(ApiError::unprocessable("empty", "the list is empty", "give a record"));
     }
@@ -103,7 +138,7 @@ fn check(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Result<(), 
         );
         return Err(ApiError::unprocessable("too_many", message, "send shorter lists"));
     }
-    Ok(())
+    if is_list { check_numbers(&engine, list) } else { Ok(()) }
 }
 
 impl Ordered {

@@ -40,7 +40,7 @@ pub struct MembersDocument {
     /// The parameters of rules 2 that are decided, by their names.
     #[serde(default)]
     pub later_parameters: BTreeMap<String, u64>,
-    /// Null if the node is of a version that does not tell it.
+    /// Null if the node does not know it, or is of a version that does not tell it.
     #[serde(default)]
     pub rules: Option<RulesStatus>,
     /// The address of this node.
@@ -146,7 +146,7 @@ impl MembersDocument {
                 .iter()
                 .filter_map(|it| Some((it.name()?.to_owned(), it.value)))
                 .collect(),
-            rules: Some(node.rules_status(now)),
+            rules: node.rules_status(now),
             own: node.address().to_string(),
             requests: node.join_requests().map(|it| request(it, node, state, network)).collect(),
             decisions: Vec::new(),

@@ -10,6 +10,7 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::Name;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::record::Record;
+use hypernode_core::types::tx::TxKey;
 use hypernode_core::types::tx::{Body, Tx};
 use serde::{Deserialize, Serialize};
 
@@ -91,6 +92,30 @@ impl RecordDocument {
         in_chain.or_else(|| {
             let (topic, content) = node.ordered_record(number)?.clone();
             Some(RecordDocument::new(names, key, Record { number, topic, content }))
+        })
+    }
+
+    /// The first of these whose number this node has used for another text.
+    pub(crate) fn first_taken(db: &dyn Reader, node: &Node, list: &[NewRecord]) -> Option<u64> {
+        // Numbers ascend, so each block is read once.
+        let mut block: (Option<Height>, Vec<Tx>) = (None, Vec::new());
+        list.iter().find_map(|new| {
+            let (sender, number) = (node.public_key(), new.number?);
+            let height = own_records::height_of(db, number);
+            if height != block.0 {
+                let point = height.and_then(|height| {
+                    Some(Point { height, hash: tables::main_hash(db, height)? })
+                });
+                block = (height, point.and_then(|it| tables::body(db, &it)).unwrap_or_default());
+            }
+            let held = match block.1.iter().find(|tx| tx.key() == TxKey::Record { sender, number })
+            {
+                Some(Tx { body: Body::Record(record), .. }) => {
+                    Some((&record.topic, &record.content))
+                }
+                _ => node.ordered_record(number).map(|(topic, content)| (topic, content)),
+            };
+            (held? != (&new.topic, &new.content)).then_some(number)
         })
     }
 

@@ -75,6 +75,8 @@ pub enum VoteError {
     LeftBehind(String),
     /// The parameter is one of rules 2, which do not hold yet.
     NeedsRules2,
+    /// The network has switched.
+    HasRules2,
 }
 
 fn yes() -> bool {
@@ -171,7 +173,7 @@ impl VoteError {
         match self {
             VoteError::NoMember(_) => "no_member",
             VoteError::NameTaken(_) => "name_taken",
-            VoteError::IsSo => "is_so",
+            VoteError::IsSo | VoteError::HasRules2 => "is_so",
             VoteError::LastVoter => "last_voter",
             VoteError::NoParameter(_) => "no_parameter",
             VoteError::OutOfBounds { .. } => "out_of_bounds",
@@ -186,6 +188,9 @@ impl fmt::Display for VoteError {
         match self {
             VoteError::NoMember(who) => write!(f, "no member has the name or address {who}"),
             VoteError::NameTaken(name) => write!(f, "another member is called {name}"),
+            VoteError::HasRules2 => {
+                f.write_str("the network has rules 2 already, and there is no way back")
+            }
             VoteError::IsSo => f.write_str("it is so already"),
             VoteError::LastVoter => {
                 f.write_str("nobody would be left who can decide anything on this network")

@@ -1,0 +1,44 @@
+//! When a member sends a heartbeat between beats, and so wakes a quiet network (`docs/protocol/19-rules-2.md`).
+
+use crate::rules::sealed::Anchor;
+use crate::types::hash::Hash;
+use crate::types::key::PublicKey;
+use crate::types::sign::VoteRecord;
+
+/// The reasons for such a heartbeat.
+pub(crate) struct Waking {
+    /// Whether the next one is wanted. The first after a start is.
+    pub is_wanted: bool,
+    /// Our last vote before the start, as long as we have been a voter ever since.
+    vote_before: Option<Option<VoteRecord>>,
+    /// The digest of the registry and the active members at the last seal.
+    members: (Hash, Vec<PublicKey>),
+}
+
+impl Waking {
+    /// At a start with this seal and this last vote.
+    pub fn new(sealed: &Anchor, own: &PublicKey, vote: Option<VoteRecord>) -> Waking {
+        let vote_before = is_voter(sealed, own).then_some(vote);
+        Waking { is_wanted: true, vote_before, members: members(sealed) }
+    }
+
+    /// A round seal is adopted. Voters change only when enough are heard in one round, so all answer a change of the members.
+    pub fn adopted(&mut self, sealed: &Anchor, own: &PublicKey) {
+        self.vote_before.take_if(|_| !is_voter(sealed, own));
+        let before = std::mem::replace(&mut self.members, members(sealed));
+        self.is_wanted |= before != self.members;
+    }
+
+    /// Whether we are a voter, and have signed no vote since the start. Until then nothing shows that this program can.
+    pub fn awaits_vote(&self, last: Option<VoteRecord>) -> bool {
+        self.vote_before == Some(last)
+    }
+}
+
+fn is_voter(sealed: &Anchor, own: &PublicKey) -> bool {
+    sealed.state.voters.iter().any(|voter| voter.public_key == *own)
+}
+
+fn members(sealed: &Anchor) -> (Hash, Vec<PublicKey>) {
+    (sealed.checkpoint.registry, sealed.state.active().map(|it| it.public_key).collect())
+}
