@@ -122,10 +122,9 @@ fn seal_is_late_when_a_beat_or_a_record_has_none() {
         (1..NODES).skip(2).for_each(|host| world.switch_off(host));
         writes.then(|| world.write_texts(0, Round(12), 1));
         let is_late = |world: &World| {
-            judge(&world.status(0).unwrap())
-                .reasons
-                .iter()
-                .any(|it| ["votes_missing", "no_seal"].contains(&&*it.code) && it.text.starts_with("no round"))
+            judge(&world.status(0).unwrap()).reasons.iter().any(|it| {
+                ["votes_missing", "no_seal"].contains(&&*it.code) && it.text.starts_with("no round")
+            })
         };
         run_to(&mut world, 16);
         assert_eq!(is_late(&world), writes);
