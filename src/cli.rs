@@ -65,6 +65,7 @@ enum Command {
     Read(records::read::Read),
     Stamp(records::stamp::Stamp),
     Verify(records::verify::Verify),
+    Kv(records::kv::Kv),
     Peers(health::peers::Peers),
     Heights(chain::heights::Heights),
     Block(chain::block::Block),
@@ -211,9 +212,11 @@ impl Command {
             Command::Invite(invite) => invite.json,
             Command::Join(join) => join.json,
             Command::Init(init) => init.json,
-            Command::Run(_) | Command::FirstBoot(_) | Command::Man(_) | Command::Completions(_) => {
-                false
-            }
+            Command::Run(_)
+            | Command::Kv(_)
+            | Command::FirstBoot(_)
+            | Command::Man(_)
+            | Command::Completions(_) => false,
             Command::Status(status) => status.json,
             Command::Duties(duties) => duties.json,
             Command::Round(round) => round.json,
@@ -273,6 +276,7 @@ impl Command {
             Command::Read(read) => read.run(out),
             Command::Stamp(stamp) => stamp.run(out),
             Command::Verify(verify) => verify.run(out),
+            Command::Kv(kv) => kv.run(),
             Command::Peers(peers) => peers.run(out),
             Command::Heights(heights) => heights.run(out),
             Command::Block(block) => block.run(out),

@@ -11,6 +11,7 @@ pub(super) mod file;
 pub(super) mod home;
 pub(super) mod host_name;
 pub(super) mod invitation;
+pub(super) mod parent;
 pub(super) mod secret;
 pub(super) mod toml_text;
 pub(super) mod visitor;

@@ -8,6 +8,7 @@
 use std::cell::RefCell;
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::process::Command;
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -30,6 +31,7 @@ use super::disk::mount;
 use super::disk::sign_state_file::SignStateFile;
 use super::disk::store::Store;
 use super::engine::{Engine, Outward, Parts, Step};
+use super::host::child;
 use super::host::clock::SystemClock;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
@@ -89,12 +91,12 @@ pub struct RunOptions {
     pub lives_with: Option<u32>,
 }
 
-/// The options, the port for the API if there is to be one, and for how long blocks are kept.
-type Settings = (RunOptions, Option<HttpPort>, Keep);
+/// The options, the port for the API, for how long blocks are kept, and what runs the key-value store.
+type Settings = (RunOptions, Option<HttpPort>, Keep, Option<Command>);
 
 /// Runs a node until it is asked to stop, by SIGTERM or SIGINT. What `reload` reads counts after SIGHUP.
 pub fn run(options: RunOptions, reload: Reload) -> Result<(), RunError> {
-    run_with((options, None, Keep::Auto), reload)
+    run_with((options, None, Keep::Auto, None), reload)
 }
 
 /// The same with all settings.
@@ -129,11 +131,11 @@ pub async fn drive(
     executor: Rc<LocalExecutor<'static>>,
     control: Receiver<Control>,
 ) -> Result<(), RunError> {
-    drive_with((options, None, Keep::Auto), reload, executor, control).await
+    drive_with((options, None, Keep::Auto, None), reload, executor, control).await
 }
 
 async fn drive_with(
-    (options, port, keep): Settings,
+    (options, port, keep, store): Settings,
     reload: Reload,
     executor: Rc<LocalExecutor<'static>>,
     control: Receiver<Control>,
@@ -142,7 +144,11 @@ async fn drive_with(
     driver.engine.borrow_mut().set_keep(keep);
     port.map_or(Ok(()), |port| driver.open_port(port))?;
     driver.service.ready();
+    let store = store.map(|it| executor.spawn(child::keep_running("the key-value store", it)));
     let why = driver.turn_until_stopped().await;
+    if let Some(store) = store {
+        store.cancel().await;
+    }
     match why {
         Why::Asked(what) => log::info!("stopping: {what}"),
         Why::Core(StopReason::KeyElsewhere) => log::error!("stopping: this key signs elsewhere"),

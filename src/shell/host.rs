@@ -4,6 +4,7 @@
 //! May import: nothing else of the program.
 
 pub(super) mod bounds;
+pub(super) mod child;
 pub mod clock;
 pub mod crash;
 pub mod process;

@@ -21,7 +21,7 @@ use crate::shell::net::discovery::DiscoveryOptions;
 use fault::Fault;
 use raw::{Key, Raw, Source};
 use value::{
-    AUTO, contact, endpoint, http, http_names, is_metered, is_on, keep, level, lives_with,
+    AUTO, contact, endpoint, etcd, http, http_names, is_metered, is_on, keep, level, lives_with,
     map_size, memory, peers, public,
 };
 
@@ -183,6 +183,7 @@ impl Layers {
     pub fn validate(&self) -> Result<Config, Failure> {
         self.http()?;
         self.keep()?;
+        self.etcd()?;
         let memory = self.value(Key::Memory, memory)?;
         let mut bounds = memory.bounds();
         bounds.map_bytes = self.value(Key::MapSize, map_size)?.unwrap_or(bounds.map_bytes);
@@ -215,6 +216,11 @@ impl Layers {
         Ok(self.value(Key::Http, http)?.map(|port| HttpPort { names, ..port }))
     }
 
+    /// Where the key-value store answers etcd's clients, if it is to.
+    pub(crate) fn etcd(&self) -> Result<Option<Endpoint>, Failure> {
+        self.value(Key::Etcd, etcd)
+    }
+
     /// For how long blocks without records are kept.
     pub(crate) fn keep(&self) -> Result<Keep, Failure> {
         self.value(Key::Keep, keep)
@@ -235,6 +241,7 @@ impl Layers {
                 Key::Http => self.value(key, http).err(),
                 Key::HttpNames => self.value(key, http_names).err(),
                 Key::Keep => self.keep().err(),
+                Key::Etcd => self.etcd().err(),
                 Key::Memory => self.value(key, memory).err(),
                 Key::MapSize => self.value(key, map_size).err(),
                 Key::Log => self.value(key, level).err(),
@@ -265,6 +272,7 @@ impl Layers {
             | Key::Http
             | Key::HttpNames
             | Key::Keep
+            | Key::Etcd
             | Key::Peers
             | Key::Public
             | Key::PortMapping
@@ -347,7 +355,7 @@ pub(in crate::cli) fn built_in(key: Key) -> Option<&'static str> {
         Key::ApiSocket => Some(API_SOCKET),
         Key::Memory | Key::MapSize | Key::Keep => Some(AUTO),
         Key::Line => Some("unmetered"),
-        Key::Http => Some("off"),
+        Key::Http | Key::Etcd => Some("off"),
         Key::Log => Some("info"),
         Key::PortMapping | Key::LocalDiscovery => Some("on"),
         Key::Peers | Key::Public | Key::Contact | Key::HttpNames | Key::Ledger | Key::LivesWith => {

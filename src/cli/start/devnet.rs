@@ -59,6 +59,10 @@ pub struct Devnet {
     #[argh(switch)]
     pub no_records: bool,
 
+    /// each node answers the clients of etcd, on port 2379 of its address
+    #[argh(switch)]
+    pub etcd: bool,
+
     /// end after so many rounds, with a summary
     #[argh(option, from_str_fn(positive))]
     pub rounds: Option<u64>,
@@ -94,6 +98,11 @@ impl Devnet {
     }
 
     fn network_options(&self) -> Result<NetworkOptions, Failure> {
+        if self.etcd && self.ledger {
+            return Err(Failure::usage(
+                "--etcd needs rules 2, and a devnet with --ledger has rules 1",
+            ));
+        }
         let nodes = self.nodes.unwrap_or(5);
         let nodes = u8::try_from(nodes).ok().filter(|nodes| u64::from(*nodes) <= NODES_MAX);
         let nodes = nodes
@@ -111,7 +120,12 @@ impl Devnet {
     }
 
     fn run_options(&self) -> RunOptions {
-        RunOptions { json: self.json, mining: !self.no_mining, records: !self.no_records }
+        RunOptions {
+            json: self.json,
+            mining: !self.no_mining,
+            records: !self.no_records,
+            etcd: self.etcd,
+        }
     }
 
     /// What is given must be what stands there.

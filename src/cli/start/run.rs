@@ -1,19 +1,23 @@
 //! `run`: the node, until it is asked to stop.
 
+use std::os::unix::process::CommandExt;
 use std::path::PathBuf;
+use std::process::Command;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::Timestamp;
-use rustix::process::{Pid, Signal, getppid, set_parent_process_death_signal};
+use hypernode_core::types::endpoint::Endpoint;
+use log::LevelFilter;
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::config::raw::{Key, Setting, Source};
+use crate::cli::input::config::raw::Key;
 use crate::cli::input::config::{Config, Layers};
+use crate::cli::input::parent;
+use crate::cli::text::output::start_log;
 use crate::shell::driver::{self, Fresh, Reload, RunOptions};
 use crate::shell::http::api::HttpPort;
-use crate::shell::telemetry::logging;
 
 /// Run the node, until SIGTERM or Ctrl-C.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -32,17 +36,14 @@ impl Run {
     /// Runs it.
     pub fn run(self) -> Outcome {
         let layers = self.layers()?;
-        be_a_child(&layers)?;
+        parent::be_a_child(&layers)?;
         let config = checked(&layers)?;
-        logging::start(config.log).map_err(|error| {
-            Failure::new(Exit::Failed, "log", "the log cannot be started")
-                .because(&error)
-                .action("the system is out of files: end other programs, or raise the limit")
-        })?;
-        let (port, keep) = (layers.http()?, layers.keep()?);
+        start_log(config.log)?;
+        let (port, keep, etcd) = (layers.http()?, layers.keep()?, layers.etcd()?);
+        let store = etcd.map(|at| store(&layers, at, config.log));
         driver::run_with(
-            (options(config.clone()), port.clone(), keep),
-            self.reload(config, port, keep),
+            (options(config.clone()), port.clone(), keep, store),
+            self.reload(config, (port, keep, etcd)),
         )
         .map_err(|error| {
             let exit = Exit::from_code(error.exit_code());
@@ -60,15 +61,21 @@ impl Run {
     }
 
     /// Reads the same again, for a node that was started with `config`.
-    fn reload(self, config: Config, port: Option<HttpPort>, keep: Keep) -> Reload {
+    fn reload(
+        self,
+        config: Config,
+        (port, keep, etcd): (Option<HttpPort>, Keep, Option<Endpoint>),
+    ) -> Reload {
         Box::new(move || {
-            let read = self
-                .layers()
-                .and_then(|layers| Ok((checked(&layers)?, layers.http()?, layers.keep()?)));
-            let (fresh, fresh_port, fresh_keep) = read.map_err(|failure| failure.line())?;
+            let read = self.layers().and_then(|layers| {
+                Ok((checked(&layers)?, layers.http()?, layers.keep()?, layers.etcd()?))
+            });
+            let (fresh, fresh_port, fresh_keep, fresh_etcd) =
+                read.map_err(|failure| failure.line())?;
             let mut later = config.changed(&fresh);
             later.extend((fresh_port != port).then(|| Key::Http.name()));
             later.extend((fresh_keep != keep).then(|| Key::Keep.name()));
+            later.extend((fresh_etcd != etcd).then(|| Key::Etcd.name()));
             Ok(Fresh { network: fresh.network, log: fresh.log, later })
         })
     }
@@ -88,29 +95,15 @@ fn checked(layers: &Layers) -> Result<Config, Failure> {
     Ok(config)
 }
 
-/// A devnet names itself in the environment of its children: they never outlive it. The kernel is told first, then
-/// asked, so that there is no moment in between.
-fn be_a_child(layers: &Layers) -> Result<(), Failure> {
-    let Some(Setting { text, source: Source::Environment(name) }) =
-        layers.raw.setting(Key::LivesWith)
-    else {
-        return Ok(());
-    };
-    // Empty, it takes back what a configuration file says.
-    if text.is_empty() {
-        return Ok(());
-    }
-    let failure = |why: &str| {
-        Failure::new(Exit::Failed, "lives_with", format!("{name}: {why}"))
-            .action("start a node of your own without it")
-    };
-    let parent = Pid::from_raw(text.parse().map_err(|_| failure("not a process"))?);
-    set_parent_process_death_signal(Some(Signal::KILL))
-        .map_err(|error| failure("the kernel does not know it").because(&error))?;
-    match getppid() == parent {
-        true => Ok(()),
-        false => Err(failure("the devnet that started this node is gone")),
-    }
+/// The key-value store is a process of its own, so that no fault in it can stop a seal.
+fn store(layers: &Layers, at: Endpoint, log: LevelFilter) -> Command {
+    // This is our own program also after an update has replaced its file.
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0("hypernode").args(["kv", "serve", "--listen", &at.to_string()]);
+    command.args(layers.file.iter().flat_map(|file| ["--config".as_ref(), file.as_os_str()]));
+    command.env("HYPERNODE_LOG", log.as_str());
+    parent::name_in(&mut command);
+    command
 }
 
 fn options(config: Config) -> RunOptions {

@@ -13,6 +13,7 @@ use serde::Serialize;
 use super::style::Style;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
+use crate::shell::telemetry::logging;
 use crate::shell::telemetry::nonblocking_writer::has_room;
 
 /// Columns of a terminal that shows addresses whole.
@@ -156,6 +157,15 @@ fn write_failure(error: &io::Error) -> Failure {
     Failure::new(Exit::Storage, "output", "cannot write the output")
         .because(error)
         .action("make room where it goes to")
+}
+
+/// Begins the log of a command that runs as a service.
+pub fn start_log(level: log::LevelFilter) -> Result<(), Failure> {
+    logging::start(level).map_err(|error| {
+        Failure::new(Exit::Failed, "log", "the log cannot be started")
+            .because(&error)
+            .action("the system is out of files: end other programs, or raise the limit")
+    })
 }
 
 #[cfg(test)]

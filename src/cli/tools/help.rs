@@ -47,6 +47,7 @@ pub const GROUPS: [Group; 7] = [
             ("read", "show what members have written"),
             ("stamp", "make a proof that a file exists now"),
             ("verify", "check such a proof, without a node"),
+            ("kv", "serve the key-value store to etcd's clients"),
         ],
     },
     Group {
@@ -109,10 +110,10 @@ pub fn overview() -> String {
 pub fn text() -> String {
     format!(
         "Usage: hypernode <command> [<args>] [--config FILE | --api SOCKET] [--json]\n\
-         A proof-of-stake masternode for small boards. To try it: hypernode devnet\n\n\
-         {}\n\
-         More about a command: hypernode <command> --help",
-        overview()
+         A proof-of-stake masternode for small boards. To try it: hypernode devnet\n\
+         More about a command: hypernode <command> --help\n\n\
+         {}",
+        overview().trim_end()
     )
 }
 

@@ -55,7 +55,14 @@ pub fn dependencies(files: &[Source]) -> Vec<String> {
 pub const DEPENDENCIES: &str = "docs/internals/dependencies.md";
 
 /// What the packages depend on stands in these.
-const MANIFESTS: [&str; 3] = ["core/Cargo.toml", "sim/Cargo.toml", "Cargo.toml"];
+const MANIFESTS: [&str; 6] = [
+    "core/Cargo.toml",
+    "sim/Cargo.toml",
+    "programs/runner/Cargo.toml",
+    "programs/kv/Cargo.toml",
+    "programs/etcd/Cargo.toml",
+    "Cargo.toml",
+];
 
 /// Numbers of sections that code cites must be there: they are never renumbered.
 pub fn sections(files: &[Source]) -> Vec<String> {

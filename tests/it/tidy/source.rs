@@ -5,10 +5,11 @@ use std::fs;
 use std::path::Path;
 
 /// Folders and files that people write; the rest is made or fetched.
-const ROOTS: [&str; 17] = [
+const ROOTS: [&str; 18] = [
     "core",
     "sim",
     "src",
+    "programs",
     "tests",
     "benches",
     "examples",

@@ -26,11 +26,12 @@ pub enum Key {
     Http,
     HttpNames,
     Keep,
+    Etcd,
 }
 
 impl Key {
     /// All of them, in the order of the documentation.
-    pub const ALL: [Key; 20] = [
+    pub const ALL: [Key; 21] = [
         Key::Network,
         Key::Secret,
         Key::Listen,
@@ -51,6 +52,7 @@ impl Key {
         Key::Http,
         Key::HttpNames,
         Key::Keep,
+        Key::Etcd,
     ];
 
     /// Its name in files; in the environment in capitals after `HYPERNODE_`.
@@ -71,6 +73,7 @@ impl Key {
             Key::Http => "http",
             Key::HttpNames => "http_names",
             Key::Keep => "keep",
+            Key::Etcd => "etcd",
             Key::Ledger => "ledger",
             Key::Memory => "memory",
             Key::MapSize => "map_size",

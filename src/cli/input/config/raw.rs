@@ -146,9 +146,10 @@ fn setting(name: &str, value: &DeValue<'_>, source: Source) -> Result<(Key, Sett
     let text = match (value, key) {
         (DeValue::String(text), _) => Some(text.clone().into_owned()),
         (DeValue::Integer(number), _) if number.radix() == 10 => Some(number.as_str().to_owned()),
-        (DeValue::Boolean(is_on), Key::PortMapping | Key::LocalDiscovery | Key::Http) => {
-            Some(if *is_on { "on" } else { "off" }.to_owned())
-        }
+        (
+            DeValue::Boolean(is_on),
+            Key::PortMapping | Key::LocalDiscovery | Key::Http | Key::Etcd,
+        ) => Some(if *is_on { "on" } else { "off" }.to_owned()),
         (DeValue::Array(items), Key::Peers | Key::HttpNames) => {
             let hosts: Option<Vec<&str>> = items.iter().map(|it| it.get_ref().as_str()).collect();
             hosts.map(|hosts| hosts.join(", "))

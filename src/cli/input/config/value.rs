@@ -16,6 +16,8 @@ use crate::shell::memory::MemoryClass;
 
 /// What the machine decides.
 pub const AUTO: &str = "auto";
+/// Where the clients of etcd look for it.
+pub(crate) const ETCD_PORT: u16 = 2379;
 const MIB: u64 = 1 << 20;
 /// No machine with less runs a node.
 const MEMORY_MIN: u64 = 256 * MIB;
@@ -46,14 +48,10 @@ pub(crate) fn http(text: &str) -> Result<Option<HttpPort>, String> {
         return Ok(None);
     }
     let home = bare.strip_prefix("home");
-    let is_ip = bare == "localhost" || bare.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
-    let at = match (home, whole(bare)) {
-        _ if is_on(bare) == Ok(true) => endpoint(&format!("localhost:{HTTP_PORT}")),
-        (Some(""), _) => endpoint("80"),
-        (Some(port), _) if port.starts_with(':') => endpoint(port),
-        (_, Ok(port)) => endpoint(&format!("localhost:{port}")),
-        _ if is_ip => endpoint(bare).map(|at| Endpoint { port: HTTP_PORT, ..at }),
-        _ => endpoint(bare),
+    let at = match home {
+        Some("") => endpoint("80"),
+        Some(port) if port.starts_with(':') => endpoint(port),
+        Some(_) | None => local_unless_named(bare, HTTP_PORT),
     };
     let at = at.map_err(|_| {
         format!(
@@ -61,6 +59,26 @@ pub(crate) fn http(text: &str) -> Result<Option<HttpPort>, String> {
         )
     })?;
     Ok(Some(HttpPort { at, is_home_only: home.is_some(), names: Vec::new() }))
+}
+
+/// The port for etcd's clients. A port alone is for this machine only.
+pub(crate) fn etcd(text: &str) -> Result<Option<Endpoint>, String> {
+    let lower = text.to_ascii_lowercase();
+    let bare = lower.trim_start_matches("http://").trim_end_matches('/');
+    let is_off = bare.is_empty() || is_on(bare) == Ok(false);
+    let at = (!is_off).then(|| local_unless_named(bare, ETCD_PORT)).transpose();
+    at.map_err(|_| format!("{text:?}: write IP:PORT such as 127.0.0.1:{ETCD_PORT}, or off"))
+}
+
+/// An address, a port, both, or `on`.
+fn local_unless_named(text: &str, default_port: u16) -> Result<Endpoint, String> {
+    let is_ip = text == "localhost" || text.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    match whole(text) {
+        _ if is_on(text) == Ok(true) => endpoint(&format!("localhost:{default_port}")),
+        Ok(port) => endpoint(&format!("localhost:{port}")),
+        Err(_) if is_ip => endpoint(text).map(|at| Endpoint { port: default_port, ..at }),
+        Err(_) => endpoint(text),
+    }
 }
 
 /// Names of hosts, also as they stand in a browser's address bar.
@@ -279,6 +297,20 @@ mod tests {
         for bad in ["0", "30", "6m", "6 M", "off", "never", "true", "-1d", "1GiB"] {
             assert!(keep(bad).is_err(), "{bad}");
         }
+    }
+
+    #[test]
+    fn etcd_port_is_open_to_others_only_where_the_text_says_so() {
+        let read = |text: &str| etcd(text).map(|it| it.map(|it| it.to_string()));
+        for (text, at) in [
+            ("on", "127.0.0.1:2379"),
+            ("2479", "127.0.0.1:2479"),
+            ("http://0.0.0.0", "0.0.0.0:2379"),
+        ] {
+            assert_eq!(read(text), Ok(Some(at.to_owned())), "{text}");
+        }
+        assert_eq!(read("off"), Ok(None));
+        assert!(read("home").is_err() && read("https://127.0.0.1:2379").is_err());
     }
 
     #[test]

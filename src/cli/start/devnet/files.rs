@@ -18,6 +18,7 @@ use super::mine::{self, LEDGER_FILE};
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::cli::input::choice;
+use crate::cli::input::config::value::ETCD_PORT;
 use crate::cli::input::config::{NAME, PORT};
 use crate::cli::input::file;
 use crate::cli::input::secret;
@@ -69,6 +70,11 @@ impl Member {
     /// Where its page is, unless its configuration says otherwise.
     pub fn http(&self) -> Endpoint {
         Endpoint { port: self.endpoint.port + 1, ..self.endpoint }
+    }
+
+    /// Where it answers the clients of etcd, if it does.
+    pub fn etcd(&self) -> Endpoint {
+        Endpoint { port: ETCD_PORT, ..self.endpoint }
     }
 
     /// What it has signed.

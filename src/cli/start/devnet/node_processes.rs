@@ -16,14 +16,12 @@ use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::cli::input::config::Layers;
 use crate::cli::input::config::raw::{ENVIRONMENT, Key, Source};
+use crate::cli::input::parent;
 use crate::shell::disk::directory::{Lock, LockError};
 
 /// Looks at a node that is asked to end, before it is killed, and the pause between two: 3 seconds.
 const STOP_LOOKS: usize = 300;
 const STOP_PAUSE: Duration = Duration::from_millis(10);
-
-/// The setting of a child: the process that it must be a child of.
-const LIVES_WITH: &str = "HYPERNODE_LIVES_WITH";
 
 /// The processes, in the order of the members.
 #[derive(Debug)]
@@ -50,7 +48,7 @@ pub enum ProcessState {
 
 impl NodeProcesses {
     /// Starts `run` for each member. Their output goes to their logs.
-    pub fn start(members: &[Member]) -> Result<NodeProcesses, Failure> {
+    pub fn start(members: &[Member], has_etcd: bool) -> Result<NodeProcesses, Failure> {
         let binary = std::env::current_exe().map_err(|error| {
             Failure::new(Exit::Failed, "binary", "our own binary has gone")
                 .because(&error)
@@ -58,7 +56,7 @@ impl NodeProcesses {
         })?;
         let mut processes = NodeProcesses { nodes: Vec::with_capacity(members.len()) };
         for member in members {
-            let child = spawn(&binary, member).map_err(|error| {
+            let child = spawn(&binary, member, has_etcd).map_err(|error| {
                 let message = format!("{} cannot be started", member.name);
                 Failure::new(Exit::Failed, "spawn", message)
                     .because(&error)
@@ -129,7 +127,7 @@ impl std::fmt::Display for ProcessState {
     }
 }
 
-fn spawn(binary: &Path, member: &Member) -> std::io::Result<Child> {
+fn spawn(binary: &Path, member: &Member, has_etcd: bool) -> std::io::Result<Child> {
     let log = File::options().append(true).create(true).open(member.log())?;
     let mut command = Command::new(binary);
     command.arg("run").arg("--config").arg(member.config());
@@ -140,13 +138,14 @@ fn spawn(binary: &Path, member: &Member) -> std::io::Result<Child> {
         }
     }
     // Only our own children have this: they end at once when we are gone before they can tie themselves to us.
-    command.env(LIVES_WITH, std::process::id().to_string());
+    parent::name_in(&mut command);
     // Not in its file, which an older version could not read then.
     let layers = Layers::read(Some(&member.config())).ok();
     let own = layers.as_ref().and_then(|it| it.raw.setting(Key::Http));
     if !own.is_some_and(|it| matches!(it.source, Source::Line(..))) {
         command.env("HYPERNODE_HTTP", member.http().to_string());
     }
+    command.envs(has_etcd.then(|| ("HYPERNODE_ETCD", member.etcd().to_string())));
     // A group of its own: Ctrl-C in the terminal reaches the devnet alone, which then stops its nodes in order.
     command.process_group(0);
     command.stdin(Stdio::null()).stdout(log.try_clone()?).stderr(log);

@@ -66,6 +66,8 @@ pub struct RunOptions {
     pub mining: bool,
     /// Whether each node writes down what it sees.
     pub records: bool,
+    /// Whether each node answers the clients of etcd.
+    pub etcd: bool,
 }
 
 /// Why waiting ended.
@@ -167,13 +169,13 @@ impl Runner {
             }
             Source::Ledger | Source::Members => None,
         };
-        let processes = NodeProcesses::start(&files.nodes)?;
+        let processes = NodeProcesses::start(&files.nodes, options.etcd)?;
         let pause = Duration::from_millis(ASK_MS_MAX.min(files.network.clock.slot_ms / 8));
         let sockets = files.nodes.iter().map(|node| node.socket()).collect();
         let answers = watch::start(sockets, pause, options.records).map_err(failed)?;
         Ok(Runner {
             record: Record::new(&files),
-            view: DevnetView::new(&files, options.json).map_err(failed)?,
+            view: DevnetView::new(&files, options.json, options.etcd).map_err(failed)?,
             process_states: vec![ProcessState::Running; files.nodes.len()],
             processes,
             files,

@@ -39,7 +39,7 @@ pub struct DevnetView {
     /// For a terminal of this size.
     size: (usize, usize),
     /// What a person can do with a devnet. Each round shows another one.
-    ideas: [Idea; 6],
+    ideas: Vec<Idea>,
     title: String,
     /// For whom a seal waited when that was last said, and which.
     missing: Option<(u64, Vec<String>)>,
@@ -69,7 +69,7 @@ pub struct Snapshot<'a> {
 
 impl DevnetView {
     /// For a devnet; `json` leaves standard output to the summary.
-    pub fn new(files: &DevnetFiles, json: bool) -> io::Result<DevnetView> {
+    pub fn new(files: &DevnetFiles, json: bool, has_etcd: bool) -> io::Result<DevnetView> {
         // Data is on standard output; with `--json` that is the summary alone.
         let (writer, terminal) = match json {
             true => (NonblockingWriter::new(io::stderr())?, io::stderr().is_terminal()),
@@ -82,6 +82,11 @@ impl DevnetView {
         let clock = files.network.clock;
         let nodes = count(files.nodes.len() as u64, "node");
         let folder = files.nodes.first().and_then(|node| node.dir.parent());
+        let etcd = files.nodes.first().filter(|_| has_etcd).map(|node| Idea {
+            what: "put a key",
+            command: format!("etcdctl --endpoints {} put door open", node.etcd()),
+            short: "etcdctl --endpoints ADDRESS:2379 put door open",
+        });
         Ok(DevnetView {
             sink,
             terminal,
@@ -89,7 +94,7 @@ impl DevnetView {
             picture: String::new(),
             drawn: 0,
             size: SIZE,
-            ideas: ideas(files),
+            ideas: ideas(files).into_iter().chain(etcd).collect(),
             missing: None,
             abandoned: false,
             title: format!(
@@ -239,7 +244,8 @@ impl DevnetView {
         lines.extend(slots);
         lines.push(String::new());
         let round = snapshot.clock.at(snapshot.now).map_or(0, |(round, _)| round.0);
-        let idea = &self.ideas[usize::try_from(round % 6).expect("below 6")];
+        let idea =
+            &self.ideas[usize::try_from(round % self.ideas.len() as u64).expect("there are few")];
         // Cut off, it would be of no use.
         let fits = idea.what.len() + 2 + idea.command.chars().count() <= self.size.0;
         let command = if fits { &idea.command } else { idea.short };

@@ -1,0 +1,340 @@
+//! What each method of etcd's API does with the store.
+
+use std::net::{IpAddr, SocketAddr};
+use std::time::Duration;
+
+use hypernode_kv::messages::{
+    AuthenticateRequest, AuthenticateResponse, Command, Empty, HeaderResponse, LeaseGrantRequest,
+    LeaseRequest, LeaseResponse, Member, MemberListResponse, PutResponse, RequestOp,
+    ResponseHeader, ResponseOp, StatusResponse, TxnRequest, TxnResponse,
+};
+use hypernode_kv::{self as kv, Refusal};
+use hypernode_runner::{Error, Fault, Space, State, now_ms};
+use prost::Message;
+use serde_json::json;
+use smol::Timer;
+use smol::future::FutureExt;
+
+use crate::watch;
+use crate::wire::{Requests, Responses, Wired};
+
+/// The version whose behaviour this has. Clients choose their paths by it.
+const VERSION: &str = "3.4.16";
+/// A call may wait for the slots of a dead member.
+const TIMEOUT: Duration = Duration::from_secs(30);
+
+/// What a client may do.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Access {
+    None,
+    Read,
+    Write,
+}
+
+/// Says what a client at an address may do, with the token that it shows.
+pub type Guard = Box<dyn Fn(IpAddr, Option<&str>) -> Access>;
+
+/// One key space, and how this server calls itself.
+pub struct Service {
+    /// It must run [`hypernode_kv::Store`].
+    pub space: Space,
+    pub guard: Guard,
+    pub cluster_id: u64,
+    pub member_id: u64,
+    pub name: String,
+}
+
+/// The two ends of a connection.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Client {
+    pub ip: IpAddr,
+    /// Our address, as it has dialled it.
+    pub asks: SocketAddr,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Method {
+    Range,
+    Put,
+    Delete,
+    Txn,
+    Compact,
+    Watch,
+    Grant,
+    Revoke,
+    KeepAlive,
+    TimeToLive,
+    Leases,
+    Members,
+    Status,
+    Authenticate,
+    Version,
+}
+
+impl Method {
+    fn at(path: &str) -> Option<Method> {
+        let prefixes = ["/etcdserverpb.", "/v3/", "/v3beta/", "/v3alpha/"];
+        Some(match prefixes.into_iter().find_map(|it| path.strip_prefix(it)).unwrap_or(path) {
+            "KV/Range" | "kv/range" => Method::Range,
+            "KV/Put" | "kv/put" => Method::Put,
+            "KV/DeleteRange" | "kv/deleterange" => Method::Delete,
+            "KV/Txn" | "kv/txn" => Method::Txn,
+            "KV/Compact" | "kv/compaction" => Method::Compact,
+            "Watch/Watch" | "watch" => Method::Watch,
+            "Lease/LeaseGrant" | "lease/grant" => Method::Grant,
+            "Lease/LeaseRevoke" | "lease/revoke" | "kv/lease/revoke" => Method::Revoke,
+            "Lease/LeaseKeepAlive" | "lease/keepalive" => Method::KeepAlive,
+            "Lease/LeaseTimeToLive" | "lease/timetolive" | "kv/lease/timetolive" => {
+                Method::TimeToLive
+            }
+            "Lease/LeaseLeases" | "lease/leases" | "kv/lease/leases" => Method::Leases,
+            "Cluster/MemberList" | "cluster/member/list" => Method::Members,
+            "Maintenance/Status" | "maintenance/status" => Method::Status,
+            "Auth/Authenticate" | "auth/authenticate" => Method::Authenticate,
+            "/version" => Method::Version,
+            _ => return None,
+        })
+    }
+}
+
+impl Service {
+    pub(crate) async fn answer(
+        &self,
+        path: &str,
+        (client, token): (Client, Option<&str>),
+        mut requests: Requests,
+        out: &Responses,
+    ) -> Result<(), Refusal> {
+        let method = Method::at(path).ok_or_else(|| Refusal {
+            code: 12,
+            message: format!("hypernode does not implement {path}"),
+        })?;
+        let access = (self.guard)(client.ip, token);
+        match (method, access, token) {
+            (Method::Version, ..) => {
+                out.plain(&json!({ "etcdserver": VERSION, "etcdcluster": "3.4.0" })).await
+            }
+            (Method::Authenticate, ..) => {
+                out.one(&self.authenticate(client.ip, requests.one().await?)?).await
+            }
+            (_, Access::None, None) => Err(Refusal::of_etcd((3, "user name is empty"))),
+            (_, Access::None, Some(_)) => Err(Refusal::of_etcd((16, "invalid auth token"))),
+            (Method::Range | Method::Put | Method::Delete | Method::Txn, ..) => {
+                self.keys(method, access, requests, out).await
+            }
+            (Method::Watch, ..) => {
+                watch::run(
+                    &self.space,
+                    &|revision| self.header(ResponseHeader::at(revision)),
+                    requests,
+                    out,
+                )
+                .await
+            }
+            (Method::Members | Method::Status, ..) => {
+                requests.one::<Empty>().await?;
+                self.describe(method, client.asks, out).await
+            }
+            (Method::Compact, ..) => {
+                let command =
+                    Command { compact: Some(requests.one().await?), ..Command::default() };
+                let done: HeaderResponse = self.call(access, command).await?;
+                out.one(&HeaderResponse { header: self.header(done.header) }).await
+            }
+            (
+                Method::Grant
+                | Method::Revoke
+                | Method::KeepAlive
+                | Method::TimeToLive
+                | Method::Leases,
+                ..,
+            ) => self.leases(method, access, requests, out).await,
+        }
+    }
+
+    async fn keys(
+        &self,
+        method: Method,
+        access: Access,
+        mut requests: Requests,
+        out: &Responses,
+    ) -> Result<(), Refusal> {
+        let mut step = RequestOp::default();
+        match method {
+            Method::Range => step.request_range = Some(requests.one().await?),
+            Method::Put => {
+                let put = requests.one().await?;
+                kv::check_put(&put)?;
+                let command = Command { put: Some(put), ..Command::default() };
+                let done: PutResponse = self.call(access, command).await?;
+                return out.one(&PutResponse { header: self.header(done.header), ..done }).await;
+            }
+            Method::Delete => step.request_delete_range = Some(requests.one().await?),
+            _ => return out.one(&self.txn(access, requests.one().await?).await?).await,
+        }
+        let TxnResponse { header, mut responses, .. } = self.txn(access, step.into()).await?;
+        match responses.pop().unwrap_or_default() {
+            ResponseOp { response_range: Some(mut it), .. } => {
+                it.header = header;
+                out.one(&it).await
+            }
+            ResponseOp { response_delete_range, .. } => {
+                let mut it = response_delete_range.unwrap_or_default();
+                it.header = header;
+                out.one(&it).await
+            }
+        }
+    }
+
+    async fn txn(&self, access: Access, txn: TxnRequest) -> Result<TxnResponse, Refusal> {
+        kv::check(&txn)?;
+        let is_serializable =
+            |step: &RequestOp| step.request_range.as_ref().is_some_and(|it| it.serializable);
+        let mut steps = txn.success.iter().chain(&txn.failure).peekable();
+        let is_fresh = steps.peek().is_none() || !steps.all(is_serializable);
+        let (is_read, command) =
+            (kv::is_read_only(&txn), Command { txn: Some(txn), ..Command::default() });
+        let done: TxnResponse = match is_read {
+            true => decode(&self.read(is_fresh, move |state| kv::run(state, &command, 0)).await?)?,
+            false => self.call(access, command).await?,
+        };
+        Ok(TxnResponse { header: self.header(done.header), ..done })
+    }
+
+    async fn leases(
+        &self,
+        method: Method,
+        access: Access,
+        mut requests: Requests,
+        out: &Responses,
+    ) -> Result<(), Refusal> {
+        let mut command = Command::default();
+        let of_lease =
+            |done: LeaseResponse| LeaseResponse { header: self.header(done.header), ..done };
+        match method {
+            Method::Grant => {
+                let asked: LeaseGrantRequest = requests.one().await?;
+                command.grant = Some(LeaseGrantRequest {
+                    id: if asked.id == 0 { lease_id() } else { asked.id },
+                    ..asked
+                });
+                out.one(&of_lease(self.call(access, command).await?)).await
+            }
+            Method::Revoke => {
+                command.revoke = Some(requests.one().await?);
+                let done: HeaderResponse = self.call(access, command).await?;
+                out.one(&HeaderResponse { header: self.header(done.header) }).await
+            }
+            Method::KeepAlive => {
+                while let Some(lease) = requests.next().await? {
+                    command.keep_alive = Some(lease);
+                    out.next(&of_lease(self.call(access, command.clone()).await?)).await?;
+                }
+                Ok(())
+            }
+            Method::TimeToLive => {
+                let asked: LeaseRequest = requests.one().await?;
+                let mut found =
+                    self.read(true, move |state| kv::time_to_live(state, &asked, now_ms())).await?;
+                found.header = self.header(found.header);
+                out.one(&found).await
+            }
+            _ => {
+                requests.one::<Empty>().await?;
+                let mut found = self.read(true, |state| kv::leases(state)).await?;
+                found.header = self.header(found.header);
+                out.one(&found).await
+            }
+        }
+    }
+
+    /// There is no leader, and the other members' ports are not ours to name: each server is a cluster of one.
+    async fn describe(
+        &self,
+        method: Method,
+        at: SocketAddr,
+        out: &Responses,
+    ) -> Result<(), Refusal> {
+        let (revision, bytes) =
+            self.read(false, |state| Ok((kv::revision(state)?, state.bytes()))).await?;
+        let header = self.header(ResponseHeader::at(revision));
+        if method == Method::Members {
+            let at = SocketAddr::new(at.ip().to_canonical(), at.port());
+            let (name, client_urls) = (self.name.clone(), vec![format!("http://{at}")]);
+            let member = Member { id: self.member_id, name, client_urls, peer_urls: Vec::new() };
+            return out.one(&MemberListResponse { header, members: vec![member] }).await;
+        }
+        let (version, db_size) = (VERSION.to_owned(), bytes.try_into().unwrap_or(i64::MAX));
+        out.one(&StatusResponse {
+            header,
+            version,
+            db_size,
+            leader: self.member_id,
+            raft_index: revision.unsigned_abs(),
+            raft_term: 1,
+        })
+        .await
+    }
+
+    /// The password is a token, and any name will do.
+    fn authenticate(
+        &self,
+        client: IpAddr,
+        login: AuthenticateRequest,
+    ) -> Result<AuthenticateResponse, Refusal> {
+        match (self.guard)(client, Some(&login.password)) {
+            Access::None => {
+                Err(Refusal::of_etcd((3, "authentication failed, invalid user ID or password")))
+            }
+            Access::Read | Access::Write => {
+                Ok(AuthenticateResponse { header: self.header(None), token: login.password })
+            }
+        }
+    }
+
+    async fn call<M: Wired>(&self, access: Access, command: Command) -> Result<M, Refusal> {
+        if access < Access::Write {
+            return Err(Refusal::of_etcd((7, "permission denied")));
+        }
+        decode(&in_time(self.space.call(command.encode_to_vec())).await?)
+    }
+
+    /// `is_fresh` makes it linearizable.
+    async fn read<T: Send + 'static>(
+        &self,
+        is_fresh: bool,
+        read: impl FnMut(&mut State<'_>) -> Result<T, Fault> + Send + 'static,
+    ) -> Result<T, Refusal> {
+        if is_fresh {
+            in_time(self.space.catch_up()).await?;
+        }
+        Ok(self.space.read(read).await?)
+    }
+
+    fn header(&self, of_store: Option<ResponseHeader>) -> Option<ResponseHeader> {
+        Some(ResponseHeader {
+            cluster_id: self.cluster_id,
+            member_id: self.member_id,
+            raft_term: 1,
+            ..of_store.unwrap_or_default()
+        })
+    }
+}
+
+async fn in_time<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Refusal> {
+    let late = async {
+        Timer::after(TIMEOUT).await;
+        Err(Refusal::of_etcd((14, "request timed out")))
+    };
+    async { Ok(work.await?) }.or(late).await
+}
+
+fn decode<M: Wired>(bytes: &[u8]) -> Result<M, Refusal> {
+    M::decode(bytes).map_err(|error| Refusal { code: 13, message: error.to_string() })
+}
+
+/// A positive number that no other server draws.
+fn lease_id() -> i64 {
+    let drawn = getrandom::u64().expect("Linux has random bytes");
+    i64::try_from(drawn >> 1).expect("it has 63 bits").max(1)
+}

@@ -1,0 +1,179 @@
+//! The watches of one stream. Each holds only its next revision, and reads on when the client has taken what it got.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use hypernode_kv::messages::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
+use hypernode_kv::{self as kv, Refusal};
+use hypernode_runner::{Fault, Space, State};
+use prost::Message;
+use smol::Timer;
+use smol::future::FutureExt;
+use smol::stream::StreamExt;
+
+use crate::wire::{Requests, Responses};
+
+const WATCHES_MAX: usize = 1_024;
+/// A look ends with the watch that brings it to so many bytes.
+const LOOK_BYTES_MAX: usize = 1024 * 1024;
+/// As in etcd.
+const PROGRESS: Duration = Duration::from_secs(600);
+/// The id in a response that is of no watch, or of all.
+const NO_ID: i64 = -1;
+
+/// By their ids. `start_revision` is the next revision of each.
+type Watches = BTreeMap<i64, WatchCreateRequest>;
+
+enum Next {
+    Asked(Option<WatchRequest>),
+    Read(News),
+    Progress,
+}
+
+/// What a look at the store has brought.
+struct News {
+    revision: i64,
+    /// Each with the next revision of its watch.
+    responses: Vec<(WatchResponse, i64)>,
+}
+
+/// Serves a stream until the client goes. Its last request does not end the watches.
+pub async fn run(
+    space: &Space,
+    header: &dyn Fn(i64) -> Option<ResponseHeader>,
+    mut requests: Requests,
+    out: &Responses,
+) -> Result<(), Refusal> {
+    let (mut watches, mut next_id, mut may_ask) = (Watches::new(), 0, true);
+    let mut progress = Timer::interval(PROGRESS);
+    let revision = async || space.read(|state| kv::revision(state)).await;
+    loop {
+        let asked = async {
+            match may_ask {
+                true => requests.next().await.map(Next::Asked),
+                false => smol::future::pending().await,
+            }
+        };
+        let read = async {
+            let watches = watches.clone();
+            Ok(Next::Read(space.wait_for(move |state| look(state, &watches)).await?))
+        };
+        let is_quiet = async {
+            progress.next().await;
+            Ok(Next::Progress)
+        };
+        let (at, responses) = match asked.or(is_quiet).or(read).await? {
+            Next::Asked(None) => {
+                may_ask = false;
+                continue;
+            }
+            Next::Asked(Some(request)) => {
+                let at = revision().await?;
+                (at, Vec::from_iter(take(request, at, &mut watches, &mut next_id)))
+            }
+            Next::Read(news) => (news.revision, advance(news, &mut watches)),
+            Next::Progress => {
+                let at = revision().await?;
+                let told =
+                    watches.iter().filter(|(_, it)| it.progress_notify && it.start_revision > at);
+                (at, told.map(|(id, _)| of(*id)).collect())
+            }
+        };
+        for response in responses {
+            out.next(&WatchResponse { header: header(at), ..response }).await?;
+        }
+    }
+}
+
+fn of(watch_id: i64) -> WatchResponse {
+    WatchResponse { watch_id, ..WatchResponse::default() }
+}
+
+/// Does what a client asks at a revision.
+fn take(
+    request: WatchRequest,
+    revision: i64,
+    watches: &mut Watches,
+    next_id: &mut i64,
+) -> Option<WatchResponse> {
+    if let Some(cancel) = request.cancel_request {
+        return watches
+            .remove(&cancel.watch_id)
+            .map(|_| WatchResponse { canceled: true, ..of(cancel.watch_id) });
+    }
+    let Some(mut watch) = request.create_request else {
+        // Progress promises that nothing before it is still to come.
+        return watches.values().all(|it| it.start_revision > revision).then(|| of(NO_ID));
+    };
+    if watch.key.is_empty() {
+        watch.key = vec![0];
+    }
+    let reason = match () {
+        () if watch.range_end > vec![0] && watch.range_end <= watch.key => {
+            "mvcc: watcher range is empty"
+        }
+        () if watch.watch_id != 0 && watches.contains_key(&watch.watch_id) => {
+            "mvcc: duplicate watch ID provided on the WatchStream"
+        }
+        () if watches.len() >= WATCHES_MAX => "a stream has at most 1024 watches",
+        () => "",
+    };
+    if !reason.is_empty() {
+        return Some(WatchResponse {
+            created: true,
+            canceled: true,
+            cancel_reason: reason.to_owned(),
+            ..of(NO_ID)
+        });
+    }
+    let mut id = watch.watch_id;
+    if id == 0 {
+        id = (*next_id..).find(|id| !watches.contains_key(id))?;
+        *next_id = id + 1;
+    }
+    if watch.start_revision == 0 {
+        watch.start_revision = revision + 1;
+    }
+    watches.insert(id, watch);
+    Some(WatchResponse { created: true, ..of(id) })
+}
+
+/// Nothing while no watch is behind.
+fn look(state: &State<'_>, watches: &Watches) -> Result<Option<News>, Fault> {
+    let (revision, compacted) = (kv::revision(state)?, kv::compacted(state)?);
+    let (mut responses, mut bytes) = (Vec::new(), 0);
+    // Those that are farthest behind come first, since one look is bounded.
+    let mut behind: Vec<_> =
+        watches.iter().filter(|(_, it)| it.start_revision <= revision).collect();
+    behind.sort_by_key(|(_, watch)| watch.start_revision);
+    for (id, watch) in behind {
+        if watch.start_revision < compacted {
+            responses.push((
+                WatchResponse { canceled: true, compact_revision: compacted, ..of(*id) },
+                0,
+            ));
+        } else if bytes < LOOK_BYTES_MAX {
+            let (events, next) = kv::changes(state, watch, watch.start_revision)?;
+            let response = WatchResponse { events, ..of(*id) };
+            bytes += response.encoded_len();
+            responses.push((response, next));
+        }
+    }
+    Ok((!responses.is_empty()).then_some(News { revision, responses }))
+}
+
+/// Moves the watches on, and returns what there is to tell.
+fn advance(news: News, watches: &mut Watches) -> Vec<WatchResponse> {
+    for (response, next) in &news.responses {
+        if response.canceled {
+            watches.remove(&response.watch_id);
+        } else if let Some(watch) = watches.get_mut(&response.watch_id) {
+            watch.start_revision = *next;
+        }
+    }
+    news.responses
+        .into_iter()
+        .map(|it| it.0)
+        .filter(|it| it.canceled || !it.events.is_empty())
+        .collect()
+}

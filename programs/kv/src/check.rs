@@ -1,0 +1,95 @@
+//! What is wrong with a transaction whatever the state. A server asks before it writes a call, and the store again.
+
+use std::collections::BTreeSet;
+
+use hypernode_runner::Fault;
+
+use crate::messages::{PutRequest, RequestOp, TxnRequest};
+use crate::refusal::{self, require};
+use crate::rows::Span;
+
+/// The longest key. With its lease it must fit into a key of the state.
+pub const KEY_BYTES_MAX: usize = 500;
+/// The most comparisons or steps in a list, less those of the transactions around it.
+const STEPS_MAX: usize = 128;
+
+/// What a list of steps may write.
+struct Writes<'a> {
+    puts: BTreeSet<&'a [u8]>,
+    deletes: Vec<Span<'a>>,
+}
+
+/// Refuses what no state allows.
+pub fn check(txn: &TxnRequest) -> Result<(), Fault> {
+    check_steps(txn, STEPS_MAX)?;
+    writes(&txn.success).and(writes(&txn.failure)).map(drop)
+}
+
+/// The same for a put.
+pub fn check_put(put: &PutRequest) -> Result<(), Fault> {
+    require(put.key.len() <= KEY_BYTES_MAX, refusal::KEY_TOO_LONG)?;
+    check_key(&put.key)?;
+    require(!put.ignore_value || put.value.is_empty(), refusal::VALUE_PROVIDED)?;
+    require(!put.ignore_lease || put.lease == 0, refusal::LEASE_PROVIDED)
+}
+
+/// Whether a transaction changes nothing, whichever way it goes.
+pub fn is_read_only(txn: &TxnRequest) -> bool {
+    txn.success.iter().chain(&txn.failure).all(|step| {
+        let writes = step.request_put.is_some() || step.request_delete_range.is_some();
+        !writes && step.request_txn.as_ref().is_none_or(is_read_only)
+    })
+}
+
+fn check_steps(txn: &TxnRequest, most: usize) -> Result<(), Fault> {
+    let count = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
+    require(count <= most, refusal::TOO_MANY_STEPS)?;
+    txn.compare.iter().try_for_each(|it| check_key(&it.key))?;
+    txn.success.iter().chain(&txn.failure).try_for_each(|step| {
+        match (
+            &step.request_range,
+            &step.request_put,
+            &step.request_delete_range,
+            &step.request_txn,
+        ) {
+            (Some(range), None, None, None) => check_key(&range.key),
+            (None, Some(put), None, None) => check_put(put),
+            (None, None, Some(delete), None) => check_key(&delete.key),
+            (None, None, None, Some(inner)) => check_steps(inner, most - count),
+            _ => Err(refusal::fault(refusal::KEY_NOT_FOUND)),
+        }
+    })
+}
+
+fn check_key(key: &[u8]) -> Result<(), Fault> {
+    require(!key.is_empty(), refusal::EMPTY_KEY)?;
+    // A range may begin just after the longest key.
+    require(key.len() <= KEY_BYTES_MAX + 1, refusal::KEY_TOO_LONG)
+}
+
+/// Refuses steps that would change a key twice in one revision. Like etcd, it overlooks a deletion without an end, and one in a
+/// nested transaction after another that puts.
+fn writes(steps: &[RequestOp]) -> Result<Writes<'_>, Fault> {
+    let deletes = steps.iter().filter_map(|step| step.request_delete_range.as_ref());
+    let deletes = deletes.filter(|it| it.range_end != [0]);
+    let deletes = deletes.map(|it| Span { key: &it.key, end: &it.range_end }).collect();
+    let mut all = Writes { puts: BTreeSet::new(), deletes };
+    for txn in steps.iter().filter_map(|step| step.request_txn.as_ref()) {
+        // Only one of its two lists is done.
+        let (one, other) = (writes(&txn.success)?, writes(&txn.failure)?);
+        one.puts.union(&other.puts).try_for_each(|key| all.put(key))?;
+        all.deletes.extend(one.deletes.into_iter().chain(other.deletes));
+    }
+    steps
+        .iter()
+        .filter_map(|step| step.request_put.as_ref())
+        .try_for_each(|put| all.put(&put.key))?;
+    Ok(all)
+}
+
+impl<'a> Writes<'a> {
+    fn put(&mut self, key: &'a [u8]) -> Result<(), Fault> {
+        let is_deleted = self.deletes.iter().any(|span| span.contains(key));
+        require(self.puts.insert(key) && !is_deleted, refusal::DUPLICATE_KEY)
+    }
+}

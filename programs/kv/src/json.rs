@@ -1,0 +1,162 @@
+//! Messages in the JSON of etcd's gateway: bytes are base64, 64-bit numbers are strings, and what is zero or empty is left out.
+
+use ct_codecs::{Base64, Base64NoPadding, Base64UrlSafeNoPadding, Decoder, Encoder};
+use serde_json::{Map, Value};
+
+/// A message, or a field of one.
+pub trait Json: Sized {
+    /// Its JSON.
+    fn to_json(&self) -> Value;
+    /// Reads it, or says what was expected.
+    fn from_json(value: &Value) -> Result<Self, String>;
+}
+
+/// What a repeated field can hold. A list of `u8` is bytes.
+pub trait Item: Json {}
+
+impl Item for Vec<u8> {}
+impl Item for String {}
+impl Item for i32 {}
+
+macro_rules! numbers {
+    ($($kind:ty: $to:expr),*) => {$(
+        impl Json for $kind {
+            fn to_json(&self) -> Value {
+                $to(*self)
+            }
+
+            fn from_json(value: &Value) -> Result<Self, String> {
+                let text = value.as_str().map_or_else(|| value.to_string(), str::to_owned);
+                text.parse().map_err(|_| "expected a whole number".to_owned())
+            }
+        }
+    )*};
+}
+
+numbers!(i64: quoted, u64: quoted, i32: Value::from);
+
+fn quoted(number: impl ToString) -> Value {
+    number.to_string().into()
+}
+
+impl Json for bool {
+    fn to_json(&self) -> Value {
+        (*self).into()
+    }
+
+    fn from_json(value: &Value) -> Result<Self, String> {
+        value.as_bool().ok_or_else(|| "expected true or false".to_owned())
+    }
+}
+
+impl Json for String {
+    fn to_json(&self) -> Value {
+        self.as_str().into()
+    }
+
+    fn from_json(value: &Value) -> Result<Self, String> {
+        value.as_str().map(str::to_owned).ok_or_else(|| "expected a string".to_owned())
+    }
+}
+
+impl Json for Vec<u8> {
+    fn to_json(&self) -> Value {
+        Base64::encode_to_string(self).expect("it fits into memory").into()
+    }
+
+    fn from_json(value: &Value) -> Result<Self, String> {
+        let text = value.as_str().ok_or("expected base64")?.trim_end_matches('=');
+        let bytes = Base64NoPadding::decode_to_vec(text, None);
+        let bytes = bytes.or_else(|_| Base64UrlSafeNoPadding::decode_to_vec(text, None));
+        bytes.map_err(|_| "expected base64".to_owned())
+    }
+}
+
+impl<T: Item> Json for Vec<T> {
+    fn to_json(&self) -> Value {
+        self.iter().map(Json::to_json).collect()
+    }
+
+    fn from_json(value: &Value) -> Result<Self, String> {
+        value.as_array().ok_or("expected a list")?.iter().map(T::from_json).collect()
+    }
+}
+
+impl<T: Json> Json for Option<T> {
+    fn to_json(&self) -> Value {
+        self.as_ref().map_or(Value::Null, Json::to_json)
+    }
+
+    fn from_json(value: &Value) -> Result<Self, String> {
+        T::from_json(value).map(Some)
+    }
+}
+
+/// Adds a field to an object, unless it has its default. `names` are those of an enumeration.
+pub(crate) fn write<T: Json + Default + PartialEq>(
+    object: &mut Map<String, Value>,
+    (name, names): (&str, &[&str]),
+    value: &T,
+) {
+    if *value != T::default() {
+        let json = value.to_json();
+        let named = json.as_u64().and_then(|at| names.get(usize::try_from(at).ok()?));
+        object.insert(name.to_owned(), named.map_or(json, |name| (*name).into()));
+    }
+}
+
+/// Reads a field, whose name may also be in camel case.
+pub(crate) fn read<T: Json + Default>(
+    object: &Value,
+    (name, names): (&str, &[&str]),
+) -> Result<T, String> {
+    let plain = |text: &str| text.replace('_', "").to_ascii_lowercase();
+    let fields = object.as_object().ok_or("expected an object")?;
+    let found = fields
+        .get(name)
+        .or_else(|| fields.iter().find(|it| plain(it.0) == plain(name)).map(|it| it.1));
+    let Some(value) = found.filter(|value| !value.is_null()) else { return Ok(T::default()) };
+    let number = |it: &Value| {
+        names.iter().position(|name| it == name).map_or_else(|| it.clone(), Value::from)
+    };
+    let result = match value {
+        _ if names.is_empty() => T::from_json(value),
+        Value::Array(list) => T::from_json(&list.iter().map(number).collect()),
+        _ => T::from_json(&number(value)),
+    };
+    result.map_err(|why| format!("{name}: {why}"))
+}
+
+/// Declares protobuf messages with their JSON. A field is `tag name: Type = (prost's kind)`, then its name in JSON if that differs,
+/// then the names of an enumeration.
+macro_rules! messages {
+    ($($(#[$doc:meta])* $message:ident {
+        $($tag:tt $field:ident: $kind:ty = ($($prost:tt)*) $(as $json:literal)? $([$($name:literal),*])?,)*
+    })*) => {$(
+        $(#[$doc])*
+        #[derive(Clone, PartialEq, Eq, prost::Message)]
+        pub struct $message {
+            $(#[prost($($prost)*, tag = $tag)] pub $field: $kind,)*
+        }
+
+        impl $crate::json::Item for $message {}
+
+        impl $crate::json::Json for $message {
+            fn to_json(&self) -> serde_json::Value {
+                #[allow(unused_mut, reason = "some messages have no fields")]
+                let mut object = serde_json::Map::new();
+                $($crate::json::write(&mut object, ([$($json,)? stringify!($field)][0], &[$($($name),*)?]), &self.$field);)*
+                object.into()
+            }
+
+            fn from_json(value: &serde_json::Value) -> Result<Self, String> {
+                value.as_object().ok_or("expected an object")?;
+                Ok($message {
+                    $($field: $crate::json::read(value, ([$($json,)? stringify!($field)][0], &[$($($name),*)?]))?,)*
+                })
+            }
+        }
+    )*};
+}
+
+pub(crate) use messages;

@@ -1,0 +1,61 @@
+//! The store as a program.
+
+use hypernode_runner::{Call, Fault, Program, State};
+use prost::Message;
+
+use crate::messages::{Command, HeaderResponse, ResponseHeader};
+use crate::refusal::{self, require};
+use crate::rows::{self, COMPACTED, HISTORY, PUT_BYTES_MAX, row};
+use crate::{lease, txn};
+
+/// The key-value store.
+#[derive(Debug, Clone, Copy)]
+pub struct Store;
+
+impl Program for Store {
+    const NAME: &'static str = "kv1";
+    // A full store must have room to delete all its keys, which adds to the history.
+    const BYTES_MAX: u64 = 2 * PUT_BYTES_MAX;
+
+    fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault> {
+        run(
+            state,
+            &Command::decode(call.bytes).map_err(|_| refusal::fault(refusal::NO_COMMAND))?,
+            call.time_ms,
+        )
+    }
+}
+
+/// Runs a command at a time, and returns its response in protobuf.
+pub fn run(state: &mut State<'_>, command: &Command, now_ms: u64) -> Result<Vec<u8>, Fault> {
+    match command {
+        Command { txn: Some(request), .. } => return Ok(txn::run(state, request)?.encode_to_vec()),
+        Command { put: Some(put), .. } => return Ok(txn::put_alone(state, put)?.encode_to_vec()),
+        Command { grant: Some(request), .. } => {
+            return Ok(lease::grant(state, request, now_ms)?.encode_to_vec());
+        }
+        Command { keep_alive: Some(it), .. } => {
+            return Ok(lease::keep_alive(state, it.id, now_ms)?.encode_to_vec());
+        }
+        Command { revoke: Some(request), .. } => lease::revoke(state, request.id)?,
+        Command { expire: Some(expiry), .. } => lease::expire(state, expiry, now_ms)?,
+        Command { compact: Some(request), .. } => compact(state, request.revision)?,
+        Command { .. } => return Err(refusal::fault(refusal::NO_COMMAND)),
+    }
+    Ok(HeaderResponse { header: ResponseHeader::at(rows::revision(state)?) }.encode_to_vec())
+}
+
+/// The changes of the revision itself stay, since a watch may begin with them.
+fn compact(state: &mut State<'_>, revision: i64) -> Result<(), Fault> {
+    require(revision > rows::compacted(state)?, refusal::COMPACTED)?;
+    require(revision <= rows::revision(state)?, refusal::FUTURE_REVISION)?;
+    let end = row(HISTORY, &[&revision.to_be_bytes()]);
+    loop {
+        let Some(key) = state.range(&[HISTORY], &end)?.next().transpose()?.map(|it| it.0.to_vec())
+        else {
+            break;
+        };
+        state.delete(&key)?;
+    }
+    state.put(&[COMPACTED], &revision.to_be_bytes())
+}

@@ -1,0 +1,62 @@
+//! The text of a record with calls: postcard in base64. Many calls share a record, and so a signature.
+
+use ct_codecs::{Base64, Decoder, Encoder};
+use serde::{Deserialize, Serialize};
+
+/// The longest call. A record has 60 KiB, which are 45 KiB before base64.
+pub const CALL_BYTES_MAX: usize = 45 * 1024 - 64;
+
+/// Tells a batch from all others of its sender.
+pub(crate) type Nonce = [u8; 16];
+
+/// The calls of one record.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Batch {
+    pub nonce: Nonce,
+    /// By the sender's clock, since a block can be dated back.
+    pub time_ms: u64,
+    pub entries: Vec<Entry>,
+}
+
+/// Something to run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Entry {
+    Call(Vec<u8>),
+    /// Does nothing. When it has run, so has all that was final before it was written.
+    Barrier,
+}
+
+impl Entry {
+    /// What it takes in a batch at most, so that entries of `CALL_BYTES_MAX` in all fit.
+    pub fn bytes(&self) -> usize {
+        match self {
+            Entry::Call(bytes) => bytes.len() + 4,
+            Entry::Barrier => 1,
+        }
+    }
+}
+
+impl Batch {
+    pub fn to_text(&self) -> String {
+        let bytes = postcard::to_stdvec(self).expect("it is plain data");
+        Base64::encode_to_string(bytes).expect("it is short")
+    }
+
+    /// Nothing if it is none. Every member skips such a record.
+    pub fn parse(text: &str) -> Option<Batch> {
+        postcard::from_bytes(&Base64::decode_to_vec(text, None).ok()?).ok()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn longest_call_fits_a_record() {
+        let entries = vec![Entry::Call(vec![0xff; CALL_BYTES_MAX])];
+        let batch = Batch { nonce: [0xff; 16], time_ms: u64::MAX, entries };
+        assert!(batch.to_text().len() <= 60 * 1024);
+        assert_eq!(Batch::parse(&batch.to_text()), Some(batch));
+    }
+}

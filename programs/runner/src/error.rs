@@ -1,0 +1,34 @@
+//! Why a client of a space gets no result.
+
+use std::fmt;
+
+use crate::batch::CALL_BYTES_MAX;
+
+/// Why a call or a read has failed.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Error {
+    /// The program has refused the call, with this reason.
+    Refused(Vec<u8>),
+    /// The call does not fit into a record.
+    TooLong,
+    /// The call would take the space beyond its size.
+    Full,
+    /// The node has not taken the call, or may not have. It says why.
+    Unavailable(String),
+    /// The space runs no more on this member, for this reason.
+    Stopped(String),
+}
+
+impl fmt::Display for Error {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Error::Refused(_) => f.write_str("the program has refused the call"),
+            Error::TooLong => write!(f, "a call has at most {CALL_BYTES_MAX} bytes"),
+            Error::Full => f.write_str("the key space is full"),
+            Error::Unavailable(why) => write!(f, "the node is not available: {why}"),
+            Error::Stopped(why) => write!(f, "the key space has stopped: {why}"),
+        }
+    }
+}
+
+impl std::error::Error for Error {}

@@ -1,0 +1,39 @@
+//! What a program is.
+
+use crate::state::State;
+
+/// Changes a state by calls. It must do the same on every machine: no clock, no IO, no randomness, no hash order.
+pub trait Program: Send + 'static {
+    /// Its name and version, such as `kv1`. What a name does never changes, or members would differ.
+    const NAME: &'static str;
+    /// The most bytes that the keys and values of a space may have.
+    const BYTES_MAX: u64;
+
+    /// Runs a call, and returns its result. After a fault nothing of it stays.
+    fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault>;
+}
+
+/// A sealed call. Its bytes can be anything, since any member can write any record.
+#[derive(Debug, Clone, Copy)]
+pub struct Call<'a> {
+    /// The public key of the member that has written it, in hex.
+    pub sender: &'a str,
+    /// Unix milliseconds: the later of its block's time and its sender's. A hostile sender can choose it.
+    pub time_ms: u64,
+    pub bytes: &'a [u8],
+}
+
+/// Why a call has no effect.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Fault {
+    /// The call is wrong, at every member alike. Its caller gets these bytes as the reason.
+    Refused(Vec<u8>),
+    /// This member cannot run it. The space stops here, since it would otherwise differ from the others.
+    Broken(String),
+}
+
+impl From<heed::Error> for Fault {
+    fn from(error: heed::Error) -> Fault {
+        Fault::Broken(format!("its database fails: {error}"))
+    }
+}

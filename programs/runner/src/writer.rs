@@ -1,0 +1,93 @@
+//! Packs the calls of this member's clients into records, and has them written.
+
+use std::time::{Duration, SystemTime, UNIX_EPOCH};
+
+use smol::Timer;
+use smol::channel::{Receiver, Sender};
+
+use crate::batch::{Batch, CALL_BYTES_MAX, Entry, Nonce};
+use crate::error::Error;
+use crate::executor::{Answer, Input};
+use crate::log::Log;
+
+/// Records in one request. The node takes 512 KiB.
+const RECORDS_MAX: usize = 8;
+/// A node that restarts is asked so often, with this pause.
+const TRIES: u32 = 25;
+const PAUSE: Duration = Duration::from_millis(200);
+
+/// Writes what comes until the space ends.
+pub(crate) async fn write(
+    log: &impl Log,
+    topic: &str,
+    calls: &Receiver<(Entry, Answer)>,
+    inputs: &Sender<Input>,
+) {
+    let mut left_over = None;
+    loop {
+        if left_over.is_none() {
+            let Ok(first) = calls.recv().await else { return };
+            left_over = Some(first);
+        }
+        let (mut texts, mut waiting, mut key) = (Vec::new(), Vec::new(), String::new());
+        while texts.len() < RECORDS_MAX && left_over.is_some() {
+            let (entries, answers) = fill(&mut left_over, calls);
+            let batch = Batch { nonce: nonce(), time_ms: now_ms(), entries };
+            key = format!("{:032x}", u128::from_be_bytes(batch.nonce));
+            texts.push(batch.to_text());
+            // Weak ones, so that the end of the executor still ends the callers' wait.
+            waiting.extend(answers.iter().map(Sender::downgrade));
+            if inputs.send(Input::Expect(batch.nonce, answers)).await.is_err() {
+                return;
+            }
+        }
+        if let Err(error) = persist(log, topic, &key, &texts).await {
+            for answer in waiting.iter().filter_map(|it| it.upgrade()) {
+                let _ = answer.try_send(Err(error.clone()));
+            }
+        }
+    }
+}
+
+/// As many waiting entries as fit into a record. The first that does not is left over.
+fn fill(
+    next: &mut Option<(Entry, Answer)>,
+    calls: &Receiver<(Entry, Answer)>,
+) -> (Vec<Entry>, Vec<Answer>) {
+    let (mut entries, mut answers, mut bytes) = (Vec::new(), Vec::new(), 0);
+    while let Some((entry, answer)) =
+        next.take_if(|(it, _)| bytes == 0 || bytes + it.bytes() <= CALL_BYTES_MAX)
+    {
+        bytes += entry.bytes();
+        entries.push(entry);
+        answers.push(answer);
+        // A call whose client has given up should not happen much later.
+        *next =
+            std::iter::from_fn(|| calls.try_recv().ok()).find(|(_, answer)| !answer.is_closed());
+    }
+    (entries, answers)
+}
+
+async fn persist(log: &impl Log, topic: &str, key: &str, texts: &[String]) -> Result<(), Error> {
+    for _ in 1..TRIES {
+        if log.write(topic, key, texts).await.is_ok() {
+            return Ok(());
+        }
+        Timer::after(PAUSE).await;
+    }
+    log.write(topic, key, texts).await
+}
+
+#[allow(clippy::disallowed_methods, reason = "no program sees it")]
+fn nonce() -> Nonce {
+    let mut nonce = Nonce::default();
+    getrandom::fill(&mut nonce).expect("Linux has random bytes");
+    nonce
+}
+
+/// This machine's clock, in Unix milliseconds.
+#[allow(clippy::disallowed_methods, reason = "programs see it only in a sealed call")]
+pub fn now_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
+}

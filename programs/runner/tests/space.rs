@@ -1,0 +1,155 @@
+//! Spaces of several members on a log in memory.
+
+#![allow(clippy::unwrap_used, clippy::panic, reason = "what fails here fails the test")]
+
+use std::collections::BTreeSet;
+use std::path::Path;
+use std::sync::{Arc, Mutex};
+
+use hypernode_runner::{CALL_BYTES_MAX, Call, Error, Fault, Log, Program, Sealed, Space, State};
+use smol::block_on;
+use smol::channel::Sender;
+
+#[derive(Default)]
+struct Chain {
+    records: Vec<(&'static str, String)>,
+    keys: BTreeSet<String>,
+    followers: Vec<Sender<()>>,
+}
+
+/// Takes each write and loses the first answer. Its streams break after each record.
+#[derive(Clone)]
+struct Member(&'static str, Arc<Mutex<Chain>>);
+
+impl Member {
+    fn append(&self, texts: &[String]) {
+        let mut chain = self.1.lock().unwrap();
+        chain.records.extend(texts.iter().map(|text| (self.0, text.clone())));
+        chain.followers.clear();
+    }
+}
+
+impl Log for Member {
+    async fn write(&self, _: &str, key: &str, texts: &[String]) -> Result<(), Error> {
+        assert!(texts.iter().all(|text| text.len() <= 60 * 1024));
+        if !self.1.lock().unwrap().keys.insert(key.to_owned()) {
+            return Ok(());
+        }
+        self.append(texts);
+        Err(Error::Unavailable("no answer".to_owned()))
+    }
+
+    async fn follow(
+        &self,
+        _: &str,
+        after: Option<&str>,
+        mut take: impl AsyncFnMut(Sealed),
+    ) -> Error {
+        let next = after.map_or(0, |id| id.parse::<usize>().unwrap() + 1);
+        loop {
+            let (sender, changed) = smol::channel::bounded(1);
+            let record = {
+                let mut chain = self.1.lock().unwrap();
+                chain.followers.push(sender);
+                chain.records.get(next).cloned()
+            };
+            if let Some((sender, text)) = record {
+                let (id, is_own) = (next.to_string(), sender == self.0);
+                take(Sealed { id, sender: sender.to_owned(), is_own, time_ms: 1, text }).await;
+                return Error::Unavailable("broken".to_owned());
+            }
+            let _ = changed.recv().await;
+        }
+    }
+}
+
+/// Appends each call to a text, and returns the text. Some calls go wrong afterwards.
+struct Append {
+    has_bug: bool,
+}
+
+impl Program for Append {
+    const NAME: &'static str = "append1";
+    const BYTES_MAX: u64 = 100_000;
+
+    fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault> {
+        let text = [state.get(b"text")?.unwrap_or_default(), call.bytes].concat();
+        state.put(b"text", &text)?;
+        match call.bytes {
+            b"no" => Err(Fault::Refused(b"why".to_vec())),
+            b"bug" if self.has_bug => panic!("a bug"),
+            _ => Ok(text),
+        }
+    }
+}
+
+fn open(dir: &Path, member: &Member, has_bug: bool) -> Space {
+    Space::open(&dir.join(member.0), "test", Append { has_bug }, member.clone()).unwrap()
+}
+
+fn members() -> (tempfile::TempDir, Member, Member) {
+    let chain = Arc::<Mutex<Chain>>::default();
+    (tempfile::tempdir().unwrap(), Member("anna", chain.clone()), Member("ben", chain))
+}
+
+fn call(space: &Space, text: &str) -> Result<String, Error> {
+    block_on(space.call(text.into())).map(|bytes| String::from_utf8(bytes).unwrap())
+}
+
+fn text(space: &Space) -> Vec<u8> {
+    block_on(space.catch_up()).unwrap();
+    block_on(space.read(|state| Ok(state.get(b"text")?.unwrap_or_default().to_vec()))).unwrap()
+}
+
+#[test]
+fn each_call_runs_once_at_each_member_also_after_a_restart() {
+    let (dir, anna, ben) = members();
+    let (one, other) = (open(dir.path(), &anna, false), open(dir.path(), &ben, false));
+    assert_eq!(call(&one, "a").unwrap(), "a");
+    ben.append(&["no batch".to_owned()]);
+    assert_eq!(call(&other, "b").unwrap(), "ab");
+    assert!(
+        Space::open(&dir.path().join("ben"), "test", Append { has_bug: false }, ben.clone())
+            .is_err()
+    );
+    drop(other);
+    assert_eq!(call(&one, "c").unwrap(), "abc");
+    assert_eq!(text(&open(dir.path(), &ben, false)), b"abc");
+}
+
+#[test]
+fn refused_call_and_read_leave_nothing() {
+    let (dir, anna, _) = members();
+    let space = open(dir.path(), &anna, false);
+    let longest = "x".repeat(CALL_BYTES_MAX);
+    assert_eq!(call(&space, "no"), Err(Error::Refused(b"why".to_vec())));
+    assert_eq!(call(&space, &format!("{longest}x")), Err(Error::TooLong));
+    let all = [0; 3].map(|_| call(&space, &longest).map(|text| text.len()));
+    assert_eq!(all, [Ok(CALL_BYTES_MAX), Ok(2 * CALL_BYTES_MAX), Err(Error::Full)]);
+    block_on(space.read(|state| state.delete(b"text"))).unwrap();
+    assert_eq!(text(&space).len(), 2 * CALL_BYTES_MAX);
+}
+
+#[test]
+fn calls_that_wait_together_share_records_and_get_their_own_results() {
+    let (dir, anna, _) = members();
+    let (space, executor) = (open(dir.path(), &anna, false), smol::LocalExecutor::new());
+    let tasks: Vec<_> = (0..200).map(|byte| executor.spawn(space.call(vec![byte; 400]))).collect();
+    for (byte, task) in (0..).zip(tasks) {
+        assert_eq!(block_on(executor.run(task)).unwrap().last(), Some(&byte));
+    }
+    assert!(anna.1.lock().unwrap().records.len() < 20);
+}
+
+#[test]
+fn program_that_fails_stops_its_own_space_and_goes_on_when_it_is_fixed() {
+    let (dir, anna, ben) = members();
+    let (good, bad) = (open(dir.path(), &anna, false), open(dir.path(), &ben, true));
+    call(&good, "a").unwrap();
+    assert_eq!(call(&bad, "bug"), Err(Error::Stopped("its program has panicked".to_owned())));
+    assert!(matches!(block_on(bad.read(|_| Ok(()))), Err(Error::Stopped(_))));
+    assert!(matches!(call(&bad, "lost"), Err(Error::Stopped(_))));
+    assert_eq!(call(&good, "b").unwrap(), "abugb");
+    drop(bad);
+    assert_eq!(text(&open(dir.path(), &ben, false)), b"abugb");
+}
