@@ -58,7 +58,8 @@ impl Space {
             if let Err(fault) =
                 ended.unwrap_or_else(|_| Err(Fault::Broken("its program has panicked".to_owned())))
             {
-                log::error!("{called} stops: {}", stopped.get_or_init(|| reason(fault)));
+                let why = stopped.get_or_init(|| reason(fault));
+                log::error!("{called} stops: {why}");
             }
             taken.close();
             // What waits there holds the answers of callers.
