@@ -25,7 +25,7 @@ impl fmt::Display for Error {
             Error::Refused(_) => f.write_str("the program has refused the call"),
             Error::TooLong => write!(f, "a call has at most {CALL_BYTES_MAX} bytes"),
             Error::Full => f.write_str("the key space is full"),
-            Error::Unavailable(why) => write!(f, "the node is not available: {why}"),
+            Error::Unavailable(why) => write!(f, "the node has not confirmed it: {why}"),
             Error::Stopped(why) => write!(f, "the key space has stopped: {why}"),
         }
     }

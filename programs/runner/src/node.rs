@@ -62,7 +62,12 @@ impl Node {
                 return read(response.into_body()).await;
             }
             let answer: Value = whole(response.into_body()).await?;
-            Err(failed(answer["error"]["message"].as_str().unwrap_or("it gives no reason")))
+            let reason = match answer["error"]["code"].as_str() {
+                // Our topics are right under rules 2.
+                Some("bad_topic") => Some("the network needs rules 2; see `hypernode status`"),
+                Some(_) | None => answer["error"]["message"].as_str(),
+            };
+            Err(failed(reason.unwrap_or("it gives no reason")))
         };
         let connection = async {
             // The exchange is told of an error, too.
