@@ -12,8 +12,7 @@ use std::process::Command;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode_core::contract::event::Request;
-use hypernode_core::contract::event::{Answer, Event, RequestId, StopReason};
+use hypernode_core::contract::event::{Answer, Event, Request, RequestId, StopReason};
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;

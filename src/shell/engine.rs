@@ -10,8 +10,9 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::rc::Rc;
 
-use hypernode_core::contract::event::Request;
-use hypernode_core::contract::event::{Answer, Effect, Event, PeerId, RequestId, StopReason};
+use hypernode_core::contract::event::{
+    Answer, Effect, Event, PeerId, Request, RequestId, StopReason,
+};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::status::Status;

@@ -13,7 +13,7 @@ const AT_ONCE: usize = 256;
 const PAUSE_MS: u64 = 1_000;
 
 /// Never ends.
-pub async fn run(space: &Space) {
+pub async fn run<T>(space: &Space) -> T {
     loop {
         if let Err(error) = step(space).await {
             log::debug!("leases do not expire at present: {error}");

@@ -11,6 +11,7 @@ use hyper::server::conn::{http1, http2};
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
 use hypernode_kv::Refusal;
+use hypernode_runner::Error;
 use smol::future::FutureExt;
 use smol::lock::Semaphore;
 use smol::net::{TcpListener, TcpStream};
@@ -44,8 +45,8 @@ impl<F: Future + 'static> hyper::rt::Executor<F> for Tasks {
     }
 }
 
-/// Answers clients, and lets leases expire, until the future is dropped.
-pub async fn serve(listener: TcpListener, service: Service) {
+/// Answers clients, and lets leases expire, until the space stops. Returns why it has.
+pub async fn serve(listener: TcpListener, service: Service) -> Error {
     let (executor, service) = (Rc::new(LocalExecutor::new()), Rc::new(service));
     let tasks =
         Tasks { executor: Rc::downgrade(&executor), calls: Arc::new(Semaphore::new(CALLS_MAX)) };
@@ -69,7 +70,7 @@ pub async fn serve(listener: TcpListener, service: Service) {
             executor.spawn(connection).detach();
         }
     };
-    executor.run(accept.or(expiry::run(&service.space))).await;
+    executor.run(service.space.stopped().or(accept).or(expiry::run(&service.space))).await
 }
 
 async fn converse(

@@ -4,9 +4,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use hypernode_kv::messages::{
-    AuthenticateRequest, AuthenticateResponse, Command, Empty, HeaderResponse, LeaseGrantRequest,
-    LeaseRequest, LeaseResponse, Member, MemberListResponse, PutResponse, RequestOp,
-    ResponseHeader, ResponseOp, StatusResponse, TxnRequest, TxnResponse,
+    AuthenticateRequest, AuthenticateResponse, Command, DeleteRangeResponse, Empty, HeaderResponse,
+    LeaseGrantRequest, LeaseRequest, LeaseResponse, Member, MemberListResponse, PutResponse,
+    RangeResponse, RequestOp, ResponseHeader, StatusResponse, TxnRequest, TxnResponse,
 };
 use hypernode_kv::{self as kv, Refusal};
 use hypernode_runner::{Error, Fault, Space, State, now_ms};
@@ -159,30 +159,35 @@ impl Service {
         mut requests: Requests,
         out: &Responses,
     ) -> Result<(), Refusal> {
-        let mut step = RequestOp::default();
+        let alone = async |step: RequestOp| {
+            let TxnResponse { header, mut responses, .. } = self.txn(access, step.into()).await?;
+            Ok::<_, Refusal>((header, responses.pop().unwrap_or_default()))
+        };
         match method {
-            Method::Range => step.request_range = Some(requests.one().await?),
+            Method::Range => {
+                let request_range = Some(requests.one().await?);
+                let (header, done) =
+                    alone(RequestOp { request_range, ..RequestOp::default() }).await?;
+                out.one(&RangeResponse { header, ..done.response_range.unwrap_or_default() }).await
+            }
+            Method::Delete => {
+                let request_delete_range = Some(requests.one().await?);
+                let (header, done) =
+                    alone(RequestOp { request_delete_range, ..RequestOp::default() }).await?;
+                out.one(&DeleteRangeResponse {
+                    header,
+                    ..done.response_delete_range.unwrap_or_default()
+                })
+                .await
+            }
             Method::Put => {
                 let put = requests.one().await?;
                 kv::check_put(&put)?;
                 let command = Command { put: Some(put), ..Command::default() };
                 let done: PutResponse = self.call(access, command).await?;
-                return out.one(&PutResponse { header: self.header(done.header), ..done }).await;
+                out.one(&PutResponse { header: self.header(done.header), ..done }).await
             }
-            Method::Delete => step.request_delete_range = Some(requests.one().await?),
-            _ => return out.one(&self.txn(access, requests.one().await?).await?).await,
-        }
-        let TxnResponse { header, mut responses, .. } = self.txn(access, step.into()).await?;
-        match responses.pop().unwrap_or_default() {
-            ResponseOp { response_range: Some(mut it), .. } => {
-                it.header = header;
-                out.one(&it).await
-            }
-            ResponseOp { response_delete_range, .. } => {
-                let mut it = response_delete_range.unwrap_or_default();
-                it.header = header;
-                out.one(&it).await
-            }
+            _ => out.one(&self.txn(access, requests.one().await?).await?).await,
         }
     }
 

@@ -8,8 +8,9 @@ use crate::messages::{PutRequest, RequestOp, TxnRequest};
 use crate::refusal::{self, require};
 use crate::rows::Span;
 
-/// The longest key. With its lease it must fit into a key of the state.
-pub const KEY_BYTES_MAX: usize = 500;
+/// The longest key. With the kind of its row and its lease it must fit into a key of the state.
+const KEY_BYTES_MAX: usize = 500;
+const _: () = assert!(1 + size_of::<i64>() + KEY_BYTES_MAX <= hypernode_runner::KEY_BYTES_MAX);
 /// The most comparisons or steps in a list, less those of the transactions around it.
 const STEPS_MAX: usize = 128;
 

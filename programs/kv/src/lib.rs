@@ -14,7 +14,7 @@ mod store;
 mod txn;
 mod watch;
 
-pub use check::{KEY_BYTES_MAX, check, check_put, is_read_only};
+pub use check::{check, check_put, is_read_only};
 pub use json::Json;
 pub use lease::{leases, next_expiries, time_to_live};
 pub use refusal::Refusal;

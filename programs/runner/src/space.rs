@@ -120,9 +120,10 @@ impl Space {
         self.result(&answered).await
     }
 
-    /// Why the space runs no more on this member.
-    pub fn stopped(&self) -> Option<&str> {
-        self.stopped.get().map(String::as_str)
+    /// Returns when the space runs no more on this member, and says why.
+    pub async fn stopped(&self) -> Error {
+        self.running.recv().await.unwrap_or_default();
+        self.stop_error()
     }
 
     async fn submit(&self, entry: Entry) -> Result<Vec<u8>, Error> {
@@ -132,16 +133,15 @@ impl Space {
     }
 
     async fn result<T>(&self, answered: &Receiver<Result<T, Error>>) -> Result<T, Error> {
-        if let Ok(result) = answered.recv().await {
-            return result;
+        match answered.recv().await {
+            Ok(result) => result,
+            // Only the end of the executor drops an answer.
+            Err(_) => Err(self.stopped().await),
         }
-        // Only the end of the executor drops an answer, and it says why before it has ended.
-        self.running.recv().await.unwrap_or_default();
-        Err(self.stop_error())
     }
 
     fn stop_error(&self) -> Error {
-        Error::Stopped(self.stopped().unwrap_or("it was closed").to_owned())
+        Error::Stopped(self.stopped.get().map_or("it was closed", String::as_str).to_owned())
     }
 
     #[allow(clippy::disallowed_methods, reason = "a program must never hold up the node's loop")]

@@ -54,7 +54,7 @@ struct Serve {
 }
 
 impl Kv {
-    /// Runs it until it is killed, which loses nothing: the calls are in the chain.
+    /// Runs it until its space stops or it is killed. Neither loses anything: the calls are in the chain.
     pub fn run(self) -> Outcome {
         let Action::Serve(serve) = self.action;
         let at = value::etcd(&serve.listen).ok().flatten();
@@ -83,8 +83,9 @@ impl Kv {
             name: status.name.map_or(status.address, |name| name.to_string()),
         };
         log::info!("the key space {} answers the clients of etcd at http://{at}", serve.space);
-        smol::block_on(hypernode_etcd::serve(listener, service));
-        Ok(Exit::Done)
+        let why = smol::block_on(hypernode_etcd::serve(listener, service));
+        Err(Failure::new(Exit::Failed, "space", why.to_string())
+            .action("look at its disk; delete a damaged directory, which is then made again"))
     }
 }
 
