@@ -66,6 +66,7 @@ enum Command {
     Stamp(records::stamp::Stamp),
     Verify(records::verify::Verify),
     Kv(records::kv::Kv),
+    Gateway(records::gateway::Gateway),
     Peers(health::peers::Peers),
     Heights(chain::heights::Heights),
     Block(chain::block::Block),
@@ -128,13 +129,16 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
     outcome.unwrap_or_else(|failure| tell(&failure, json, &mut out))
 }
 
-/// Puts the home directory in the place of `~`, but not into the text of a record.
+/// Puts the home directory in the place of `~`, but not into the text of a record, a key or a value.
 fn with_home(mut arguments: Vec<String>) -> Vec<String> {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     if !words.iter().any(|word| word.contains("~/")) {
         return arguments;
     }
-    let is_text = CommandLine::read(Arguments::get_args_info(), &words).command() == ["write"];
+    let is_text = matches!(
+        CommandLine::read(Arguments::get_args_info(), &words).command()[..],
+        ["write"] | ["kv", _]
+    );
     let names_node = |word: &str| word.starts_with("--config") || word.starts_with("--api");
     for at in 0..arguments.len() {
         if !is_text
@@ -159,6 +163,10 @@ fn without_command(early: &EarlyExit, line: &CommandLine<'_>, out: &mut Output) 
     let help = match command.first() {
         Some(&"write") if text.contains("argument: -") => {
             "put -- before a text that begins with a dash: hypernode write -- -5.3".to_owned()
+        }
+        Some(&"kv") if text.contains("argument: -") && !text.contains("argument: --") => {
+            "put -- before a key or value that begins with a dash: hypernode kv put -- cellar -5.3"
+                .to_owned()
         }
         Some(_) => format!("see `hypernode {} --help`", command.join(" ")),
         None => "see `hypernode --help`".to_owned(),
@@ -213,7 +221,7 @@ impl Command {
             Command::Join(join) => join.json,
             Command::Init(init) => init.json,
             Command::Run(_)
-            | Command::Kv(_)
+            | Command::Gateway(_)
             | Command::FirstBoot(_)
             | Command::Man(_)
             | Command::Completions(_) => false,
@@ -229,6 +237,7 @@ impl Command {
             Command::Read(read) => read.json,
             Command::Stamp(stamp) => stamp.json,
             Command::Verify(verify) => verify.json,
+            Command::Kv(kv) => kv.json(),
             Command::Peers(peers) => peers.json,
             Command::Heights(heights) => heights.json,
             Command::Block(block) => block.json,
@@ -276,7 +285,8 @@ impl Command {
             Command::Read(read) => read.run(out),
             Command::Stamp(stamp) => stamp.run(out),
             Command::Verify(verify) => verify.run(out),
-            Command::Kv(kv) => kv.run(),
+            Command::Kv(kv) => kv.run(out),
+            Command::Gateway(gateway) => gateway.run(),
             Command::Peers(peers) => peers.run(out),
             Command::Heights(heights) => heights.run(out),
             Command::Block(block) => block.run(out),

@@ -74,6 +74,7 @@ pub(crate) struct VoterInputs<'a> {
     pub certificates: &'a Certificates,
     /// Whether our clock, our sign state and our halt allow a signature.
     pub may_sign: bool,
+    pub has_waiting_record: bool,
     /// Whether a member is known to be away (§15).
     pub is_away: &'a dyn Fn(&PublicKey) -> bool,
 }

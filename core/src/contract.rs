@@ -10,5 +10,6 @@ pub mod ledger_news;
 pub mod limits;
 pub mod note;
 pub mod pruned;
+pub mod snapshot;
 pub mod status;
 pub mod tables;

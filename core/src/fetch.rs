@@ -3,5 +3,7 @@
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`, `blocks`.
 
+pub(crate) mod fresh;
+pub(crate) mod parts;
 pub(crate) mod serve;
 pub mod sync;

@@ -34,6 +34,7 @@ mod requests;
 mod retention;
 mod routing;
 mod setup;
+mod spaces;
 pub mod supervisor;
 #[cfg(test)]
 mod tests;
@@ -54,6 +55,8 @@ use crate::contract::event::{Request, RequestId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::note::ClockDistrust;
 use crate::contract::tables::{Overlay, Reader};
+use crate::fetch::fresh::FreshReads;
+use crate::fetch::parts::Parts;
 use crate::fetch::serve::RequestQueue;
 use crate::fetch::sync::{self, Sync};
 use crate::finality::certificates::Certificates;
@@ -126,6 +129,8 @@ pub struct Node {
     waking: Waking,
     own_records: OwnRecords,
     record_index: RecordIndex,
+    fresh_reads: FreshReads,
+    snapshot_parts: Parts,
     past: Past,
     presence: Presence,
     watchers: Watchers,
@@ -200,6 +205,8 @@ impl Node {
             waking: Waking::new(chain.sealed(), &public, signed.vote),
             own_records: OwnRecords::open(db),
             record_index: RecordIndex::open(db),
+            fresh_reads: FreshReads::default(),
+            snapshot_parts: Parts::default(),
             past: Past::open(&network, &verifier, db),
             was_member: past::was_member(db, &network, chain.sealed().seal.index, &own),
             has_caught_up: false,
@@ -268,7 +275,9 @@ impl Node {
         }
         let is_routine =
             matches!(&event, Event::Received { message, .. } if self.is_routine(message));
-        let standing = |node: &Node| (node.peers.standing(now), node.consensus.due(), node.signed);
+        let standing = |node: &Node| {
+            (node.peers.standing(now), node.consensus.due(), node.signed, node.fresh_reads.due())
+        };
         let before = (is_quiet && is_routine).then(|| standing(self));
         self.begin_round(&mut ctx);
         self.route(&mut ctx, event);
@@ -288,6 +297,7 @@ impl Node {
     fn is_routine(&self, message: &Message) -> bool {
         let is_vote = matches!(message, Message::Vote(_) | Message::Proposal(_));
         matches!(message, Message::Ping { .. } | Message::Pong { .. })
+            || matches!(message, Message::Space(it) if it.is_of_read())
             || is_vote && message.votes().iter().all(|vote| vote.voter != self.key.public())
     }
 
@@ -318,7 +328,8 @@ impl Node {
         self.settle_votes(ctx);
         self.settle_past(ctx);
         self.record_index.set_waiting(self.past.backfill.lacks_records());
-        self.record_index.tick(&mut ctx.db, self.chain.sealed(), ctx.now.mono);
+        self.record_index.tick(&mut ctx.db, &self.network, self.chain.sealed(), ctx.now.mono);
+        self.settle_spaces(ctx);
         self.answer_request(ctx);
         self.announce_tip(ctx);
         self.relay.tick(ctx, &self.mempool, &mut self.peers);
@@ -353,7 +364,8 @@ impl Node {
         due = self.presence_due().map_or(due, |at| due.min(at.max(now.mono)));
         due =
             self.record_index.due(self.chain.sealed()).map_or(due, |at| due.min(at.max(now.mono)));
-        due = self.requests.due().map_or(due, |at| due.min(at));
+        let asked = [self.requests.due(), self.fresh_reads.due(), self.snapshot_parts.due()];
+        due = asked.into_iter().flatten().fold(due, Monotonic::min);
         due = due.min(now.mono.plus(self.duty.due_in_ms(now.wall)));
         due = due.min(self.early_due(now));
         let test_at = self.member_tests.due(now.wall);

@@ -4,6 +4,7 @@
 //! May import: `types`, `rules`, `contract`, `blocks`, `finality`.
 
 pub mod filter;
+pub(crate) mod holders;
 pub mod index;
 pub mod own_records;
 pub mod proofs;

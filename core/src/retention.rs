@@ -3,8 +3,10 @@
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`, `membership`, `blocks`, `finality`, `records`.
 
+mod audit;
 pub(crate) mod backfill;
 mod base;
+mod calls;
 pub mod export;
 pub mod import;
 pub mod item;

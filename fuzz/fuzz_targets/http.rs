@@ -162,6 +162,8 @@ impl Bench {
                     Answer::Voted(Ok(()))
                 }
                 Request::WriteAll(orders) => Answer::WrittenAll(Ok(vec![1; orders.len()])),
+                Request::Fresh => Answer::Fresh(None),
+                Request::SnapshotPart { .. } => Answer::SnapshotPart(None),
                 Request::Write(_) => Answer::Written(Ok(1)),
                 Request::Watch(_) | Request::Sending(_) => Answer::Watched(Vec::new()),
             };

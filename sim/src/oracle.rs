@@ -39,6 +39,7 @@ pub use seals::{Certified, Sealed};
 
 use draw::Draw;
 use listed::Listing;
+pub(crate) use records::CALLS;
 use records::{Written, written};
 
 /// A block judged.

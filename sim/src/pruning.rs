@@ -3,6 +3,7 @@
 use std::rc::Rc;
 
 use hypernode_core::contract::pruned::{self, Floor};
+use hypernode_core::contract::snapshot::calls_gone_below;
 use hypernode_core::contract::tables::{self, Table};
 use hypernode_core::records::proofs;
 use hypernode_core::retention::export::{Export, ExportError};
@@ -17,7 +18,7 @@ use hypernode_core::types::tx::{Body, Tx};
 
 use super::disk::Disk;
 use super::faults::{Fault, FaultKind, FaultScope};
-use super::oracle::Judged;
+use super::oracle::{CALLS, Judged};
 use super::world::World;
 
 /// Networks of so many rounds prune. In shorter ones there would be nothing to prune: the last ten seals always stay.
@@ -81,7 +82,9 @@ impl World {
         }
         for block in chain.iter().filter(|it| it.point.height <= sealed.height) {
             let height = block.point.height;
-            if floor.is_above(height) && block.records.is_empty() {
+            let is_gone =
+                height < calls_gone_below(disk, CALLS) && tables::main_hash(disk, height).is_none();
+            if floor.is_above(height) && block.records.iter().all(|it| it.is_call && is_gone) {
                 continue;
             }
             let is_main = tables::main_hash(disk, height) == Some(block.point.hash);

@@ -6,6 +6,8 @@ pub mod fault;
 pub(super) mod honest_network;
 pub mod membership;
 #[cfg(test)]
+mod programs;
+#[cfg(test)]
 mod quick;
 #[cfg(test)]
 mod quiet;

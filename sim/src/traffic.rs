@@ -98,6 +98,7 @@ impl Traffic {
             | Message::Revoked(_)
             | Message::Recoveries(_)
             | Message::Floor(_)
+            | Message::Space(_)
             | Message::Past { .. }
             | Message::WantPast { .. }
             | Message::Watch(_)

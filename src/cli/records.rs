@@ -1,7 +1,8 @@
-//! The commands of the group "Records". They write and read texts, make and verify proofs, and serve the key-value store.
+//! The commands of the group "Records". They write and read texts, make and verify proofs, and use or serve the key-value store.
 //!
 //! May import: `exit`, `failure`, `text`, `input`.
 
+pub(super) mod gateway;
 pub(super) mod kv;
 mod order;
 pub(super) mod read;

@@ -12,6 +12,7 @@ pub mod mount;
 pub(super) mod path;
 pub mod sign_state_file;
 pub mod sign_state_mirror;
+pub(crate) mod snapshot_file;
 pub(crate) mod status_history;
 pub mod store;
 pub mod text_encoding;

@@ -30,7 +30,6 @@ use super::disk::mount;
 use super::disk::sign_state_file::SignStateFile;
 use super::disk::store::Store;
 use super::engine::{Engine, Outward, Parts, Step};
-use super::host::child;
 use super::host::clock::SystemClock;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
@@ -90,8 +89,8 @@ pub struct RunOptions {
     pub lives_with: Option<u32>,
 }
 
-/// The options, the port for the API, for how long blocks are kept, and what runs the key-value store.
-type Settings = (RunOptions, Option<HttpPort>, Keep, Option<Command>);
+/// The options, the port for the API, for how long blocks are kept, and what runs the key-value store, at once or not.
+type Settings = (RunOptions, Option<HttpPort>, Keep, Option<(Command, bool)>);
 
 /// Runs a node until it is asked to stop, by SIGTERM or SIGINT. What `reload` reads counts after SIGHUP.
 pub fn run(options: RunOptions, reload: Reload) -> Result<(), RunError> {
@@ -143,11 +142,8 @@ async fn drive_with(
     driver.engine.borrow_mut().set_keep(keep);
     port.map_or(Ok(()), |port| driver.open_port(port))?;
     driver.service.ready();
-    let store = store.map(|it| executor.spawn(child::keep_running("the key-value store", it)));
+    store.into_iter().for_each(|store| driver.api.run_store(store));
     let why = driver.turn_until_stopped().await;
-    if let Some(store) = store {
-        store.cancel().await;
-    }
     match why {
         Why::Asked(what) => log::info!("stopping: {what}"),
         Why::Core(StopReason::KeyElsewhere) => log::error!("stopping: this key signs elsewhere"),

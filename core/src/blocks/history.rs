@@ -51,6 +51,20 @@ pub(crate) fn prune(db: &mut Overlay, height: Height) {
     }
 }
 
+/// The same for all parts around a block that is deleted later than its neighbours. Only those that end below `limit` count.
+pub(crate) fn prune_around(db: &mut Overlay, height: Height, limit: Height) {
+    for level in 1..u64::BITS - 1 {
+        let (last, size) = (height.0.next_multiple_of(1 << level), 1 << level);
+        let is_used =
+            pruned::block_from(db, Height(last - size + 1)).is_some_and(|it| it.height.0 <= last);
+        let root = (last < limit.0 && !is_used).then(|| part(db, last - size, size));
+        let Some(root) = root.flatten() else { return };
+        db.put(Table::History, key(last, level), &root);
+        db.delete(Table::History, key(last - size / 2, level - 1));
+        db.delete(Table::History, key(last, level - 1));
+    }
+}
+
 /// Stores the full parts of a verified path. The others are made of the peaks.
 pub(crate) fn store_path(db: &mut Overlay, path: &Inclusion) {
     store_parts(db, path.parts().into_iter().filter(|(_, size, _)| size.is_power_of_two()));

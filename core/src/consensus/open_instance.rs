@@ -277,6 +277,7 @@ impl OpenInstance {
             return;
         }
         let basis = Basis::new(ctx.now, network, inputs.chain, inputs.ledger);
+        let basis = basis.with_waiting_record(inputs.has_waiting_record, inputs.chain);
         let basis = basis.in_view(self.instance.view(), inputs.chain);
         // What we think of a proposal can change with our chain, a finished round or the PoW ledger (`Basis`). It can also change
         // while the state of our own candidate is being computed. That takes several events, and goes on only when we ask.

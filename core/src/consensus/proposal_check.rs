@@ -55,6 +55,8 @@ pub struct Basis {
     ledger: u64,
     /// Whether the network has rules 2, and we are in a late view.
     is_late: bool,
+    /// Whether there is a pace, and a record waits behind a block that is not final.
+    record_waits: bool,
 }
 
 /// What we would propose: the same block, with one of two registries.
@@ -99,6 +101,15 @@ impl Basis {
             finished: last_finished(now, network, chain),
             ledger: ledger.revision(),
             is_late: false,
+            record_waits: false,
+        }
+    }
+
+    /// The same where the mempool holds a record, or none.
+    pub fn with_waiting_record(self, is_there: bool, chain: &Chain) -> Basis {
+        Basis {
+            record_waits: is_there && chain.is_paced() && self.tip != chain.adopted().point(),
+            ..self
         }
     }
 
@@ -145,7 +156,7 @@ impl ProposalCheck {
             let last = last.and_then(|it| Some((it.at?.0, it.point)));
             match last.filter(|(round, _)| !chain.adopted().closes(*round)) {
                 Some(last) => self.round_seal(last, (chain, ledger), db),
-                None => quick::candidate(now, chain, db),
+                None => quick::candidate(basis, now, chain, db),
             }
         };
         self.candidate = Some((*basis, found));

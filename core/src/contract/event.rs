@@ -17,12 +17,14 @@ use super::ledger_news::LedgerNews;
 use super::note::Note;
 use super::tables::Batch;
 use crate::rules::refusal::Refusal;
+use crate::types::clock::Height;
 use crate::types::decision::Decision;
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{Hash, TxId};
 use crate::types::host_port::HostName;
 use crate::types::invitation::OpenInvitation;
 use crate::types::key::PublicKey;
+use crate::types::message::space::SnapshotPart;
 use crate::types::message::{ByeReason, Message};
 pub use crate::types::peer::PeerId;
 use crate::types::sign::SignRecord;
@@ -95,6 +97,10 @@ pub enum Request {
     WriteAll(Vec<WriteOrder>),
     /// Send a heartbeat even between beats, so that blocks follow. The answer is `Voted`.
     Heartbeat,
+    /// Find out from the voters up to which height blocks may be final anywhere. The answer comes in a later event.
+    Fresh,
+    /// Fetch a part of a snapshot from a connected member. `source` picks which. The answer comes in a later event.
+    SnapshotPart { part: Box<SnapshotPart>, source: usize },
 }
 
 /// What an operator does about invitations.
@@ -149,6 +155,10 @@ pub enum Answer {
     Watched(Vec<Notice>),
     /// The same as `Written`, for each order of a list.
     WrittenAll(Result<Vec<u64>, WriteRefusal>),
+    /// No block above this height was final anywhere when the request came. Nothing if too few voters answer.
+    Fresh(Option<Height>),
+    /// Nothing if the member does not have it, or does not answer.
+    SnapshotPart(Option<Vec<u8>>),
 }
 
 /// What the driver is to do.

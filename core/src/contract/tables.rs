@@ -26,6 +26,7 @@ use crate::types::codec;
 use crate::types::evidence::{Offence, OffenceKind};
 use crate::types::hash::{BlockHash, TxId};
 use crate::types::header::SignedHeader;
+use crate::types::message::space::SnapshotPart;
 use crate::types::point::{Point, SealRef};
 use crate::types::seal::Seal;
 use crate::types::tx::Tx;
@@ -145,6 +146,10 @@ pub trait Reader {
     fn next(&self, table: Table, from: &[u8]) -> Option<(Vec<u8>, Vec<u8>)>;
     /// The last entry of a table.
     fn last(&self, table: Table) -> Option<(Vec<u8>, Vec<u8>)>;
+    /// A part of a snapshot that a program beside the node has made.
+    fn snapshot_part(&self, _: &SnapshotPart) -> Option<Vec<u8>> {
+        None
+    }
 }
 
 /// Writes of one event: value, or nothing for a key to delete. Written whole or not at all.
@@ -481,5 +486,9 @@ impl Reader for Overlay<'_> {
             from = Vec::new();
         }
         entries(self, table, from).last()
+    }
+
+    fn snapshot_part(&self, part: &SnapshotPart) -> Option<Vec<u8>> {
+        self.reader.snapshot_part(part).inspect(|bytes| self.count(Some(bytes)))
     }
 }

@@ -1,12 +1,16 @@
 //! Hands each request of a client to the part that it is for.
 
 use super::Node;
-use crate::contract::event::{Answer, Request};
+use crate::contract::event::{Answer, Request, RequestId};
 use crate::contract::event_context::EventContext;
 
 impl Node {
-    pub(super) fn answer_client(&mut self, ctx: &mut EventContext, request: Request) -> Answer {
-        match request {
+    pub(super) fn take_client(&mut self, ctx: &mut EventContext, id: RequestId, request: Request) {
+        let answer = match request {
+            Request::Fresh => return self.fresh_reads.add(ctx, id),
+            Request::SnapshotPart { part, source } => {
+                return self.snapshot_parts.ask(ctx, id, (*part, source), &self.peers);
+            }
             Request::Submit(tx) => Answer::Submitted(self.submit(ctx, *tx)),
             Request::Vote { decision, is_for } => {
                 Answer::Voted(self.vote_on(ctx, decision, is_for))
@@ -28,6 +32,7 @@ impl Node {
                 self.forges_alone_after = Some(self.chain.sealed().seal.index);
                 Answer::Voted(Ok(()))
             }
-        }
+        };
+        ctx.out.reply(id, answer);
     }
 }

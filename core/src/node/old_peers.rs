@@ -91,6 +91,7 @@ fn up_to(end: Option<Tip>, message: &Rc<Message>) -> Option<Rc<Message>> {
         | Message::Revoked(_)
         | Message::Recoveries(_)
         | Message::Floor(_)
+        | Message::Space(_)
         | Message::WantPast { .. }
         | Message::Past { .. } => return Some(message.clone()),
     };

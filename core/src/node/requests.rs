@@ -4,9 +4,11 @@
 use super::Node;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
+use crate::contract::tables::Reader;
 use crate::fetch::serve;
 use crate::types::message::Message;
 use crate::types::message::past::PastQuestion;
+use crate::types::message::space::SpaceMessage;
 
 /// To check the two signatures of a request to join takes a board as long as to send so many bytes.
 const JOIN_BYTES: u64 = 32 * 1024;
@@ -85,6 +87,10 @@ impl Node {
                 self.relay.answer(ctx, to, ids, &self.mempool);
                 unread_bytes = ctx.out.bytes_after(sent_before);
             }
+            Message::Space(SpaceMessage::WantPart { request, part }) => {
+                let bytes = self.may_read(to).then(|| ctx.db.snapshot_part(part)).flatten();
+                ctx.out.send(to, Message::Space(SpaceMessage::Part { request: *request, bytes }));
+            }
             Message::Join(request) => {
                 self.answer_join(ctx, to, request);
                 unread_bytes = ctx.out.bytes_after(sent_before) + JOIN_BYTES;
@@ -112,6 +118,7 @@ impl Node {
             | Message::Revoked(_)
             | Message::Recoveries(_)
             | Message::Floor(_)
+            | Message::Space(_)
             | Message::Past { .. }
             | Message::Watch(_)
             | Message::Test(_)

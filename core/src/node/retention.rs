@@ -114,8 +114,9 @@ impl Node {
     pub(super) fn settle_past(&mut self, ctx: &mut EventContext) {
         let past = &mut self.past;
         past.backfill.set_archive(past.pruner.retention().keep == Keep::All, &ctx.db);
-        past.backfill.tick(ctx, &self.chain.sealed().checkpoint, &mut self.peers);
-        if past.pruner.tick(ctx, &self.chain, (&self.peers, &self.versions))
+        let index = &mut self.record_index;
+        past.backfill.tick(ctx, (&self.network, self.chain.sealed()), &mut self.peers, index);
+        if past.pruner.tick(ctx, &self.chain, (&self.peers, &self.versions), index)
             | self.fetch_older_seals(ctx)
         {
             self.announce_floor(ctx);

@@ -26,10 +26,7 @@ impl Node {
             }
             Event::Ledger(news) => self.receive_ledger_news(ctx, &news),
             Event::LedgerSummary(bytes) => self.ledger.resume(&bytes),
-            Event::Request { id, request } => {
-                let answer = self.answer_client(ctx, request);
-                ctx.out.reply(id, answer);
-            }
+            Event::Request { id, request } => self.take_client(ctx, id, request),
         }
     }
 
@@ -96,6 +93,7 @@ impl Node {
             Message::Revoked(list) => self.receive_revocations(ctx, from, list),
             Message::Sending(sending) => self.receive_sending(from, *sending),
             Message::Watch(message) => self.receive_watch(ctx, from, message),
+            Message::Space(message) => self.receive_space(ctx, from, message, bytes),
             Message::Test(message) => self.receive_test(ctx, from, message),
         }
     }

@@ -40,6 +40,7 @@ impl Node {
             may_sign: self.timekeeper.distrust().is_none()
                 && !self.is_signing_blocked()
                 && !self.chain.needs_update(),
+            has_waiting_record: self.mempool.has_waiting_record(),
             is_away: &|member| self.presence.away(member).is_some(),
         };
         let outcomes = self.consensus.tick(ctx, &inputs, &mut self.signed);

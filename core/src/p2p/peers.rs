@@ -325,6 +325,9 @@ impl Peers {
             self.close(ctx, id, ByeReason::Protocol);
             return false;
         }
+        if matches!(message, Message::Space(it) if it.is_of_read()) {
+            peer.budget.discount();
+        }
         if !peer.spend(ctx.now.mono, bytes) {
             self.close(ctx, id, ByeReason::Budget);
             return false;

@@ -57,7 +57,7 @@ impl Term {
         folders.chain([Term::topic(topic), Term::sender(&Address::of(sender, 0))]).collect()
     }
 
-    fn topic(topic: &str) -> Term {
+    pub(super) fn topic(topic: &str) -> Term {
         Term::new(b't', topic.as_bytes())
     }
 
@@ -82,6 +82,17 @@ impl Term {
         }
         db.put(Table::OwnRecords, self.key(height), &before.unwrap_or_default());
         db.put(Table::OwnRecords, self.key(END), &height);
+    }
+
+    /// Takes a block out of the list.
+    pub(super) fn remove(&self, db: &mut Overlay, height: Height) {
+        let Some((_, before)) = self.row(db, height).filter(|(at, _)| *at == height) else {
+            return;
+        };
+        db.delete(Table::OwnRecords, self.key(height));
+        if let Some((next, _)) = self.row(db, height) {
+            db.put(Table::OwnRecords, self.key(next), &before);
+        }
     }
 
     /// The lowest block of the list from a height on.

@@ -7,11 +7,13 @@
 use std::collections::BTreeSet;
 
 use super::filter::{Filter, Term};
+use super::holders;
 use crate::contract::pruned;
 use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
 use crate::rules::sealed::Anchor;
 use crate::types::clock::{Height, Monotonic};
-use crate::types::tx::Body;
+use crate::types::network::Network;
+use crate::types::tx::{Body, Tx};
 
 /// One step reads so many blocks at most, and none after it has read so many messages.
 const STEP_BLOCKS: u64 = 256;
@@ -51,6 +53,11 @@ impl RecordIndex {
         Selection { index: *self, terms: filter.terms(db) }
     }
 
+    /// Whether a block that a round seal covers has a record of this topic.
+    pub fn has_topic(db: &dyn Reader, topic: &str) -> bool {
+        Term::topic(topic).at_or_above(db, Height(1)).is_some()
+    }
+
     /// Goes on where the database says.
     pub(crate) fn open(db: &dyn Reader) -> RecordIndex {
         let stored = db.get(Table::OwnRecords, &Extra::Indexed.key(&[]));
@@ -71,7 +78,13 @@ impl RecordIndex {
     }
 
     /// Takes a step towards the newest seal.
-    pub(crate) fn tick(&mut self, db: &mut Overlay, sealed: &Anchor, now: Monotonic) {
+    pub(crate) fn tick(
+        &mut self,
+        db: &mut Overlay,
+        network: &Network,
+        sealed: &Anchor,
+        now: Monotonic,
+    ) {
         if self.due(sealed).is_none_or(|at| now < at) {
             return;
         }
@@ -82,7 +95,7 @@ impl RecordIndex {
         } else if records == 0 || self.records == Some(records) {
             self.indexed = end;
         } else {
-            self.read_on(db, end);
+            self.read_on(db, network, end);
             self.next_step = now.plus(PAUSE_MS);
         }
         self.records = (self.indexed == end).then_some(records);
@@ -93,7 +106,7 @@ impl RecordIndex {
         }
     }
 
-    fn read_on(&mut self, db: &mut Overlay, end: Height) {
+    fn read_on(&mut self, db: &mut Overlay, network: &Network, end: Height) {
         let mut read = 0;
         for _ in 0..STEP_BLOCKS {
             let Some(point) =
@@ -103,12 +116,8 @@ impl RecordIndex {
                 return;
             };
             let (height, messages) = (point.height, tables::body(db, &point).unwrap_or_default());
-            let mut terms = BTreeSet::new();
-            for tx in &messages {
-                if let Body::Record(record) = &tx.body {
-                    terms.extend(Term::all(&tx.sender, &record.topic));
-                }
-            }
+            let terms = terms_of(&messages);
+            holders::count(db, network, &point, &messages);
             if !terms.is_empty() {
                 terms.iter().for_each(|term| term.add(db, height));
                 db.put(Table::OwnRecords, key_of(height), &self.newest);
@@ -118,6 +127,20 @@ impl RecordIndex {
             if read >= STEP_MESSAGES {
                 return;
             }
+        }
+    }
+
+    /// Takes out a block that is being deleted.
+    pub(crate) fn remove(&mut self, db: &mut Overlay, height: Height, messages: &[Tx]) {
+        if db.get(Table::OwnRecords, &key_of(height)).is_none() {
+            return;
+        }
+        terms_of(messages).iter().for_each(|term| term.remove(db, height));
+        let before = before(db, height);
+        db.delete(Table::OwnRecords, key_of(height));
+        match db.next(Table::OwnRecords, &key_of(height)) {
+            Some((next, _)) => db.put(Table::OwnRecords, next, &before),
+            None => self.newest = before,
         }
     }
 
@@ -204,6 +227,16 @@ impl Selection {
     }
 }
 
+fn terms_of(messages: &[Tx]) -> BTreeSet<Term> {
+    let mut terms = BTreeSet::new();
+    for tx in messages {
+        if let Body::Record(record) = &tx.body {
+            terms.extend(Term::all(&tx.sender, &record.topic));
+        }
+    }
+    terms
+}
+
 fn key_of(height: Height) -> Vec<u8> {
     Extra::RecordBlock.key(&height.0.to_be_bytes())
 }
@@ -225,7 +258,6 @@ mod tests {
     use crate::fixture::{self, key};
     use crate::types::clock::{Round, Slot};
     use crate::types::record::Record;
-    use crate::types::tx::Tx;
 
     /// A sealed chain with one block in each round, and a record in the blocks of these heights.
     fn chain(blocks: u64, with_records: &[u64]) -> SingleNode {
@@ -250,7 +282,9 @@ mod tests {
 
     fn step(node: &mut SingleNode) -> RecordIndex {
         let mut index = RecordIndex::open(&node.disk);
-        node.event(0, |node, db| index.tick(db, node.chain.sealed(), Monotonic(0)));
+        node.event(0, |node, db| {
+            index.tick(db, node.chain.network(), node.chain.sealed(), Monotonic(0))
+        });
         index
     }
 
@@ -319,7 +353,9 @@ mod tests {
         let mut node = chain(9, &[2, 7]);
         let mut index = step(&mut node);
         let shorter = chain(5, &[2]).chain.sealed().clone();
-        node.event(0, |_, db| index.tick(db, &shorter, Monotonic(PAUSE_MS)));
+        node.event(0, |node, db| {
+            index.tick(db, node.chain.network(), &shorter, Monotonic(PAUSE_MS))
+        });
         assert_eq!(downwards(&RecordIndex::open(&node.disk), &node.disk, 8), [7, 6, 2]);
     }
 }

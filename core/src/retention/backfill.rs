@@ -2,7 +2,11 @@
 //!
 //! A path proves each block. That none is left out shows in the numbers: each writer's must run from 1 to the last one that
 //! the sealed state has. Where one is missing, we go back to the block of the number before it.
+//!
+//! Where old calls may have gone, a hole proves nothing. Then the blocks are fetched to the end and counted (`audit.rs`), and all
+//! are asked for again if some are missing.
 
+use super::audit::Audit;
 use super::old_blocks;
 use crate::blocks::history;
 use crate::contract::event::PeerId;
@@ -12,6 +16,8 @@ use crate::contract::pruned::{self, Filled, Floor, Gap};
 use crate::contract::status::Fetching;
 use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
 use crate::p2p::peers::{Lottery, Peer, Peers, answer_ms};
+use crate::records::index::RecordIndex;
+use crate::rules::sealed::Anchor;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Height, Monotonic};
 use crate::types::hash::Hash;
@@ -19,7 +25,7 @@ use crate::types::key::PublicKey;
 use crate::types::merkle::Inclusion;
 use crate::types::message::past::{OldBlock, PastQuestion};
 use crate::types::message::{ByeReason, Message};
-use crate::types::network::Network;
+use crate::types::network::{Network, Source};
 use crate::types::point::Point;
 
 /// One peer is asked for so many answer times in a row. Only then can it be blamed for a block that was left out.
@@ -36,7 +42,10 @@ pub struct Backfill {
     gap: Option<Gap>,
     /// Nothing unless this is an archive node with a floor.
     fill: Option<(Filled, Floor)>,
-    source: Option<Source>,
+    /// Whether the numbers may have holes, and the count that then follows the last page.
+    may_have_holes: bool,
+    audit: Option<Audit>,
+    source: Option<Turn>,
     /// The number of the open question, and the seal to whose root the paths lead.
     asked: Option<(u32, Checkpoint)>,
     lottery: Lottery,
@@ -46,7 +55,7 @@ pub struct Backfill {
 }
 
 #[derive(Clone, Copy)]
-struct Source {
+struct Turn {
     peer: PeerId,
     until: Monotonic,
     /// It has been asked for all blocks from here on.
@@ -72,6 +81,8 @@ impl Backfill {
             answer_ms,
             gap,
             fill: None,
+            may_have_holes: false,
+            audit: None,
             source: None,
             asked: None,
             lottery,
@@ -147,8 +158,43 @@ impl Backfill {
         records.or(blocks.filter(|(from, until, _)| from <= until))
     }
 
-    /// Asks for the next page. `sealed` is the newest adopted seal.
-    pub fn tick(&mut self, ctx: &mut EventContext, sealed: &Checkpoint, peers: &mut Peers) {
+    /// Does what is due. `sealed` is the newest adopted seal.
+    pub fn tick(
+        &mut self,
+        ctx: &mut EventContext,
+        (network, sealed): (&Network, &Anchor),
+        peers: &mut Peers,
+        index: &mut RecordIndex,
+    ) {
+        self.may_have_holes = sealed.state.has_rules_2() && network.source == Source::Members;
+        let Some(gap) = self.gap.as_mut().filter(|gap| gap.from > gap.until) else {
+            return self.ask(ctx, &sealed.checkpoint, peers);
+        };
+        if ctx.now.mono < self.next {
+            return;
+        }
+        self.next = ctx.now.mono.plus(PAUSE_MS);
+        let audit = self.audit.get_or_insert_with(|| Audit::new(&sealed.checkpoint, &sealed.state));
+        match audit.step(&mut ctx.db, network, index) {
+            None => {}
+            Some(true) => self.close_gap(ctx),
+            Some(false) => {
+                gap.from = Height(1);
+                pruned::put(&mut ctx.db, Extra::Gap, &[], gap);
+                self.source.take().inspect(|turn| peers.failed(turn.peer));
+                (self.audit, self.next) = (None, ctx.now.mono.plus(RETRY_MS));
+            }
+        }
+    }
+
+    fn close_gap(&mut self, ctx: &mut EventContext) {
+        ctx.db.delete(Table::OwnRecords, Extra::Gap.key(&[]));
+        let count = self.gap.take().map_or(0, |gap| gap.progress().all);
+        ctx.out.note(Note::RecordsFetched { count });
+        (self.audit, self.source) = (None, None);
+    }
+
+    fn ask(&mut self, ctx: &mut EventContext, sealed: &Checkpoint, peers: &mut Peers) {
         let now = ctx.now.mono;
         let is_gone = self.source.is_some_and(|source| peers.get(source.peer).is_none());
         let Some((from, until, all)) = self.range().filter(|_| now >= self.next || is_gone) else {
@@ -164,7 +210,7 @@ impl Backfill {
         self.source = self.source.filter(|source| now < source.until).or_else(|| {
             let holders: Vec<PeerId> = peers.ready().filter(has).map(|peer| peer.id).collect();
             let peer = self.lottery.draw(now, &holders, peers)?;
-            Some(Source { peer, until: now.plus(TURN_ANSWERS * self.answer_ms), from })
+            Some(Turn { peer, until: now.plus(TURN_ANSWERS * self.answer_ms), from })
         });
         let Some(source) = self.source else {
             self.next = now.plus(RETRY_MS);
@@ -254,14 +300,13 @@ impl Backfill {
         }
         let open = || gap.writers.iter().filter(|it| it.have < it.all);
         if open().next().is_none() {
-            ctx.db.delete(Table::OwnRecords, Extra::Gap.key(&[]));
-            ctx.out.note(Note::RecordsFetched { count: gap.writers.iter().map(|it| it.all).sum() });
-            (self.gap, self.source) = (None, None);
+            self.close_gap(ctx);
             return true;
         }
         if next > gap.until {
             holes.extend(open().map(|it| it.above.next()));
         }
+        holes.retain(|_| !self.may_have_holes);
         gap.from = holes.iter().copied().min().unwrap_or(next);
         pruned::put(&mut ctx.db, Extra::Gap, &[], gap);
         let Some(source) = self.source.as_mut().filter(|_| !holes.is_empty()) else { return true };

@@ -1,7 +1,7 @@
 //! Fills an empty database with the items of an export, and believes them no more than a peer.
 //!
 //! Seals are verified from genesis on, one after another or by links. Blocks must hang together, and each run of them must end
-//! in one that a seal or a path proves. The numbers of the records show that none is left out. The head is checked as in a
+//! in one that a seal or a path proves. The numbers of the records show that none is left out, or `audit.rs` does. The head is checked as in a
 //! jump. Only old readings of the figures cannot be proven.
 //!
 //! What it writes counts only when [`Import::finish`] has succeeded, so it goes into a database of its own.
@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 
+use super::audit::Audit;
 use super::base;
 use super::item::{Item, Piece, Position};
 use super::old_blocks;
@@ -21,6 +22,7 @@ use crate::contract::event::Outbox;
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::pruned::{self, Floor};
 use crate::contract::tables::{self, Batch, Extra, Overlay, Reader, Table};
+use crate::records::index::RecordIndex;
 use crate::records::own_records::OwnRecords;
 use crate::rules::figures::Figures;
 use crate::rules::proof::SignedSeal;
@@ -73,6 +75,7 @@ pub struct Import {
     loose_ends: Vec<Height>,
     /// The last number of each writer.
     numbers: BTreeMap<PublicKey, u64>,
+    has_holes: bool,
     floor: Floor,
     head: Head,
 }
@@ -89,6 +92,7 @@ impl Import {
             anchor: 0,
             loose_ends: Vec::new(),
             numbers: BTreeMap::new(),
+            has_holes: false,
             floor: Floor::default(),
             head: Head::Awaited,
             network,
@@ -181,9 +185,8 @@ impl Import {
         let numbers = old_blocks::numbers(&block.messages);
         self.last = (point, !numbers.is_empty());
         for (writer, (low, high)) in numbers {
-            if self.numbers.insert(writer, high).unwrap_or(0).checked_add(1) != Some(low) {
-                return Err(ImportError::Records);
-            }
+            self.has_holes |=
+                self.numbers.insert(writer, high).unwrap_or(0).checked_add(1) != Some(low);
         }
         old_blocks::store(&mut ctx.db, &point, block);
         self.anchor = block.anchor.index.min(block.header.header.seal.index);
@@ -288,14 +291,13 @@ impl Import {
         if self.last.0 != seal.point() {
             return Err(ImportError::Block(seal.height));
         }
-        if !state.writers.iter().map(|it| (&it.public_key, &it.last)).eq(&self.numbers) {
-            return Err(ImportError::Records);
-        }
+        let last_numbers = state.writers.iter().map(|it| (&it.public_key, &it.last));
+        let has_holes = self.has_holes || !last_numbers.eq(&self.numbers);
         let pruned_to = Floor::of(db);
         let (height, first) =
             (self.floor.height.max(pruned_to.height), self.floor.seal.max(pruned_to.seal));
         if height == Height(0) {
-            return Ok(());
+            return (!has_holes).then_some(()).ok_or(ImportError::Records);
         }
         pruned::put(
             db,
@@ -314,7 +316,10 @@ impl Import {
             }
             from = point.height.next();
         }
-        Ok(())
+        let (mut audit, mut index) = (Audit::new(seal, state), RecordIndex::open(db));
+        let mut steps = std::iter::repeat_with(|| audit.step(db, &self.network, &mut index));
+        let is_whole = !has_holes || steps.find_map(|verdict| verdict) == Some(true);
+        is_whole.then_some(()).ok_or(ImportError::Records)
     }
 }
 

@@ -1,13 +1,15 @@
 //! When a node prunes: once a day, in small steps, and not what a member with an older program still needs.
 
+use super::calls::CallSweep;
 use super::policy::{Retention, Room};
 use super::sweep::{self, Limit, Progress};
 use crate::blocks::chain::Chain;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
-use crate::contract::pruned::Floor;
+use crate::contract::pruned::{self, Floor};
 use crate::membership::versions::{self, Versions};
 use crate::p2p::peers::Peers;
+use crate::records::index::RecordIndex;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
 use crate::types::tx::Tx;
@@ -23,6 +25,8 @@ pub struct Pruner {
     is_paused: bool,
     /// The pass that is under way, and the floor before it.
     pass: Option<(Limit, Floor)>,
+    /// Its last part.
+    calls: Option<CallSweep>,
     next: Monotonic,
     waits_for: Option<PublicKey>,
 }
@@ -72,6 +76,7 @@ impl Pruner {
         ctx: &mut EventContext,
         chain: &Chain,
         (peers, versions): (&Peers, &Versions),
+        index: &mut RecordIndex,
     ) -> bool {
         let (now, network) = (ctx.now.mono, chain.network());
         if self.due().is_none_or(|at| now < at) {
@@ -79,6 +84,7 @@ impl Pruner {
         }
         let (sealed, keep_ms) = (chain.sealed(), self.retention.keep_ms().unwrap_or(u64::MAX));
         let (limit, before) = *self.pass.get_or_insert_with(|| {
+            self.calls = None;
             let newest = (sealed.checkpoint.round, chain.oldest_state(&ctx.db));
             (Limit::new(&ctx.db, network, newest, keep_ms), Floor::of(&ctx.db))
         });
@@ -95,7 +101,14 @@ impl Pruner {
                 old.find(|key| versions.since(key, FIRST_THAT_JUMPS).is_none() && is_member(key));
             connected.and_then(|peer| peer.key).or(heard).filter(|_| !must_prune)
         };
-        let progress = sweep::step(&mut ctx.db, network, limit, &needed_by);
+        let mut progress = match &mut self.calls {
+            Some(calls) => calls.step(&mut ctx.db, index),
+            None => sweep::step(&mut ctx.db, network, limit, &needed_by),
+        };
+        let is_whole = pruned::missing_records(&ctx.db).is_none();
+        if progress == Progress::Done && self.calls.is_none() && is_whole {
+            progress = self.calls.insert(CallSweep::new(&ctx.db, limit)).step(&mut ctx.db, index);
+        }
         let round_ms = network.clock.round_ms();
         (self.waits_for, self.next) = match progress {
             Progress::More => (None, now.plus(PAUSE_MS)),

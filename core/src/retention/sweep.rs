@@ -20,10 +20,10 @@ use crate::types::point::Point;
 use crate::types::tx::Tx;
 
 /// One step writes or deletes at most so many rows, and reads no block after so many messages.
-const STEP_ROWS: usize = 256;
-const STEP_MESSAGES: usize = 2_000;
+pub(super) const STEP_ROWS: usize = 256;
+pub(super) const STEP_MESSAGES: usize = 2_000;
 /// What one block or seal changes at most: a block has up to two nodes on each level of the tree.
-const ITEM_ROWS: usize = 72;
+pub(super) const ITEM_ROWS: usize = 72;
 /// The blocks of so many round seals stay, however old they are. A start reads the last rounds that have blocks.
 const KEPT_SEALS: u64 = 8;
 /// A link is kept when this part of the voters' weight has changed. Then any two seals between links share enough voters.
@@ -32,7 +32,7 @@ const CHANGED_PART: u64 = 10;
 /// Blocks may go if they are of an earlier round and of a lower height.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Limit {
-    round: Round,
+    pub(super) round: Round,
     height: Height,
 }
 
@@ -129,10 +129,7 @@ impl Sweep<'_, '_> {
         if messages.iter().any(|message| number_of(message).is_some()) {
             self.keep_names(stored.header.header.seal.index);
         } else {
-            self.db.delete(Table::Main, tables::height_key(point.height));
-            self.db.delete(Table::Headers, tables::point_key(point));
-            self.db.delete(Table::Bodies, tables::point_key(point));
-            history::keep_leaf(self.db, point);
+            delete_block(self.db, point);
         }
         history::prune(self.db, point.height);
         self.swept.height = point.height.next();
@@ -209,6 +206,14 @@ impl Sweep<'_, '_> {
             }
         }
     }
+}
+
+/// Deletes a block of the best chain, and keeps its hash for the paths of others.
+pub(super) fn delete_block(db: &mut Overlay, point: &Point) {
+    db.delete(Table::Main, tables::height_key(point.height));
+    db.delete(Table::Headers, tables::point_key(point));
+    db.delete(Table::Bodies, tables::point_key(point));
+    history::keep_leaf(db, point);
 }
 
 /// Whether a tenth of the weight has come or gone between two lists of voters.

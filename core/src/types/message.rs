@@ -5,6 +5,7 @@
 
 mod frame;
 pub mod past;
+pub mod space;
 
 use std::fmt;
 
@@ -25,6 +26,7 @@ use super::version;
 use super::watch::{Sending, WatchMessage};
 
 use past::{PastAnswer, PastQuestion};
+use space::SpaceMessage;
 
 pub use frame::{BODIES_BYTES_MAX, FRAME_HEAD, FrameError, KIND_LATER, body_max, parse_head};
 
@@ -193,6 +195,8 @@ pub enum Message {
         request: u32,
         answer: Box<PastAnswer>,
     },
+    /// For a fresh read, or about a snapshot.
+    Space(SpaceMessage),
 }
 
 /// The longest text of [`Message::Recoveries`]: about 500 voters in all. It must fit into a frame that older versions skip.
@@ -367,6 +371,7 @@ impl Message {
             Message::Floor(_) => 99,
             Message::WantPast { .. } => 100,
             Message::Past { .. } => 101,
+            Message::Space(_) => 102,
         }
     }
 
@@ -405,6 +410,7 @@ impl Message {
             | Message::Revoked(_)
             | Message::Recoveries(_)
             | Message::Floor(_)
+            | Message::Space(_)
             | Message::Past { .. }
             | Message::WantPast { .. }
             | Message::Watch(_)

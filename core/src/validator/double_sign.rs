@@ -202,6 +202,7 @@ impl DoubleSignProtection {
             | Message::Revoked(_)
             | Message::Recoveries(_)
             | Message::Floor(_)
+            | Message::Space(_)
             | Message::Past { .. }
             | Message::WantPast { .. }
             | Message::Watch(_)

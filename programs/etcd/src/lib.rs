@@ -1,12 +1,17 @@
 //! etcd's API v3 for a key space of the store: gRPC and the JSON gateway on one port (`docs/internals/programs.md`).
 //!
-//! `server.rs` takes connections, `wire.rs` knows the two encodings, and `service.rs` what each method does.
+//! `server.rs` takes connections, `wire.rs` knows the two encodings, and `service.rs` what each method does. `plain.rs` has our own
+//! routes, and `backend.rs` the key space behind all of them.
 
+mod backend;
 mod expiry;
+mod plain;
 mod server;
 mod service;
 mod watch;
 mod wire;
 
-pub use server::serve;
+pub use backend::{Backend, Later};
+pub use plain::is_write;
+pub use server::{Listeners, serve};
 pub use service::{Access, Guard, Service};

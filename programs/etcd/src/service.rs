@@ -4,17 +4,16 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use hypernode_kv::messages::{
-    AuthenticateRequest, AuthenticateResponse, Command, DeleteRangeResponse, Empty, HeaderResponse,
-    LeaseGrantRequest, LeaseRequest, LeaseResponse, Member, MemberListResponse, PutResponse,
-    RangeResponse, RequestOp, ResponseHeader, StatusResponse, TxnRequest, TxnResponse,
+    AuthenticateRequest, AuthenticateResponse, Command, DeleteRangeResponse, Empty, Found,
+    HeaderResponse, LeaseGrantRequest, LeaseResponse, Member, MemberListResponse, PutResponse,
+    Query, RangeResponse, RequestOp, ResponseHeader, StatusResponse, TxnRequest, TxnResponse,
 };
 use hypernode_kv::{self as kv, Refusal};
-use hypernode_runner::{Error, Fault, Space, State, now_ms};
-use prost::Message;
 use serde_json::json;
 use smol::Timer;
 use smol::future::FutureExt;
 
+use crate::backend::Backend;
 use crate::watch;
 use crate::wire::{Requests, Responses, Wired};
 
@@ -36,21 +35,26 @@ pub type Guard = Box<dyn Fn(IpAddr, Option<&str>) -> Access>;
 
 /// One key space, and how this server calls itself.
 pub struct Service {
-    /// It must run [`hypernode_kv::Store`].
-    pub space: Space,
+    pub space: Box<dyn Backend>,
+    pub space_name: String,
     pub guard: Guard,
     pub cluster_id: u64,
     pub member_id: u64,
     pub name: String,
 }
 
-/// The two ends of a connection.
+/// Who asks.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Client {
-    pub ip: IpAddr,
-    /// Our address, as it has dialled it.
-    pub asks: SocketAddr,
+pub(crate) struct Client<'a> {
+    /// Its address, and ours as it has dialled it. Nothing for our node, which has checked its own clients.
+    pub ends: Option<(IpAddr, SocketAddr)>,
+    pub token: Option<&'a str>,
+    /// Its `Idempotency-Key`.
+    pub key: Option<&'a str>,
 }
+
+/// What a request may do, and the key with which it is done once.
+pub(crate) type Right<'a> = (Access, Option<&'a str>);
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Method {
@@ -101,7 +105,7 @@ impl Service {
     pub(crate) async fn answer(
         &self,
         path: &str,
-        (client, token): (Client, Option<&str>),
+        client: Client<'_>,
         mut requests: Requests,
         out: &Responses,
     ) -> Result<(), Refusal> {
@@ -109,13 +113,13 @@ impl Service {
             code: 12,
             message: format!("hypernode does not implement {path}"),
         })?;
-        let access = (self.guard)(client.ip, token);
-        match (method, access, token) {
+        let access = self.right(client);
+        match (method, access.0, client.token) {
             (Method::Version, ..) => {
                 out.plain(&json!({ "etcdserver": VERSION, "etcdcluster": "3.4.0" })).await
             }
             (Method::Authenticate, ..) => {
-                out.one(&self.authenticate(client.ip, requests.one().await?)?).await
+                out.one(&self.authenticate(client, requests.one().await?)?).await
             }
             (_, Access::None, None) => Err(Refusal::of_etcd((3, "user name is empty"))),
             (_, Access::None, Some(_)) => Err(Refusal::of_etcd((16, "invalid auth token"))),
@@ -124,7 +128,7 @@ impl Service {
             }
             (Method::Watch, ..) => {
                 watch::run(
-                    &self.space,
+                    &*self.space,
                     &|revision| self.header(ResponseHeader::at(revision)),
                     requests,
                     out,
@@ -133,7 +137,7 @@ impl Service {
             }
             (Method::Members | Method::Status, ..) => {
                 requests.one::<Empty>().await?;
-                self.describe(method, client.asks, out).await
+                self.describe(method, client.ends.map(|it| it.1), out).await
             }
             (Method::Compact, ..) => {
                 let command =
@@ -152,10 +156,14 @@ impl Service {
         }
     }
 
+    pub(crate) fn right<'a>(&self, client: Client<'a>) -> Right<'a> {
+        (client.ends.map_or(Access::Write, |(ip, _)| (self.guard)(ip, client.token)), client.key)
+    }
+
     async fn keys(
         &self,
         method: Method,
-        access: Access,
+        access: Right<'_>,
         mut requests: Requests,
         out: &Responses,
     ) -> Result<(), Refusal> {
@@ -191,17 +199,23 @@ impl Service {
         }
     }
 
-    async fn txn(&self, access: Access, txn: TxnRequest) -> Result<TxnResponse, Refusal> {
+    pub(crate) async fn txn(
+        &self,
+        access: Right<'_>,
+        txn: TxnRequest,
+    ) -> Result<TxnResponse, Refusal> {
         kv::check(&txn)?;
         let is_serializable =
             |step: &RequestOp| step.request_range.as_ref().is_some_and(|it| it.serializable);
         let mut steps = txn.success.iter().chain(&txn.failure).peekable();
-        let is_fresh = steps.peek().is_none() || !steps.all(is_serializable);
-        let (is_read, command) =
-            (kv::is_read_only(&txn), Command { txn: Some(txn), ..Command::default() });
-        let done: TxnResponse = match is_read {
-            true => decode(&self.read(is_fresh, move |state| kv::run(state, &command, 0)).await?)?,
-            false => self.call(access, command).await?,
+        let fresh = steps.peek().is_none() || !steps.all(is_serializable);
+        let done: TxnResponse = match kv::is_read_only(&txn) {
+            true => self
+                .read(Query { fresh, txn: Some(txn), ..Query::default() })
+                .await?
+                .txn
+                .unwrap_or_default(),
+            false => self.call(access, Command { txn: Some(txn), ..Command::default() }).await?,
         };
         Ok(TxnResponse { header: self.header(done.header), ..done })
     }
@@ -209,7 +223,7 @@ impl Service {
     async fn leases(
         &self,
         method: Method,
-        access: Access,
+        access: Right<'_>,
         mut requests: Requests,
         out: &Responses,
     ) -> Result<(), Refusal> {
@@ -238,15 +252,19 @@ impl Service {
                 Ok(())
             }
             Method::TimeToLive => {
-                let asked: LeaseRequest = requests.one().await?;
-                let mut found =
-                    self.read(true, move |state| kv::time_to_live(state, &asked, now_ms())).await?;
+                let query = Query {
+                    fresh: true,
+                    time_to_live: Some(requests.one().await?),
+                    ..Query::default()
+                };
+                let mut found = self.read(query).await?.time_to_live.unwrap_or_default();
                 found.header = self.header(found.header);
                 out.one(&found).await
             }
             _ => {
                 requests.one::<Empty>().await?;
-                let mut found = self.read(true, |state| kv::leases(state)).await?;
+                let query = Query { fresh: true, leases: true, ..Query::default() };
+                let mut found = self.read(query).await?.leases.unwrap_or_default();
                 found.header = self.header(found.header);
                 out.one(&found).await
             }
@@ -257,15 +275,16 @@ impl Service {
     async fn describe(
         &self,
         method: Method,
-        at: SocketAddr,
+        at: Option<SocketAddr>,
         out: &Responses,
     ) -> Result<(), Refusal> {
-        let (revision, bytes) =
-            self.read(false, |state| Ok((kv::revision(state)?, state.bytes()))).await?;
+        let Found { revision, bytes, .. } = self.read(Query::default()).await?;
         let header = self.header(ResponseHeader::at(revision));
         if method == Method::Members {
-            let at = SocketAddr::new(at.ip().to_canonical(), at.port());
-            let (name, client_urls) = (self.name.clone(), vec![format!("http://{at}")]);
+            let url = |at: SocketAddr| {
+                format!("http://{}", SocketAddr::new(at.ip().to_canonical(), at.port()))
+            };
+            let (name, client_urls) = (self.name.clone(), at.map(url).into_iter().collect());
             let member = Member { id: self.member_id, name, client_urls, peer_urls: Vec::new() };
             return out.one(&MemberListResponse { header, members: vec![member] }).await;
         }
@@ -284,10 +303,10 @@ impl Service {
     /// The password is a token, and any name will do.
     fn authenticate(
         &self,
-        client: IpAddr,
+        client: Client<'_>,
         login: AuthenticateRequest,
     ) -> Result<AuthenticateResponse, Refusal> {
-        match (self.guard)(client, Some(&login.password)) {
+        match self.right(Client { token: Some(&login.password), ..client }).0 {
             Access::None => {
                 Err(Refusal::of_etcd((3, "authentication failed, invalid user ID or password")))
             }
@@ -297,23 +316,17 @@ impl Service {
         }
     }
 
-    async fn call<M: Wired>(&self, access: Access, command: Command) -> Result<M, Refusal> {
-        if access < Access::Write {
-            return Err(Refusal::of_etcd((7, "permission denied")));
-        }
-        decode(&in_time(self.space.call(command.encode_to_vec())).await?)
+    pub(crate) async fn call<M: Wired>(
+        &self,
+        right: Right<'_>,
+        command: Command,
+    ) -> Result<M, Refusal> {
+        require_write(right)?;
+        decode(&in_time(self.space.call(&command, right.1)).await?)
     }
 
-    /// `is_fresh` makes it linearizable.
-    async fn read<T: Send + 'static>(
-        &self,
-        is_fresh: bool,
-        read: impl FnMut(&mut State<'_>) -> Result<T, Fault> + Send + 'static,
-    ) -> Result<T, Refusal> {
-        if is_fresh {
-            in_time(self.space.catch_up()).await?;
-        }
-        Ok(self.space.read(read).await?)
+    pub(crate) async fn read(&self, query: Query) -> Result<Found, Refusal> {
+        in_time(self.space.query(query)).await
     }
 
     fn header(&self, of_store: Option<ResponseHeader>) -> Option<ResponseHeader> {
@@ -326,12 +339,20 @@ impl Service {
     }
 }
 
-async fn in_time<T>(work: impl Future<Output = Result<T, Error>>) -> Result<T, Refusal> {
+pub(crate) fn require_write((access, _): Right<'_>) -> Result<(), Refusal> {
+    (access == Access::Write)
+        .then_some(())
+        .ok_or_else(|| Refusal::of_etcd((7, "permission denied")))
+}
+
+pub(crate) async fn in_time<T>(
+    work: impl Future<Output = Result<T, Refusal>>,
+) -> Result<T, Refusal> {
     let late = async {
         Timer::after(TIMEOUT).await;
         Err(Refusal::of_etcd((14, "request timed out")))
     };
-    async { Ok(work.await?) }.or(late).await
+    work.or(late).await
 }
 
 fn decode<M: Wired>(bytes: &[u8]) -> Result<M, Refusal> {

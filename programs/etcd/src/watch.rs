@@ -3,19 +3,18 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use hypernode_kv::messages::{ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse};
-use hypernode_kv::{self as kv, Refusal};
-use hypernode_runner::{Fault, Space, State};
-use prost::Message;
+use hypernode_kv::Refusal;
+use hypernode_kv::messages::{
+    Found, Query, ResponseHeader, WatchCreateRequest, WatchRequest, WatchResponse,
+};
 use smol::Timer;
 use smol::future::FutureExt;
 use smol::stream::StreamExt;
 
+use crate::backend::Backend;
 use crate::wire::{Requests, Responses};
 
 const WATCHES_MAX: usize = 1_024;
-/// A look ends with the watch that brings it to so many bytes.
-const LOOK_BYTES_MAX: usize = 1024 * 1024;
 /// As in etcd.
 const PROGRESS: Duration = Duration::from_secs(600);
 /// The id in a response that is of no watch, or of all.
@@ -26,27 +25,20 @@ type Watches = BTreeMap<i64, WatchCreateRequest>;
 
 enum Next {
     Asked(Option<WatchRequest>),
-    Read(News),
+    Read(Box<Found>),
     Progress,
-}
-
-/// What a look at the store has brought.
-struct News {
-    revision: i64,
-    /// Each with the next revision of its watch.
-    responses: Vec<(WatchResponse, i64)>,
 }
 
 /// Serves a stream until the client goes. Its last request does not end the watches.
 pub async fn run(
-    space: &Space,
+    space: &dyn Backend,
     header: &dyn Fn(i64) -> Option<ResponseHeader>,
     mut requests: Requests,
     out: &Responses,
 ) -> Result<(), Refusal> {
     let (mut watches, mut next_id, mut may_ask) = (Watches::new(), 0, true);
     let mut progress = Timer::interval(PROGRESS);
-    let revision = async || space.read(|state| kv::revision(state)).await;
+    let revision = async || space.query(Query::default()).await.map(|it| it.revision);
     loop {
         let asked = async {
             match may_ask {
@@ -55,8 +47,11 @@ pub async fn run(
             }
         };
         let read = async {
-            let watches = watches.clone();
-            Ok(Next::Read(space.wait_for(move |state| look(state, &watches)).await?))
+            if watches.is_empty() {
+                return smol::future::pending().await;
+            }
+            let query = Query { watches: watches.values().cloned().collect(), ..Query::default() };
+            Ok(Next::Read(Box::new(space.query(query).await?)))
         };
         let is_quiet = async {
             progress.next().await;
@@ -71,7 +66,7 @@ pub async fn run(
                 let at = revision().await?;
                 (at, Vec::from_iter(take(request, at, &mut watches, &mut next_id)))
             }
-            Next::Read(news) => (news.revision, advance(news, &mut watches)),
+            Next::Read(news) => (news.revision, advance(*news, &mut watches)),
             Next::Progress => {
                 let at = revision().await?;
                 let told =
@@ -134,46 +129,19 @@ fn take(
     if watch.start_revision == 0 {
         watch.start_revision = revision + 1;
     }
-    watches.insert(id, watch);
+    watches.insert(id, WatchCreateRequest { watch_id: id, ..watch });
     Some(WatchResponse { created: true, ..of(id) })
 }
 
-/// Nothing while no watch is behind.
-fn look(state: &State<'_>, watches: &Watches) -> Result<Option<News>, Fault> {
-    let (revision, compacted) = (kv::revision(state)?, kv::compacted(state)?);
-    let (mut responses, mut bytes) = (Vec::new(), 0);
-    // Those that are farthest behind come first, since one look is bounded.
-    let mut behind: Vec<_> =
-        watches.iter().filter(|(_, it)| it.start_revision <= revision).collect();
-    behind.sort_by_key(|(_, watch)| watch.start_revision);
-    for (id, watch) in behind {
-        if watch.start_revision < compacted {
-            responses.push((
-                WatchResponse { canceled: true, compact_revision: compacted, ..of(*id) },
-                0,
-            ));
-        } else if bytes < LOOK_BYTES_MAX {
-            let (events, next) = kv::changes(state, watch, watch.start_revision)?;
-            let response = WatchResponse { events, ..of(*id) };
-            bytes += response.encoded_len();
-            responses.push((response, next));
-        }
-    }
-    Ok((!responses.is_empty()).then_some(News { revision, responses }))
-}
-
 /// Moves the watches on, and returns what there is to tell.
-fn advance(news: News, watches: &mut Watches) -> Vec<WatchResponse> {
-    for (response, next) in &news.responses {
+fn advance(mut found: Found, watches: &mut Watches) -> Vec<WatchResponse> {
+    for (response, next) in found.news.iter().zip(found.next) {
         if response.canceled {
             watches.remove(&response.watch_id);
         } else if let Some(watch) = watches.get_mut(&response.watch_id) {
-            watch.start_revision = *next;
+            watch.start_revision = next;
         }
     }
-    news.responses
-        .into_iter()
-        .map(|it| it.0)
-        .filter(|it| it.canceled || !it.events.is_empty())
-        .collect()
+    found.news.retain(|it| it.canceled || !it.events.is_empty());
+    found.news
 }

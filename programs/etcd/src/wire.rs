@@ -6,7 +6,7 @@ use std::task::{Context, Poll};
 
 use http_body_util::BodyExt;
 use hyper::body::{Body, Bytes, Frame, Incoming};
-use hyper::header::{CONTENT_TYPE, HeaderValue};
+use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Response, StatusCode};
 use hypernode_kv::{Json, Refusal};
 use prost::Message;
@@ -15,7 +15,7 @@ use smol::channel::{self, Receiver, Sender};
 use smol::stream::Stream;
 
 /// The longest request. The longest call takes less in JSON.
-const REQUEST_BYTES_MAX: usize = 128 * 1024;
+pub const REQUEST_BYTES_MAX: usize = 128 * 1024;
 /// Of a gRPC message: whether it is compressed, and its length.
 const PREFIX_BYTES: usize = 5;
 
@@ -164,6 +164,17 @@ impl Responses {
 }
 
 impl Parts {
+    /// A response that has all its body at once.
+    pub fn whole(status: StatusCode, kind: &'static str, body: Vec<u8>) -> Response<Parts> {
+        let length = body.len();
+        let (_, parts) = Responses::new(Codec::Json);
+        let mut response = Response::new(Parts { first: Some(Frame::data(body.into())), ..parts });
+        *response.status_mut() = status;
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+        response.headers_mut().insert(CONTENT_LENGTH, length.into());
+        response
+    }
+
     /// The response. In JSON its status tells of an error, so it waits for the first part.
     pub async fn into_response(mut self) -> Response<Parts> {
         let (mut status, mut kind) = (StatusCode::OK, "application/grpc");
@@ -224,7 +235,7 @@ fn trailers(Refusal { code, message }: &Refusal) -> Frame<Bytes> {
 }
 
 /// As etcd's gateway has them.
-fn status_of(code: u8) -> StatusCode {
+pub fn status_of(code: u8) -> StatusCode {
     match code {
         3 | 9 | 11 => StatusCode::BAD_REQUEST,
         5 => StatusCode::NOT_FOUND,
@@ -237,7 +248,7 @@ fn status_of(code: u8) -> StatusCode {
     }
 }
 
-fn invalid(why: impl ToString) -> Refusal {
+pub fn invalid(why: impl ToString) -> Refusal {
     Refusal { code: 3, message: why.to_string() }
 }
 

@@ -17,6 +17,7 @@ pub trait Item: Json {}
 impl Item for Vec<u8> {}
 impl Item for String {}
 impl Item for i32 {}
+impl Item for i64 {}
 
 macro_rules! numbers {
     ($($kind:ty: $to:expr),*) => {$(

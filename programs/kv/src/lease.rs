@@ -81,7 +81,7 @@ pub fn next_expiries(state: &State<'_>, count: usize) -> Result<Vec<Expiry>, Fau
 }
 
 /// How long a lease has left at a time.
-pub fn time_to_live(
+pub(crate) fn time_to_live(
     state: &State<'_>,
     request: &LeaseRequest,
     now_ms: u64,
@@ -100,7 +100,7 @@ pub fn time_to_live(
 }
 
 /// All leases.
-pub fn leases(state: &State<'_>) -> Result<LeaseLeasesResponse, Fault> {
+pub(crate) fn leases(state: &State<'_>) -> Result<LeaseLeasesResponse, Fault> {
     let leases = next_expiries(state, usize::MAX)?
         .into_iter()
         .map(|it| LeaseRequest { id: it.id, keys: false });

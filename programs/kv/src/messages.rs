@@ -247,7 +247,8 @@ crate::json::messages! {
         2 at_ms: u64 = (uint64),
     }
 
-    /// Ours: a call of the store, which is one of these. Its result is the response to that.
+    /// Ours: a call of the store, which is one of these. Its result is the response to that. `append` is a put whose key
+    /// gets the new revision as its end.
     Command {
         1 txn: Option<TxnRequest> = (message, optional),
         2 compact: Option<CompactionRequest> = (message, optional),
@@ -256,6 +257,28 @@ crate::json::messages! {
         5 revoke: Option<LeaseRequest> = (message, optional),
         6 expire: Option<Expiry> = (message, optional),
         7 put: Option<PutRequest> = (message, optional),
+        8 append: Option<PutRequest> = (message, optional),
+    }
+
+    /// Ours: a read, which is at most one of these. `fresh` makes it linearizable. With `watches` it waits until one is behind.
+    Query {
+        1 fresh: bool = (bool),
+        2 txn: Option<TxnRequest> = (message, optional),
+        3 time_to_live: Option<LeaseRequest> = (message, optional),
+        4 leases: bool = (bool),
+        5 watches: Vec<WatchCreateRequest> = (message, repeated),
+    }
+
+    /// Ours: what a read has found. For each of the `news`, `next` has the revision at which its watch goes on.
+    Found {
+        1 revision: i64 = (int64),
+        2 bytes: u64 = (uint64),
+        3 txn: Option<TxnResponse> = (message, optional),
+        4 time_to_live: Option<LeaseTimeToLiveResponse> = (message, optional),
+        5 leases: Option<LeaseLeasesResponse> = (message, optional),
+        6 news: Vec<WatchResponse> = (message, repeated),
+        7 next: Vec<i64> = (int64, repeated),
+        8 refusal: Vec<u8> = (bytes = "vec"),
     }
 }
 

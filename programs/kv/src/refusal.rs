@@ -35,6 +35,11 @@ impl Refusal {
     pub fn of_etcd((code, message): Known) -> Refusal {
         Refusal { code, message: format!("etcdserver: {message}") }
     }
+
+    /// As the reason of a refused call has it.
+    pub fn to_bytes(&self) -> Vec<u8> {
+        [&[self.code], self.message.as_bytes()].concat()
+    }
 }
 
 /// Fails with this refusal unless something holds.
@@ -43,16 +48,12 @@ pub(crate) fn require(holds: bool, refusal: Known) -> Result<(), Fault> {
 }
 
 pub(crate) fn fault(refusal: Known) -> Fault {
-    let Refusal { code, message } = Refusal::of_etcd(refusal);
-    Fault::Refused([&[code], message.as_bytes()].concat())
+    Fault::Refused(Refusal::of_etcd(refusal).to_bytes())
 }
 
 impl From<Fault> for Refusal {
     fn from(fault: Fault) -> Refusal {
-        match fault {
-            Fault::Refused(reason) => Error::Refused(reason).into(),
-            Fault::Broken(why) => Error::Stopped(why).into(),
-        }
+        Error::from(fault).into()
     }
 }
 
@@ -65,7 +66,8 @@ impl From<Error> for Refusal {
             }
             Error::TooLong => Refusal::of_etcd(TOO_LARGE),
             Error::Full => Refusal::of_etcd(NO_SPACE),
-            Error::Unavailable(_) | Error::Stopped(_) => {
+            Error::Forgotten => Refusal { code: 15, message: error.to_string() },
+            Error::Unavailable(_) | Error::Gone | Error::Stopped(_) => {
                 Refusal { code: 14, message: error.to_string() }
             }
         }

@@ -72,12 +72,12 @@ pub(crate) fn number(bytes: &[u8]) -> Result<i64, Fault> {
 }
 
 /// The present revision. An empty store has 1.
-pub fn revision(state: &State<'_>) -> Result<i64, Fault> {
+pub(crate) fn revision(state: &State<'_>) -> Result<i64, Fault> {
     state.get(&[REVISION])?.map_or(Ok(1), number)
 }
 
 /// The oldest revision that can be read; -1 before the first compaction.
-pub fn compacted(state: &State<'_>) -> Result<i64, Fault> {
+pub(crate) fn compacted(state: &State<'_>) -> Result<i64, Fault> {
     state.get(&[COMPACTED])?.map_or(Ok(-1), number)
 }
 

@@ -3,7 +3,7 @@
 use hypernode_runner::{Call, Fault, Program, State};
 use prost::Message;
 
-use crate::messages::{Command, HeaderResponse, ResponseHeader};
+use crate::messages::{Command, HeaderResponse, PutRequest, ResponseHeader};
 use crate::refusal::{self, require};
 use crate::rows::{self, COMPACTED, HISTORY, PUT_BYTES_MAX, row};
 use crate::{lease, txn};
@@ -27,10 +27,14 @@ impl Program for Store {
 }
 
 /// Runs a command at a time, and returns its response in protobuf.
-pub fn run(state: &mut State<'_>, command: &Command, now_ms: u64) -> Result<Vec<u8>, Fault> {
+fn run(state: &mut State<'_>, command: &Command, now_ms: u64) -> Result<Vec<u8>, Fault> {
     match command {
         Command { txn: Some(request), .. } => return Ok(txn::run(state, request)?.encode_to_vec()),
         Command { put: Some(put), .. } => return Ok(txn::put_alone(state, put)?.encode_to_vec()),
+        Command { append: Some(put), .. } => {
+            let key = appended_key(&put.key, rows::revision(state)? + 1);
+            return Ok(txn::put_alone(state, &PutRequest { key, ..put.clone() })?.encode_to_vec());
+        }
         Command { grant: Some(request), .. } => {
             return Ok(lease::grant(state, request, now_ms)?.encode_to_vec());
         }
@@ -43,6 +47,11 @@ pub fn run(state: &mut State<'_>, command: &Command, now_ms: u64) -> Result<Vec<
         Command { .. } => return Err(refusal::fault(refusal::NO_COMMAND)),
     }
     Ok(HeaderResponse { header: ResponseHeader::at(rows::revision(state)?) }.encode_to_vec())
+}
+
+/// The key of what was appended to a prefix in a revision. Such keys sort by their revisions.
+pub fn appended_key(prefix: &[u8], revision: i64) -> Vec<u8> {
+    [prefix, format!("{revision:019}").as_bytes()].concat()
 }
 
 /// The changes of the revision itself stay, since a watch may begin with them.

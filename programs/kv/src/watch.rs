@@ -10,7 +10,7 @@ use crate::rows::{self, Span};
 const READ_BYTES_MAX: usize = 1024 * 1024;
 
 /// The next changes for a watch from a revision on, in whole revisions; and the revision from which to go on.
-pub fn changes(
+pub(crate) fn changes(
     state: &State<'_>,
     watch: &WatchCreateRequest,
     from: i64,

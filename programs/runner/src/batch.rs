@@ -3,6 +3,9 @@
 use ct_codecs::{Base64, Decoder, Encoder};
 use serde::{Deserialize, Serialize};
 
+use crate::ranges::Numbered;
+use crate::snapshot::Root;
+
 /// The longest call. A record has 60 KiB, which are 45 KiB before base64.
 pub const CALL_BYTES_MAX: usize = 45 * 1024 - 64;
 
@@ -24,6 +27,12 @@ pub(crate) enum Entry {
     Call(Vec<u8>),
     /// Does nothing. When it has run, so has all that was final before it was written.
     Barrier,
+    /// Calls of a gateway.
+    Numbered(Numbered),
+    /// Each member computes the root of its state after this record, if the state has changed.
+    Mark,
+    /// The sender's root at the mark of this height.
+    Root(u64, Root),
 }
 
 impl Entry {
@@ -31,7 +40,9 @@ impl Entry {
     pub fn bytes(&self) -> usize {
         match self {
             Entry::Call(bytes) => bytes.len() + 4,
-            Entry::Barrier => 1,
+            Entry::Numbered(group) => group.bytes(),
+            Entry::Barrier | Entry::Mark => 1,
+            Entry::Root(..) => 48,
         }
     }
 }

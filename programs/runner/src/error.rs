@@ -3,6 +3,7 @@
 use std::fmt;
 
 use crate::batch::CALL_BYTES_MAX;
+use crate::program::Fault;
 
 /// Why a call or a read has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -13,8 +14,12 @@ pub enum Error {
     TooLong,
     /// The call would take the space beyond its size.
     Full,
+    /// The call is done, but its result was too long to keep until its caller asked again.
+    Forgotten,
     /// The node has not taken the call, or may not have. It says why.
     Unavailable(String),
+    /// The node has let old calls go that the space has not run.
+    Gone,
     /// The space runs no more on this member, for this reason.
     Stopped(String),
 }
@@ -26,7 +31,20 @@ impl fmt::Display for Error {
             Error::TooLong => write!(f, "a call has at most {CALL_BYTES_MAX} bytes"),
             Error::Full => f.write_str("the key space is full"),
             Error::Unavailable(why) => write!(f, "the node has not confirmed it: {why}"),
+            Error::Forgotten => {
+                f.write_str("the call is done, but its result was too long to keep")
+            }
+            Error::Gone => f.write_str("old calls have gone, so it needs a snapshot"),
             Error::Stopped(why) => write!(f, "the key space has stopped: {why}"),
+        }
+    }
+}
+
+impl From<Fault> for Error {
+    fn from(fault: Fault) -> Error {
+        match fault {
+            Fault::Refused(reason) => Error::Refused(reason),
+            Fault::Broken(why) => Error::Stopped(why),
         }
     }
 }

@@ -2,22 +2,34 @@
 //!
 //! A *call* is some bytes in a record. Each member runs the sealed calls of a *key space* in the same order on its own
 //! [`State`], and so all come to the same one. A [`Space`] does that for one key space, on threads of its own.
+//!
+//! Read `space.rs` first. `executor.rs` runs the calls, `follower.rs` brings them, `writer.rs` has them written, and `keeper.rs`
+//! compares the state with that of the other members.
 
 mod batch;
+mod database;
 mod error;
 mod executor;
+mod follower;
+pub mod http;
+mod keeper;
 mod log;
 mod node;
 mod program;
+mod progress;
+pub mod ranges;
+mod snapshot;
 mod space;
 mod state;
 mod writer;
 
 pub use batch::CALL_BYTES_MAX;
+pub use database::{directory, lock};
 pub use error::Error;
-pub use log::{Log, Sealed};
+pub use log::{Agreement, Log, News, Outlook, Phase, Report, Sealed, Snapshot};
 pub use node::Node;
 pub use program::{Call, Fault, Program};
+pub use snapshot::snapshot_file;
 pub use space::{Space, topic};
 pub use state::{KEY_BYTES_MAX, Row, State};
 pub use writer::now_ms;

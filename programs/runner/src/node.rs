@@ -1,28 +1,22 @@
 //! A node as a [`Log`], through the API on its socket (`docs/reference/api.md`).
 
-use std::fmt::Display;
-use std::path::{Path, PathBuf};
+use std::path::Path;
 
-use http_body_util::{BodyExt, Full};
+use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
-use hyper::client::conn::http1;
 use hyper::http::request::Builder;
 use hyper::{Request, Response};
-use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde_json::{Value, json};
-use smol::future::FutureExt;
-use smol::net::unix::UnixStream;
-use smol_hyper::rt::FuturesIo;
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
 
 use crate::error::Error;
-use crate::log::{Log, Sealed};
+use crate::http::{self, Server, failed};
+use crate::log::{Log, News, Outlook, Report, Sealed, Snapshot};
 
 /// The node of this member.
 #[derive(Debug, Clone)]
-pub struct Node {
-    socket: PathBuf,
-}
+pub struct Node(Server);
 
 #[derive(Deserialize)]
 struct Status {
@@ -30,118 +24,137 @@ struct Status {
 }
 
 #[derive(Deserialize)]
+struct Fresh {
+    height: u64,
+}
+
+#[derive(Deserialize)]
 struct Record {
     sender: String,
+    height: u64,
     timestamp: u64,
     content: String,
+}
+
+#[derive(Serialize)]
+struct NewRecord<'a> {
+    topic: &'a str,
+    content: &'a str,
 }
 
 impl Node {
     /// The one that answers on this socket. It need not run yet.
     pub fn at(socket: &Path) -> Node {
-        Node { socket: socket.to_owned() }
+        Node(Server::Socket(socket.to_owned()))
     }
 
-    /// Sends a request, and lets `read` take the body of a good answer.
-    async fn ask<T>(
-        &self,
-        (request, body): (Builder, String),
-        read: impl AsyncFnOnce(Incoming) -> Result<T, Error>,
-    ) -> Result<T, Error> {
-        let stream = UnixStream::connect(&self.socket).await;
-        let stream =
-            stream.map_err(|error| failed(format_args!("{}: {error}", self.socket.display())))?;
-        let (mut sender, connection) =
-            http1::handshake(FuturesIo::new(stream)).await.map_err(failed)?;
-        let request =
-            request.header("host", "node").body(Full::new(Bytes::from(body))).map_err(failed)?;
-        let exchange = async {
-            let response: Response<Incoming> =
-                sender.send_request(request).await.map_err(failed)?;
-            if response.status().is_success() {
-                return read(response.into_body()).await;
-            }
-            let answer: Value = whole(response.into_body()).await?;
-            let reason = match answer["error"]["code"].as_str() {
-                // Our topics are right under rules 2.
-                Some("bad_topic") => Some("the network needs rules 2; see `hypernode status`"),
-                Some(_) | None => answer["error"]["message"].as_str(),
-            };
-            Err(failed(reason.unwrap_or("it gives no reason")))
-        };
-        let connection = async {
-            // The exchange is told of an error, too.
-            let _ = connection.await;
-            smol::future::pending().await
-        };
-        exchange.or(connection).await
+    async fn bytes(&self, request: (Builder, Bytes)) -> Result<Bytes, Error> {
+        self.0.ask(request, async |response| http::whole(good(response).await?).await).await
+    }
+
+    async fn json<T: DeserializeOwned>(&self, request: (Builder, Bytes)) -> Result<T, Error> {
+        serde_json::from_slice(&self.bytes(request).await?).map_err(failed)
     }
 
     async fn stream(
         &self,
         topic: &str,
         after: Option<&str>,
-        mut take: impl AsyncFnMut(Sealed),
+        mut take: impl AsyncFnMut(News),
     ) -> Result<(), Error> {
-        let own: Status = self.ask((Request::get("/v1/status"), String::new()), whole).await?;
+        let own: Status = self.json(get("/v1/status")).await?;
         let start = after.map_or(("from", "1"), |id| ("after", id));
         let query = form_urlencoded::Serializer::new(String::new())
-            .extend_pairs([("topic", topic), start])
+            .extend_pairs([("topic", topic), ("progress", "1"), start])
             .finish();
-        let read = async |mut body: Incoming| {
+        let read = async |response| {
+            let mut body = good(response).await?.into_body();
             let (mut unread, mut id) = (Vec::new(), String::new());
             while let Some(frame) = body.frame().await {
-                unread.extend(frame.map_err(failed)?.data_ref().into_iter().flatten());
-                let whole_lines =
-                    unread.iter().rposition(|byte| *byte == b'\n').map_or(0, |at| at + 1);
-                for line in unread[..whole_lines].split(|byte| *byte == b'\n') {
-                    if let Some(text) = line.strip_prefix(b"id: ") {
-                        id = String::from_utf8_lossy(text).into_owned();
-                    } else if let Some(json) = line.strip_prefix(b"data: ") {
-                        let Record { sender, timestamp, content } =
-                            serde_json::from_slice(json).map_err(failed)?;
-                        let is_own = sender == own.public_key;
-                        take(Sealed {
-                            id: id.clone(),
-                            sender,
-                            is_own,
-                            time_ms: timestamp,
-                            text: content,
-                        })
-                        .await;
+                let data = frame.map_err(failed)?.into_data().unwrap_or_default();
+                let end = data
+                    .iter()
+                    .rposition(|byte| *byte == b'\n')
+                    .map_or(0, |at| unread.len() + at + 1);
+                unread.extend_from_slice(&data);
+                for line in std::str::from_utf8(&unread[..end]).map_err(failed)?.lines() {
+                    if let Some(text) = line.strip_prefix("id: ") {
+                        text.clone_into(&mut id);
+                    } else if let Some(height) = line.strip_prefix(": sealed ") {
+                        take(News::Through(height.parse().map_err(failed)?)).await;
+                    } else if let Some(json) = line.strip_prefix("data: ") {
+                        let Record { sender, height, timestamp: time_ms, content: text } =
+                            serde_json::from_str(json).map_err(failed)?;
+                        let (id, is_own) = (id.clone(), sender == own.public_key);
+                        take(News::Record(Sealed { id, height, sender, is_own, time_ms, text }))
+                            .await;
                     }
                 }
-                unread.drain(..whole_lines);
+                unread.drain(..end);
             }
             Ok(())
         };
-        self.ask((Request::get(format!("/v1/stream?{query}")), String::new()), read).await
+        self.0.ask(get(&format!("/v1/stream?{query}")), read).await
     }
 }
 
 impl Log for Node {
     async fn write(&self, topic: &str, key: &str, texts: &[String]) -> Result<(), Error> {
-        let list: Value =
-            texts.iter().map(|text| json!({ "topic": topic, "content": text })).collect();
+        let list: Vec<_> = texts.iter().map(|content| NewRecord { topic, content }).collect();
         // Calls that come during the wait share the next record.
-        let request = Request::post("/v1/records?wait=sealed").header("idempotency-key", key);
-        self.ask((request, list.to_string()), whole::<Value>).await.map(drop)
+        let (request, body) = post("/v1/records?wait=sealed", &list);
+        self.bytes((request.header("idempotency-key", key), body)).await.map(drop)
     }
 
-    async fn follow(
-        &self,
-        topic: &str,
-        after: Option<&str>,
-        take: impl AsyncFnMut(Sealed),
-    ) -> Error {
+    async fn follow(&self, topic: &str, after: Option<&str>, take: impl AsyncFnMut(News)) -> Error {
         self.stream(topic, after, take).await.err().unwrap_or_else(|| failed("it has stopped"))
     }
+
+    async fn fresh(&self) -> Result<u64, Error> {
+        self.json(get("/v1/fresh")).await.map(|Fresh { height }| height)
+    }
+
+    async fn report(&self, report: &Report) -> Result<Outlook, Error> {
+        self.json(post("/v1/spaces", report)).await
+    }
+
+    async fn hold(&self, snapshot: &Snapshot) -> Result<(), Error> {
+        self.bytes(post("/v1/snapshots", snapshot)).await.map(drop)
+    }
+
+    async fn part(
+        &self,
+        snapshot: &Snapshot,
+        number: u32,
+        source: usize,
+    ) -> Result<Vec<u8>, Error> {
+        let Snapshot { topic, height, .. } = snapshot;
+        let path =
+            format!("/v1/snapshots?topic={topic}&height={height}&part={number}&source={source}");
+        self.bytes(get(&path)).await.map(Vec::from)
+    }
 }
 
-async fn whole<T: DeserializeOwned>(body: Incoming) -> Result<T, Error> {
-    serde_json::from_slice(&body.collect().await.map_err(failed)?.to_bytes()).map_err(failed)
+fn get(path: &str) -> (Builder, Bytes) {
+    (Request::get(path), Bytes::new())
 }
 
-fn failed(why: impl Display) -> Error {
-    Error::Unavailable(why.to_string())
+fn post(path: &str, body: &impl Serialize) -> (Builder, Bytes) {
+    (Request::post(path), serde_json::to_vec(body).expect("it is plain data").into())
+}
+
+/// The response, unless it tells of an error.
+async fn good(response: Response<Incoming>) -> Result<Response<Incoming>, Error> {
+    if response.status().is_success() {
+        return Ok(response);
+    }
+    let answer: Value = serde_json::from_slice(&http::whole(response).await?).map_err(failed)?;
+    Err(match answer["error"]["code"].as_str() {
+        Some("pruned") => Error::Gone,
+        // Our topics are right under rules 2.
+        Some("bad_topic") => failed("the network needs rules 2; see `hypernode status`"),
+        Some(_) | None => {
+            failed(answer["error"]["message"].as_str().unwrap_or("it gives no reason"))
+        }
+    })
 }

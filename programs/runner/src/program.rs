@@ -32,6 +32,12 @@ pub enum Fault {
     Broken(String),
 }
 
+impl From<std::io::Error> for Fault {
+    fn from(error: std::io::Error) -> Fault {
+        Fault::Broken(format!("its files fail: {error}"))
+    }
+}
+
 impl From<heed::Error> for Fault {
     fn from(error: heed::Error) -> Fault {
         Fault::Broken(format!("its database fails: {error}"))

@@ -1,43 +1,62 @@
 //! One key space on this member: its threads, and what clients can ask of it.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::path::Path;
-use std::sync::{Arc, OnceLock};
+use std::path::{Path, PathBuf};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
-use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
-use smol::future::FutureExt;
 
 use crate::batch::{CALL_BYTES_MAX, Entry};
+use crate::database::{self, Database};
 use crate::error::Error;
 use crate::executor::{Answer, Executor, Input};
-use crate::log::{Log, Sealed};
+use crate::follower::Follower;
+use crate::http::{failed, within};
+use crate::keeper::Keeper;
+use crate::log::{Log, Report};
 use crate::program::{Fault, Program};
-use crate::state::State;
+use crate::progress::Shared;
+use crate::ranges::{self, Epoch, Numbered, Ran};
+use crate::state::{Rows, State};
 use crate::writer;
 
 /// The longest topic of a record.
 const TOPIC_BYTES_MAX: usize = 32;
-/// Calls that wait for a record, and records and reads that wait for the program. Whoever brings more waits.
+/// Calls that wait for a record, reads that wait for the voters, and what waits for the program. Whoever brings more waits.
 const CALLS_MAX: usize = 1_024;
+pub(crate) const READS_MAX: usize = 4_096;
 const INPUTS_MAX: usize = 64;
-/// Between two attempts to follow a node that does not answer.
-const PAUSE: Duration = Duration::from_millis(200);
+/// For telling the node that the space has stopped.
+const LAST_REPORT: Duration = Duration::from_secs(2);
 
 /// A running key space. Dropping it stores its state, and ends its threads.
 pub struct Space {
     calls: Sender<(Entry, Answer)>,
     inputs: Sender<Input>,
-    stopped: Arc<OnceLock<String>>,
-    /// Nothing is sent: its end ends the thread that talks to the node.
+    /// Each is told the height that it has to wait for, if the voters answer.
+    reads: Sender<Sender<Option<u64>>>,
+    shared: Shared,
+    ranges: Rows,
+    /// Nothing is sent. It ends when the space has stopped, and the node knows.
     running: Receiver<()>,
     threads: Vec<JoinHandle<()>>,
 }
 
+/// The thread that talks to the node.
+struct Link<L> {
+    log: L,
+    dir: PathBuf,
+    calls: (Sender<(Entry, Answer)>, Receiver<(Entry, Answer)>),
+    reads: Receiver<Sender<Option<u64>>>,
+    inputs: Sender<Input>,
+    shared: Shared,
+}
+
 impl Space {
     /// Runs a program on the space of this name, with its state in a directory. It goes on where it stopped.
+    ///
+    /// Other members can fetch its snapshots if that is the [`directory`](crate::directory) of the space.
     pub fn open<P: Program>(
         dir: &Path,
         name: &str,
@@ -45,35 +64,51 @@ impl Space {
         log: impl Log,
     ) -> Result<Space, Error> {
         let topic = topic(P::NAME, name).map_err(Error::Stopped)?;
-        let mut executor =
-            Executor::open(dir, &topic, program).map_err(|fault| Error::Stopped(reason(fault)))?;
-        let ((calls, waiting), (inputs, taken)) =
-            (channel::bounded(CALLS_MAX), channel::bounded(INPUTS_MAX));
-        let ((alive, running), after) = (channel::bounded::<()>(1), executor.after());
-        let mut space =
-            Space { calls, inputs, stopped: Arc::default(), running, threads: Vec::new() };
-        let (stopped, called) = (Arc::clone(&space.stopped), topic.clone());
-        space.spawn(move || {
+        let lock = database::lock(dir)
+            .map_err(|error| Error::Stopped(format!("{}: {error}", dir.display())))?;
+        let (opened, shared) = (Database::open(dir, &topic, P::BYTES_MAX), Shared::default());
+        shared.with(|it| {
+            it.report =
+                Report { topic, recovered_at: database::recovered_at(dir), ..Report::default() }
+        });
+        let opened = opened.inspect_err(|fault| {
+            stop(&shared, reason(fault.clone()));
+            last_report(&log, &shared);
+        })?;
+        let (calls, (reads, asked), (inputs, taken)) = (
+            channel::bounded(CALLS_MAX),
+            channel::bounded(READS_MAX),
+            channel::bounded(INPUTS_MAX),
+        );
+        let ((alive, running), (executing, executes)) =
+            (channel::bounded::<()>(1), channel::bounded::<()>(1));
+        let (ranges, after) = (opened.0.ranges, opened.1.after.clone());
+        let mut space = Space {
+            calls: calls.0.clone(),
+            inputs: inputs.clone(),
+            reads,
+            shared: shared.clone(),
+            ranges,
+            running,
+            threads: Vec::new(),
+        };
+        let (mut executor, told) = (Executor::new(program, opened, shared.clone()), shared.clone());
+        space.threads.push(spawn(move || {
             let ended = catch_unwind(AssertUnwindSafe(|| executor.run(&taken)));
-            if let Err(fault) =
-                ended.unwrap_or_else(|_| Err(Fault::Broken("its program has panicked".to_owned())))
-            {
-                let why = stopped.get_or_init(|| reason(fault));
-                log::error!("{called} stops: {why}");
-            }
+            let ended =
+                ended.unwrap_or_else(|_| Err(Fault::Broken("its program has panicked".to_owned())));
+            stop(&told, ended.map_or_else(reason, |()| "it was closed".to_owned()));
             taken.close();
             // What waits there holds the answers of callers.
             while taken.try_recv().is_ok() {}
-            drop((executor, alive));
-        })?;
-        let (inputs, running) = (space.inputs.clone(), space.running.clone());
-        space.spawn(move || {
-            let work = follow(&log, &topic, after, &inputs)
-                .or(writer::write(&log, &topic, &waiting, &inputs));
-            smol::block_on(work.or(async { running.recv().await.unwrap_or_default() }));
-            waiting.close();
-            while waiting.try_recv().is_ok() {}
-        })?;
+            executor.end_scan();
+            drop((executor, lock, executing));
+        })?);
+        let link = Link { log, dir: dir.to_owned(), calls, reads: asked, inputs, shared };
+        space.threads.push(spawn(move || {
+            link.run(after, &executes);
+            drop(alive);
+        })?);
         Ok(space)
     }
 
@@ -86,9 +121,24 @@ impl Space {
         }
     }
 
-    /// Returns when this member has run every call that was final anywhere before. A read after it is linearizable.
+    /// The same for the calls of a gateway, each of which runs once however often it is brought.
+    pub async fn call_numbered(&self, group: Numbered) -> Result<Ran, Error> {
+        match group.bytes() <= CALL_BYTES_MAX {
+            true => Ok(ranges::decode(&self.submit(Entry::Numbered(group)).await?)?),
+            false => Err(Error::TooLong),
+        }
+    }
+
+    /// Returns when this member has run every call that was final anywhere before. A read after it is linearizable. It writes
+    /// nothing if enough voters answer.
     pub async fn catch_up(&self) -> Result<(), Error> {
-        self.submit(Entry::Barrier).await.map(drop)
+        let (answer, answered) = channel::bounded(1);
+        self.reads.send(answer).await.map_err(|_| self.stop_error())?;
+        match answered.recv().await.ok().flatten() {
+            Some(height) if self.shared.with(|it| it.through >= Some(height)) => Ok(()),
+            Some(height) => self.look(move |_, at| Ok((at >= Some(height)).then_some(()))).await,
+            None => self.submit(Entry::Barrier).await.map(drop),
+        }
     }
 
     /// Looks at the state as this member has it. Whatever `read` changes is taken back.
@@ -96,7 +146,7 @@ impl Space {
         &self,
         mut read: impl FnMut(&mut State<'_>) -> Result<T, Fault> + Send + 'static,
     ) -> Result<T, Error> {
-        self.wait_for(move |state| read(state).map(Some)).await
+        self.look(move |state, _| read(state).map(Some)).await
     }
 
     /// The same now and after each record, until it finds something.
@@ -104,9 +154,36 @@ impl Space {
         &self,
         mut find: impl FnMut(&mut State<'_>) -> Result<Option<T>, Fault> + Send + 'static,
     ) -> Result<T, Error> {
+        self.look(move |state, _| find(state)).await
+    }
+
+    /// How far the gateways have come, at the end of a sealed block.
+    pub async fn epoch(&self) -> Result<Epoch, Error> {
+        let table = self.ranges;
+        let at = move |state: &State<'_>, height| {
+            Ok(Epoch { height, ranges: ranges::numbers(state, table)? })
+        };
+        self.look(move |state, height| height.map(|height| at(state, height)).transpose()).await
+    }
+
+    /// How the space is.
+    pub fn report(&self) -> Report {
+        self.shared.with(|it| it.report())
+    }
+
+    /// Returns when the space runs no more on this member, and says why.
+    pub async fn stopped(&self) -> Error {
+        self.running.recv().await.unwrap_or_default();
+        self.stop_error()
+    }
+
+    async fn look<T: Send + 'static>(
+        &self,
+        mut find: impl FnMut(&mut State<'_>, Option<u64>) -> Result<Option<T>, Fault> + Send + 'static,
+    ) -> Result<T, Error> {
         let (answer, answered) = channel::bounded(1);
-        let reader = move |state: &mut State<'_>| {
-            let found = match (!answer.is_closed()).then(|| find(state)) {
+        let reader = move |state: &mut State<'_>, height| {
+            let found = match (!answer.is_closed()).then(|| find(state, height)) {
                 None => return Ok(true),
                 Some(Ok(None)) => return Ok(false),
                 Some(Ok(Some(found))) => Ok(found),
@@ -117,38 +194,20 @@ impl Space {
             Ok(true)
         };
         self.inputs.send(Input::Read(Box::new(reader))).await.map_err(|_| self.stop_error())?;
-        self.result(&answered).await
-    }
-
-    /// Returns when the space runs no more on this member, and says why.
-    pub async fn stopped(&self) -> Error {
-        self.running.recv().await.unwrap_or_default();
-        self.stop_error()
+        answered.recv().await.unwrap_or_else(|_| Err(self.stop_error()))
     }
 
     async fn submit(&self, entry: Entry) -> Result<Vec<u8>, Error> {
         let (answer, answered) = channel::bounded(1);
         self.calls.send((entry, answer)).await.map_err(|_| self.stop_error())?;
-        self.result(&answered).await
+        answered.recv().await.unwrap_or_else(|_| Err(self.stop_error()))
     }
 
-    async fn result<T>(&self, answered: &Receiver<Result<T, Error>>) -> Result<T, Error> {
-        match answered.recv().await {
-            Ok(result) => result,
-            // Only the end of the executor drops an answer.
-            Err(_) => Err(self.stopped().await),
-        }
-    }
-
+    /// Why an answer was dropped.
     fn stop_error(&self) -> Error {
-        Error::Stopped(self.stopped.get().map_or("it was closed", String::as_str).to_owned())
-    }
-
-    #[allow(clippy::disallowed_methods, reason = "a program must never hold up the node's loop")]
-    fn spawn(&mut self, work: impl FnOnce() + Send + 'static) -> Result<(), Error> {
-        let thread = Builder::new().name("space".to_owned()).spawn(work);
-        self.threads.push(thread.map_err(|error| Error::Stopped(format!("no thread: {error}")))?);
-        Ok(())
+        self.shared
+            .with(|it| it.stopped.clone())
+            .map_or_else(|| failed("the key space is still starting"), Error::Stopped)
     }
 }
 
@@ -162,6 +221,60 @@ impl Drop for Space {
     }
 }
 
+impl<L: Log> Link<L> {
+    /// Runs until the executor has ended.
+    fn run(self, after: Option<String>, executes: &Receiver<()>) {
+        let Link { log, dir, calls, reads, inputs, shared } = &self;
+        let topic = shared.with(|it| it.report.topic.clone());
+        let follower = Follower { log, dir, inputs, shared, after, failures: 0 };
+        let keeper =
+            Keeper { log, dir, calls: &calls.0, inputs, shared, outlook: Default::default() };
+        // As tasks, so that a wake-up polls only the one that it is for.
+        let executor = smol::LocalExecutor::new();
+        let tasks = [
+            executor.spawn(follower.run(&topic)),
+            executor.spawn(writer::write(log, &topic, &calls.1, inputs)),
+            executor.spawn(self.ask_voters()),
+            executor.spawn(keeper.run()),
+        ];
+        smol::block_on(executor.run(executes.recv())).unwrap_or_default();
+        drop((tasks, executor));
+        calls.1.close();
+        reads.close();
+        while calls.1.try_recv().is_ok() || reads.try_recv().is_ok() {}
+        last_report(log, shared);
+    }
+
+    /// Reads that come while the voters are asked share the next question.
+    async fn ask_voters(&self) {
+        while let Ok(first) = self.reads.recv().await {
+            let all: Vec<_> =
+                std::iter::successors(Some(first), |_| self.reads.try_recv().ok()).collect();
+            let height = self.log.fresh().await.ok();
+            // A reader may have gone.
+            all.iter().for_each(|read| _ = read.try_send(height));
+        }
+    }
+}
+
+fn stop(shared: &Shared, why: String) {
+    shared.with(|it| it.stopped = Some(why));
+}
+
+fn last_report(log: &impl Log, shared: &Shared) {
+    let report = shared.with(|it| it.report());
+    // The node may have stopped, too.
+    let _ = smol::block_on(within(LAST_REPORT, log.report(&report)));
+}
+
+#[allow(clippy::disallowed_methods, reason = "a program must never hold up its clients")]
+pub(crate) fn spawn(work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, Fault> {
+    Builder::new()
+        .name("space".to_owned())
+        .spawn(work)
+        .map_err(|error| Fault::Broken(format!("no thread: {error}")))
+}
+
 /// The topic of the records of a space, or what is wrong with its name.
 pub fn topic(program: &str, name: &str) -> Result<String, String> {
     let most = TOPIC_BYTES_MAX.saturating_sub(program.len() + 1);
@@ -173,28 +286,9 @@ pub fn topic(program: &str, name: &str) -> Result<String, String> {
     }
 }
 
-fn reason(fault: Fault) -> String {
+pub(crate) fn reason(fault: Fault) -> String {
     match fault {
         Fault::Broken(why) => why,
         Fault::Refused(reason) => String::from_utf8_lossy(&reason).into_owned(),
-    }
-}
-
-/// Hands each sealed record to the executor once, also across restarts of the node.
-async fn follow(log: &impl Log, topic: &str, mut after: Option<String>, inputs: &Sender<Input>) {
-    let mut said = None;
-    loop {
-        let from = after.clone();
-        let take = async |record: Sealed| {
-            after = Some(record.id.clone());
-            // When the executor has ended, so does this task.
-            let _ = inputs.send(Input::Sealed(record)).await;
-        };
-        let error = log.follow(topic, from.as_deref(), take).await;
-        if said.as_ref() != Some(&error) {
-            log::warn!("{topic} waits: {error}");
-        }
-        said = Some(error);
-        Timer::after(PAUSE).await;
     }
 }

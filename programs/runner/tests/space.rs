@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use hypernode_runner::{CALL_BYTES_MAX, Call, Error, Fault, Log, Program, Sealed, Space, State};
+use hypernode_runner::{CALL_BYTES_MAX, Call, Error, Fault, Log, News, Outlook, Program, Report, Sealed, Snapshot, Space, State};
+use hypernode_runner::ranges::{Numbered, Outcome, Ran};
 use smol::block_on;
 use smol::channel::Sender;
 
@@ -43,7 +44,7 @@ impl Log for Member {
         &self,
         _: &str,
         after: Option<&str>,
-        mut take: impl AsyncFnMut(Sealed),
+        mut take: impl AsyncFnMut(News),
     ) -> Error {
         let next = after.map_or(0, |id| id.parse::<usize>().unwrap() + 1);
         loop {
@@ -54,12 +55,31 @@ impl Log for Member {
                 chain.records.get(next).cloned()
             };
             if let Some((sender, text)) = record {
-                let (id, is_own) = (next.to_string(), sender == self.0);
-                take(Sealed { id, sender: sender.to_owned(), is_own, time_ms: 1, text }).await;
+                let (id, height, is_own) = (next.to_string(), next as u64 + 1, sender == self.0);
+                take(News::Record(Sealed { id, height, sender: sender.to_owned(), is_own, time_ms: 1, text })).await;
                 return Error::Unavailable("broken".to_owned());
             }
+            take(News::Through(next as u64)).await;
             let _ = changed.recv().await;
         }
+    }
+
+    /// Only for one of them do the voters answer.
+    async fn fresh(&self) -> Result<u64, Error> {
+        let height = self.1.lock().unwrap().records.len() as u64;
+        (self.0 == "ben").then_some(height).ok_or(Error::Unavailable("no quorum".to_owned()))
+    }
+
+    async fn report(&self, _: &Report) -> Result<Outlook, Error> {
+        Ok(Outlook::default())
+    }
+
+    async fn hold(&self, _: &Snapshot) -> Result<(), Error> {
+        panic!("no voter has agreed")
+    }
+
+    async fn part(&self, _: &Snapshot, _: u32, _: usize) -> Result<Vec<u8>, Error> {
+        panic!("there is no snapshot")
     }
 }
 
@@ -152,4 +172,25 @@ fn program_that_fails_stops_its_own_space_and_goes_on_when_it_is_fixed() {
     assert_eq!(call(&good, "b").unwrap(), "abugb");
     drop(bad);
     assert_eq!(text(&open(dir.path(), &ben, false)), b"abugb");
+}
+
+#[test]
+fn numbered_calls_run_once_and_in_order_through_any_member() {
+    let (dir, anna, ben) = members();
+    let spaces = [open(dir.path(), &anna, false), open(dir.path(), &ben, false)];
+    let bring = |member: usize, owner, first, calls: &[&str]| {
+        let calls = calls.iter().map(|it| it.as_bytes().to_vec()).collect();
+        block_on(spaces[member].call_numbered(Numbered { range: 7, owner, first, calls })).unwrap()
+    };
+    let done = |texts: &[&str]| Ran::All(texts.iter().map(|it| Outcome::Done(it.as_bytes().to_vec())).collect());
+    assert_eq!(bring(0, 1, 1, &["b"]), Ran::Gap);
+    assert_eq!(bring(0, 1, 0, &["a"]), done(&["a"]));
+    assert_eq!(bring(1, 1, 0, &["a", "b"]), done(&["a", "ab"]));
+    assert_eq!(bring(0, 1, 0, &["a"]), done(&["a"]));
+    assert_eq!(bring(1, 2, 2, &["x"]), Ran::Taken);
+    assert_eq!(bring(1, 1, 1, &["x"]), Ran::Used);
+    assert_eq!(bring(1, 1, 2, &["no"]), Ran::All(vec![Outcome::Refused(b"why".to_vec())]));
+    assert_eq!(bring(0, 1, 0, &["a", "b"]), Ran::Used);
+    assert_eq!(text(&spaces[1]), b"ab");
+    assert_eq!(block_on(spaces[1].epoch()).unwrap().ranges, [(7, 3)].into());
 }

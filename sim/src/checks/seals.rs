@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use hypernode_core::contract::pruned::Floor;
+use hypernode_core::contract::snapshot::snapshots;
 use hypernode_core::contract::tables::{self, Batch, MainRecord, StoredSeal, Table};
 use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::rules::quorum::Electorate;
@@ -15,6 +16,7 @@ use hypernode_core::types::seal::{Quorum, Seal, Step};
 
 use super::Checks;
 use crate::host::Host;
+use crate::oracle::CALLS;
 use crate::oracle::Certified;
 
 /// An index; and whether a listed checkpoint has closed the instance that it had without: then it is another one.
@@ -211,7 +213,7 @@ impl Checks {
         }
     }
 
-    /// Nothing at or below an adopted seal leaves the best chain, but for pruned blocks without records.
+    /// Nothing at or below an adopted seal leaves the best chain, but for pruned blocks without records, or with old calls.
     fn main_written(
         &mut self,
         time: u64,
@@ -228,7 +230,10 @@ impl Checks {
         let record: Option<MainRecord> = value.and_then(tables::parse);
         let chained = self.oracle.down(&floor.block).find(|block| block.point.height.0 == height);
         let is_below = height < Floor::of(&host.disk).height.0;
-        if value.is_none() && is_below && chained.is_some_and(|block| block.records.is_empty()) {
+        let is_covered = snapshots(&host.disk, CALLS).any(|it| height < it.height.0);
+        let may_go =
+            chained.is_some_and(|block| block.records.iter().all(|it| it.is_call && is_covered));
+        if value.is_none() && is_below && may_go {
             return;
         }
         let same =

@@ -135,6 +135,7 @@ impl Checks {
             | Message::Revoked(_)
             | Message::Recoveries(_)
             | Message::Floor(_)
+            | Message::Space(_)
             | Message::Past { .. }
             | Message::WantPast { .. }
             | Message::Watch(_)

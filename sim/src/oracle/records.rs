@@ -11,6 +11,9 @@ use hypernode_core::types::tx::{Body, Tx};
 
 use super::{Judged, Oracle};
 
+/// The topic of calls in simulated networks.
+pub const CALLS: &str = "sim:calls";
+
 /// A record of a block.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Written {
@@ -20,12 +23,15 @@ pub struct Written {
     pub round: Round,
     pub bytes: u64,
     pub text: String,
+    /// Whether a snapshot can stand for it.
+    pub is_call: bool,
 }
 
 /// A message, if it is a record.
 pub fn written(message: &Tx) -> Option<Written> {
     let Body::Record(record) = &message.body else { return None };
     Some(Written {
+        is_call: record.topic == CALLS,
         sender: message.sender,
         number: record.number,
         round: message.round,

@@ -15,7 +15,7 @@ use super::quiet::{NODES, assert_sound, health, run_to, switched};
 use crate::script::{Scene, Script};
 use crate::world::World;
 
-fn paced(seed: &str, slot_seconds: u64, beat_rounds: u64, pace_ms: u64) -> World {
+pub fn paced(seed: &str, slot_seconds: u64, beat_rounds: u64, pace_ms: u64) -> World {
     let setting = |(parameter, value)| Setting { parameter, value };
     switched(seed, slot_seconds, &[(BEAT_ROUNDS, beat_rounds), (PACE_MS, pace_ms)].map(setting))
 }
@@ -29,7 +29,7 @@ pub fn final_records(world: &World, host: usize) -> usize {
 }
 
 /// Writes one record, and returns the milliseconds until it is final there.
-fn write(world: &mut World, host: usize) -> u64 {
+pub fn write(world: &mut World, host: usize) -> u64 {
     let (since, before) = (world.now, final_records(world, host));
     world.write_texts(host, world.round().unwrap(), 1);
     let until = since + 3 * round_ms(world);
@@ -61,6 +61,14 @@ fn write_among_friends_is_final_within_a_second() {
     let mut world = paced("friends", 10, 30, 1_000);
     assert!(waits(&mut world, NODES)[50] < 1_000);
     assert!((0..NODES).all(|host| health(&world, host) == Health::Healthy));
+    assert_sound(world);
+}
+
+#[test]
+fn write_after_an_empty_block_does_not_wait_for_the_next_slot() {
+    let mut world = paced("empty", 10, 1, 1);
+    run_to(&mut world, 16);
+    assert!(write(&mut world, 0) < 2_000);
     assert_sound(world);
 }
 

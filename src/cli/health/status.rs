@@ -25,11 +25,12 @@ use crate::cli::text::repeat::repeat;
 use crate::cli::text::rules;
 use crate::cli::text::style::Style;
 use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::StatusDocument;
+use crate::shell::http::document::{SpacesDocument, StatusDocument};
 
 mod history;
 mod ledger;
 pub mod reach;
+mod spaces;
 pub mod storage;
 
 /// Duties shown; more do not fit on one screen.
@@ -100,13 +101,23 @@ impl Status {
             return Ok((text, exit));
         }
         let mut screen = screen(&answer, style);
+        let mut add = |mut name: &str, text: &str, is_well: bool| {
+            for line in wrapped(text) {
+                screen += &format!(
+                    "\n{:<9} {}",
+                    std::mem::take(&mut name),
+                    if is_well { line } else { style.warn(line) }
+                );
+            }
+        };
+        for (text, is_well) in
+            api::parse::<SpacesDocument>(&text)?.spaces.iter().map(spaces::sentence)
+        {
+            add("space", &text, is_well);
+        }
         let now = SystemClock::start().now().wall;
         if let Some(support) = Support::of_machine().filter(|support| support.ends_soon(now)) {
-            let text = wrapped(&format!("{}: {}", support.sentence(), system_support::ACTION));
-            for (at, line) in text.iter().enumerate() {
-                let name = if at == 0 { "system" } else { "" };
-                screen += &format!("\n{name:<9} {}", style.warn(line));
-            }
+            add("system", &format!("{}: {}", support.sentence(), system_support::ACTION), false);
         }
         Ok((screen, exit))
     }

@@ -2,6 +2,7 @@
 
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use hypernode_core::contract::status::Status;
 use hypernode_core::monitor::health;
@@ -23,7 +24,7 @@ use crate::shell::http::document::{HeadersDocument, StatusDocument};
 const BAD_REQUEST: u16 = 400;
 const DENIED: [u16; 2] = [401, 403];
 /// The environment variable with the token for `--api http://…`.
-const TOKEN: &str = "HYPERNODE_TOKEN";
+pub(crate) const TOKEN: &str = "HYPERNODE_TOKEN";
 
 /// The interface of one node.
 #[derive(Debug)]
@@ -31,6 +32,8 @@ pub struct Api {
     /// Or the address of the port, for messages.
     socket: PathBuf,
     remote: Option<Remote>,
+    /// For a whole request.
+    time: Duration,
 }
 
 /// The body of a refusal.
@@ -52,10 +55,11 @@ impl Api {
         if let (Some(url), None) =
             (api.and_then(Path::to_str).filter(|it| it.contains("://")), config)
         {
-            let remote = remote(url)?;
+            let remote = remote("--api", url, variable(TOKEN))?;
             return Ok(Api {
                 socket: format!("http://{}", remote.host).into(),
                 remote: Some(remote),
+                time: client::TIME,
             });
         }
         match (api, config) {
@@ -68,18 +72,20 @@ impl Api {
                 Err(Failure::usage(message)
                     .action("name it by a shorter path, such as a relative one"))
             }
-            (Some(socket), None) => Ok(Api { socket: socket.to_owned(), remote: None }),
-            (None, config) => Ok(Api { socket: Layers::read(config)?.api_socket()?, remote: None }),
+            (Some(socket), None) => {
+                Ok(Api { socket: socket.to_owned(), remote: None, time: client::TIME })
+            }
+            (None, config) => Ok(Api {
+                socket: Layers::read(config)?.api_socket()?,
+                remote: None,
+                time: client::TIME,
+            }),
         }
     }
 
     /// The JSON text of an answer, without a line end.
     pub fn text(&self, path: &str) -> Result<String, Failure> {
-        let answer = match &self.remote {
-            Some(remote) => remote.ask(path, None, None),
-            None => client::get(&self.socket, path),
-        };
-        text_of(answer.map_err(|error| self.unreachable(&error))?)
+        self.ask(path, None, None)
     }
 
     /// Sends a body as JSON. The result is the JSON text of the answer, without a line end.
@@ -94,10 +100,18 @@ impl Api {
         key: Option<&str>,
         body: &T,
     ) -> Result<String, Failure> {
-        let body = serde_json::to_vec(body).expect("plain data");
+        self.ask(path, key, Some(&serde_json::to_vec(body).expect("plain data")))
+    }
+
+    /// The same node, which gets so long for each request.
+    pub(crate) fn waiting(self, time: Duration) -> Api {
+        Api { time, ..self }
+    }
+
+    fn ask(&self, path: &str, key: Option<&str>, body: Option<&[u8]>) -> Result<String, Failure> {
         let answer = match &self.remote {
-            Some(remote) => remote.ask(path, key, Some(&body)),
-            None => client::post(&self.socket, path, key, &body),
+            Some(remote) => remote.ask(path, key, body, self.time),
+            None => client::ask(&self.socket, path, key, body, self.time),
         };
         text_of(answer.map_err(|error| self.unreachable(&error))?)
     }
@@ -207,27 +221,34 @@ impl Api {
     }
 }
 
-/// The port at a URL. The token is in the environment, or at the end of a link that `hypernode page` has printed.
+/// A variable of the environment.
 #[allow(
     clippy::disallowed_methods,
     reason = "a secret must not stand on a command line, where all users see it"
 )]
-fn remote(url: &str) -> Result<Remote, Failure> {
+pub(crate) fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|it| !it.trim().is_empty())
+}
+
+/// The port at the URL that an option gives. A link that `hypernode page` has printed ends with a token of its own.
+pub(crate) fn remote(option: &str, url: &str, token: Option<String>) -> Result<Remote, Failure> {
     let (address, linked) =
         url.split_once("#token=").map_or((url, None), |(it, token)| (it, Some(token)));
     let (scheme, host) = address.split_once("://").unwrap_or_default();
     if !scheme.eq_ignore_ascii_case("http") {
-        return Err(Failure::usage("--api takes a socket or http://HOST:PORT")
+        return Err(Failure::usage(format!("{option} takes {}http://HOST:PORT", if option == "--api" { "a socket or " } else { "" }))
             .action("commands speak no TLS: reach the port through a tunnel, such as `ssh -L 8080:127.0.0.1:8080`"));
     }
     let host = host.trim_end_matches('/').trim_end_matches("/v1").to_owned();
     if host.is_empty()
         || !host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_:[]".contains(&byte))
     {
-        return Err(Failure::usage("--api takes http://HOST:PORT, without a user or a path")
-            .action(format!("put the token into the environment variable {TOKEN}")));
+        return Err(Failure::usage(format!(
+            "{option} takes http://HOST:PORT, without a user or a path"
+        ))
+        .action(format!("put the token into the environment variable {TOKEN}")));
     }
-    let token = linked.map(str::to_owned).or_else(|| std::env::var(TOKEN).ok());
+    let token = linked.map(str::to_owned).or(token);
     let token = token.map(|it| it.trim().to_owned()).filter(|it| !it.is_empty());
     if token.as_ref().is_some_and(|it| !it.bytes().all(|byte| byte.is_ascii_graphic())) {
         return Err(Failure::usage(format!("{TOKEN} holds more than a token"))
@@ -259,7 +280,7 @@ fn refused(answer: &Answer) -> Failure {
         Ok(Refusal { error: Reason { code, message, action } }) => {
             let exit = match code.as_str() {
                 "storage_failed" => Exit::Storage,
-                "fetching_records" => Exit::Later,
+                "fetching_records" | "rules_1" | "unavailable" => Exit::Later,
                 // The arguments went into the request.
                 _ if answer.status == BAD_REQUEST => Exit::Usage,
                 _ if DENIED.contains(&answer.status) => Exit::Permission,

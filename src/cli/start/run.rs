@@ -40,7 +40,7 @@ impl Run {
         let config = checked(&layers)?;
         start_log(config.log)?;
         let (port, keep, etcd) = (layers.http()?, layers.keep()?, layers.etcd()?);
-        let store = etcd.map(|at| store(&layers, at, config.log));
+        let store = Some((store(&layers, etcd, config.log), etcd.is_some()));
         driver::run_with(
             (options(config.clone()), port.clone(), keep, store),
             self.reload(config, (port, keep, etcd)),
@@ -96,10 +96,15 @@ fn checked(layers: &Layers) -> Result<Config, Failure> {
 }
 
 /// The key-value store is a process of its own, so that no fault in it can stop a seal.
-fn store(layers: &Layers, at: Endpoint, log: LevelFilter) -> Command {
+fn store(layers: &Layers, at: Option<Endpoint>, log: LevelFilter) -> Command {
     // This is our own program also after an update has replaced its file.
     let mut command = Command::new("/proc/self/exe");
-    command.arg0("hypernode").args(["kv", "serve", "--listen", &at.to_string()]);
+    command.arg0("hypernode").args([
+        "kv",
+        "serve",
+        "--listen",
+        &at.map_or_else(|| "off".to_owned(), |it| it.to_string()),
+    ]);
     command.args(layers.file.iter().flat_map(|file| ["--config".as_ref(), file.as_os_str()]));
     command.env("HYPERNODE_LOG", log.as_str());
     parent::name_in(&mut command);

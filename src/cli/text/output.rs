@@ -89,6 +89,11 @@ impl Output {
         self.writer.write_all(text.as_bytes()).map_err(|error| write_failure(&error))
     }
 
+    /// Bytes as they are. They are not for a terminal.
+    pub fn bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        self.writer.write_all(bytes).map_err(|error| write_failure(&error))
+    }
+
     /// Clears a terminal, so that the next text does not scroll.
     pub fn clear(&mut self) -> Result<(), Failure> {
         let code = if self.terminal { "\x1b[H\x1b[2J" } else { "" };

@@ -47,7 +47,8 @@ pub const GROUPS: [Group; 7] = [
             ("read", "show what members have written"),
             ("stamp", "make a proof that a file exists now"),
             ("verify", "check such a proof, without a node"),
-            ("kv", "serve the key-value store to etcd's clients"),
+            ("kv", "read and write the key-value store"),
+            ("gateway", "serve that store where no member runs"),
         ],
     },
     Group {
@@ -111,7 +112,7 @@ pub fn text() -> String {
     format!(
         "Usage: hypernode <command> [<args>] [--config FILE | --api SOCKET] [--json]\n\
          A proof-of-stake masternode for small boards. To try it: hypernode devnet\n\
-         More about a command: hypernode <command> --help\n\n\
+         More about a command: hypernode <command> --help\n\
          {}",
         overview().trim_end()
     )

@@ -6,6 +6,7 @@
 use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 use std::rc::{Rc, Weak};
 use std::time::Duration;
 
@@ -39,6 +40,8 @@ mod records;
 mod route;
 mod service;
 mod socket;
+mod spaces;
+mod store;
 mod stream;
 mod tokens;
 mod watch;
@@ -53,6 +56,7 @@ pub(crate) use history::HistoryDocument;
 pub(crate) use port::{HttpPort, PORT as HTTP_PORT};
 use service::Service;
 pub use socket::{SOCKET_PATH_MAX, SocketError, bind};
+pub(crate) use store::DEFAULT_SPACE;
 pub(crate) use tokens::{NewToken, TokenOrder, TokensDocument};
 
 /// The memory that the API may take, in bytes. For socket and port each: a request on each connection, and the answers that clients
@@ -60,7 +64,8 @@ pub(crate) use tokens::{NewToken, TokenOrder, TokensDocument};
 pub const MEMORY_BYTES: usize = 2
     * (CONNECTIONS_MAX * (HEAD_BYTES_MAX + BODY_BYTES_MAX) + UNREAD_BYTES_MAX)
     + 3 * service::LONG_BODIES_MAX * exchange::LONG_BODY_BYTES_MAX
-    + stream::MEMORY_BYTES;
+    + stream::MEMORY_BYTES
+    + store::MEMORY_BYTES;
 /// Between two looks whether the socket is still there.
 const LOOK_EVERY_MS: u64 = 2_000;
 /// What the kernel holds for a client of the port that does not read.
@@ -73,6 +78,8 @@ pub struct Api {
     service: Rc<Service>,
     socket: Listening,
     port: Listening,
+    /// Runs the key-value store.
+    store: Option<Task<()>>,
     /// When it looked whether its socket is still there, and whether it was.
     looked: Monotonic,
     is_there: bool,
@@ -109,6 +116,7 @@ impl Api {
             service: Rc::new(Service::new(context, data_dir)),
             socket: Listening::default(),
             port: Listening::default(),
+            store: None,
             is_there: true,
         };
         api.answer_on(listener);
@@ -143,6 +151,15 @@ impl Api {
         };
         self.port.accepting = Some(self.accept(&self.port.connections, next));
         Ok(())
+    }
+
+    /// Runs the key-value store with this command: at once, or from when it is needed.
+    pub(crate) fn run_store(&mut self, (command, is_needed): (Command, bool)) {
+        let service = Rc::clone(&self.service);
+        if is_needed {
+            service.store.need();
+        }
+        self.store = Some(self.executor.spawn(async move { store::run(&service, command).await }));
     }
 
     fn accept<S>(
@@ -193,6 +210,7 @@ impl Api {
             return;
         }
         self.looked = now;
+        store::look_for_calls(&self.service);
         let was_there = std::mem::replace(&mut self.is_there, self.path.exists());
         if self.is_there {
             return;
@@ -211,6 +229,9 @@ impl Api {
 
     /// Ends it; when this returns, it holds nothing of what it was started with.
     pub async fn stop(mut self) {
+        if let Some(store) = self.store.take() {
+            store.cancel().await;
+        }
         for listening in [&mut self.socket, &mut self.port] {
             if let Some(accepting) = listening.accepting.take() {
                 accepting.cancel().await;

@@ -16,7 +16,7 @@ use rustix::process::Pid;
 /// Longest answer: 512 headers take 0.5 MiB.
 pub const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// For the whole request.
-const TIME: Duration = Duration::from_secs(10);
+pub(crate) const TIME: Duration = Duration::from_secs(10);
 /// The head of an answer: ours has 400 bytes.
 const HEAD_BYTES_MAX: usize = 16 * 1024;
 
@@ -35,7 +35,7 @@ pub enum ClientError {
     NotRunning,
     /// The socket is not for this user.
     Permission,
-    /// No answer within ten seconds.
+    /// No answer in time, which is ten seconds for most requests.
     Timeout,
     /// Longer than 16 MiB.
     TooLong,
@@ -46,7 +46,7 @@ pub enum ClientError {
 
 /// Asks for a path.
 pub fn get(socket: &Path, path: &str) -> Result<Answer, ClientError> {
-    request(socket, &format!("GET {path}"), "", &[], TIME)
+    ask(socket, path, None, None, TIME)
 }
 
 /// Sends a body to a path. With a key the node does the same thing only once, however often it is asked.
@@ -56,8 +56,25 @@ pub fn post(
     key: Option<&str>,
     body: &[u8],
 ) -> Result<Answer, ClientError> {
+    ask(socket, path, key, Some(body), TIME)
+}
+
+/// Asks for a path, and waits so long; with a body it is a POST.
+pub(crate) fn ask(
+    socket: &Path,
+    path: &str,
+    key: Option<&str>,
+    body: Option<&[u8]>,
+    time: Duration,
+) -> Result<Answer, ClientError> {
     let header = key.map(|key| format!("Idempotency-Key: {key}\r\n")).unwrap_or_default();
-    request(socket, &format!("POST {path}"), &header, body, TIME)
+    request(
+        socket,
+        &format!("{} {path}", if body.is_some() { "POST" } else { "GET" }),
+        &header,
+        body.unwrap_or_default(),
+        time,
+    )
 }
 
 #[allow(clippy::disallowed_methods, reason = "a deadline is kept by a clock")]
@@ -81,6 +98,12 @@ pub(crate) struct Remote {
 }
 
 impl Remote {
+    /// `HOST:PORT`.
+    pub(crate) fn place(&self) -> String {
+        let has_port = self.host.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
+        if has_port { self.host.clone() } else { format!("{}:80", self.host) }
+    }
+
     /// Asks for a path; with a body it is a POST.
     #[allow(clippy::disallowed_methods, reason = "a deadline is kept by a clock")]
     pub(crate) fn ask(
@@ -88,10 +111,9 @@ impl Remote {
         path: &str,
         key: Option<&str>,
         body: Option<&[u8]>,
+        time: Duration,
     ) -> Result<Answer, ClientError> {
-        let deadline = Instant::now() + TIME;
-        let has_port = self.host.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
-        let place = if has_port { self.host.clone() } else { format!("{}:80", self.host) };
+        let (deadline, place) = (Instant::now() + time, self.place());
         let mut stream = Err(io::ErrorKind::NotFound.into());
         for address in place.to_socket_addrs().map_err(ClientError::Io)? {
             stream = stream.or_else(|_: io::Error| TcpStream::connect_timeout(&address, TIME / 2));
@@ -200,7 +222,7 @@ impl fmt::Display for ClientError {
         match self {
             ClientError::NotRunning => f.write_str("no node answers there"),
             ClientError::Permission => f.write_str("the node's socket is not for this user"),
-            ClientError::Timeout => f.write_str("the node did not answer in ten seconds"),
+            ClientError::Timeout => f.write_str("the node did not answer in time"),
             ClientError::TooLong => f.write_str("the node's answer is longer than 16 MiB"),
             ClientError::Malformed => f.write_str("what answers there is not a node"),
             ClientError::Io(error) => error.fmt(f),

@@ -35,6 +35,7 @@ mod record_search;
 mod round;
 mod seal;
 mod search;
+mod space;
 mod vote;
 mod watch;
 
@@ -57,6 +58,7 @@ pub(crate) use record_search::{Part, RecordSearch};
 pub use round::{RoundDocument, SlotDocument, SlotState};
 pub use seal::{SealDocument, VoterDocument};
 pub use search::{AccountDocument, FoundDocument, SentDocument};
+pub(crate) use space::{RootDocument, SpaceDocument, SpacesDocument};
 pub(crate) use vote::called;
 pub use vote::{VoteError, VoteOrder, WantedDecision};
 pub use watch::{AwayDocument, NoticeDocument, SentNotice, WatchDocument, WatchOrder};

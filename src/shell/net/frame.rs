@@ -86,6 +86,7 @@ impl Owed {
             | Message::Revoked(_)
             | Message::Recoveries(_)
             | Message::Floor(_)
+            | Message::Space(_)
             | Message::Past { .. }
             | Message::Watch(_)
             | Message::Test(_)

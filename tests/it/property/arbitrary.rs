@@ -20,6 +20,7 @@ use hypernode_core::types::member_test::{
     Outcome, Question, TestAnswer, TestId, TestMessage, TestReport,
 };
 use hypernode_core::types::message::past::PastQuestion;
+use hypernode_core::types::message::space::SpaceMessage;
 use hypernode_core::types::message::{ByeReason, Hello, Message, Tip};
 use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Setting;
@@ -412,6 +413,8 @@ fn chain_message() -> impl Strategy<Value = Message> {
             .prop_map(|(request, headers)| Message::Headers { request, headers }),
         request().prop_map(|request| Message::Gone { request }),
         number().prop_map(|height| Message::Floor(Height(height))),
+        (request(), number())
+            .prop_map(|(request, index)| Message::Space(SpaceMessage::Index { request, index })),
         (request(), number()).prop_map(|(request, from)| Message::WantPast {
             request,
             question: PastQuestion::Link { from }

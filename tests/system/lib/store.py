@@ -9,7 +9,8 @@ import time
 from pathlib import Path
 
 from .gateway import Gateway
-from .namespaces import binary
+from .namespaces import PORT, address, binary
+from .network import Net
 
 PROGRAM = binary()
 CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "hypernode")
@@ -59,6 +60,30 @@ def devnet(directory):
     hosts = [first.replace(".1:2379", f".{node}:2379") for node in (1, 2, 3, 4)]
     wait("the store", lambda: all(Gateway(it.split(":")[0]).answers() for it in hosts))
     return hosts
+
+
+class LocalNet(Net):
+    """Members in this namespace, with short rounds and an HTTP port. It is made when they have rules 2."""
+
+    def __init__(self, directory, nodes, profile, running=None):
+        directory.mkdir()
+        run("ip", "route", "add", "local", f"{address(0)}/24", "dev", "lo")
+        named = [('name = "partitions"', f'# Rules 2 for: {profile}\nname = "local"')]
+        super().__init__(PROGRAM, directory, None, nodes, 1, 2, named)
+        for node in self.nodes[:running]:
+            self.start(node)
+        # Members switch once nearly all are known to run a version with rules 2.
+        wait("rules 2", lambda: all((status := self.status(it)) and status["rules"]["pace_ms"] for it in self.children))
+
+    def start(self, node):
+        places = [f"HYPERNODE_LISTEN={address(node)}:{PORT}", f"HYPERNODE_HTTP={address(node)}:6970"]
+        with open(f"{self.directory}/{node}/log", "a") as log:
+            self.children[node] = start("env", *places, PROGRAM, "run", "--config", self.config(node), stderr=log)
+
+    def kill(self, node):
+        child = self.children.pop(node)
+        child.kill()
+        child.wait()
 
 
 def main(usage, *parts, install=lambda: None):

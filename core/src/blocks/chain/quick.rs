@@ -80,14 +80,16 @@ impl Chain {
         self.tip_at(&self.main_at(self.adopted().height.next(), db)?, db)
     }
 
-    /// The last block of the best chain that a quick seal could have, if that would make a record final.
-    pub(crate) fn quick_block(&self, db: &dyn Reader) -> Option<Point> {
+    /// The last block of the best chain that a quick seal could have, if that would make a record final. Or if one waits for a
+    /// block: a juror forges again only on a final one.
+    pub(crate) fn quick_block(&self, record_waits: bool, db: &dyn Reader) -> Option<Point> {
         let last = self.last_before(self.first_open(db)?.at?.0.next(), db)?.point;
         let has_record = |height: u64| {
             let body = self.main_at(Height(height), db).and_then(|it| tables::body(db, &it));
             body.iter().flatten().any(|message| number_of(message).is_some())
         };
-        (self.adopted().height.0 + 1..=last.height.0).rev().any(has_record).then_some(last)
+        (record_waits || (self.adopted().height.0 + 1..=last.height.0).rev().any(has_record))
+            .then_some(last)
     }
 
     /// Whether a child of the final block is valid. The messages of a block are otherwise checked only when it joins the best

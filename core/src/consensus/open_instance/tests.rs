@@ -53,6 +53,7 @@ fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
 
     let ledger = LedgerFollower::new(Rc::new(chain.network().clone()));
     let inputs = VoterInputs {
+        has_waiting_record: false,
         is_away: &|_| false,
         chain: &chain,
         ledger: &ledger,
@@ -107,8 +108,15 @@ fn proposals_that_are_not_kept_displace_no_checkpoint() {
     );
     let ledger = LedgerFollower::new(Rc::new(chain.network().clone()));
     let (chain, ledger, peers, certificates) = (&chain, &ledger, &peers, &certificates);
-    let inputs =
-        VoterInputs { chain, ledger, peers, certificates, may_sign: false, is_away: &|_| false };
+    let inputs = VoterInputs {
+        chain,
+        ledger,
+        peers,
+        certificates,
+        may_sign: false,
+        has_waiting_record: false,
+        is_away: &|_| false,
+    };
     let mut outcomes = Vec::new();
     open.input(now, Input::Start, &mut outcomes);
     for byte in 0..=u8::MAX {

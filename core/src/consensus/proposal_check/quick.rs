@@ -83,8 +83,13 @@ impl ProposalCheck {
 }
 
 /// The quick seal that we would propose in an early view. It has no time if the voters might not vouch for that any more.
-pub(super) fn candidate(now: Now, chain: &Chain, db: &dyn Reader) -> Option<Candidate> {
-    let point = chain.is_paced().then(|| chain.quick_block(db))??;
+pub(super) fn candidate(
+    basis: &Basis,
+    now: Now,
+    chain: &Chain,
+    db: &dyn Reader,
+) -> Option<Candidate> {
+    let point = chain.is_paced().then(|| chain.quick_block(basis.record_waits, db))??;
     let is_fresh = |it: &Timestamp| is_within(chain.network().clock.slot_ms / 2, *it, now);
     let present = chain.quick_seal(&point, chain.timestamp_of(&point, db).filter(is_fresh), db)?;
     Some(Candidate { present, renewed: None })

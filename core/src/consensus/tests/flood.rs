@@ -61,6 +61,7 @@ impl Fixture {
             peers,
             certificates,
             may_sign: false,
+            has_waiting_record: false,
             is_away: &|_| false,
         };
         self.consensus.tick(&mut ctx, &inputs, &mut SignState::default())

@@ -5,6 +5,12 @@
 #[derive(Debug, Clone, Copy)]
 #[repr(u8)]
 pub(crate) enum Extra {
+    /// Digest of a snapshot's description → the members that have written it, while they are too few.
+    Holders = b'a',
+    /// Topic ‖ 0 ‖ height, inverted → `Agreed`.
+    Snapshot = b'b',
+    /// Topic → the height below which some of its records are gone.
+    CallsGone = b'o',
     /// Round of a daily reading of the figures → the digest of the registry there.
     Day = b'c',
     /// Nothing → the height up to which `RecordBlock` is complete.

@@ -207,6 +207,7 @@ impl Fixture {
             | Message::Revoked(_)
             | Message::Recoveries(_)
             | Message::Floor(_)
+            | Message::Space(_)
             | Message::Past { .. }
             | Message::WantPast { .. }
             | Message::Watch(_)
@@ -301,6 +302,7 @@ fn answer(builder: &ChainBuilder, nature: &Nature, message: &Message) -> Option<
         | Message::Revoked(_)
         | Message::Recoveries(_)
         | Message::Floor(_)
+        | Message::Space(_)
         | Message::Past { .. }
         | Message::WantPast { .. }
         | Message::Watch(_)

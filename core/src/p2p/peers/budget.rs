@@ -26,6 +26,7 @@ const BYTES_PER_UNIT: u64 = 8_192;
 pub struct Budget {
     left: u64,
     at: Monotonic,
+    small_frames: u8,
 }
 
 /// Budgets of masternodes that have left and have not earned all back: a few seconds later there are none.
@@ -35,11 +36,11 @@ pub struct Budgets(BTreeMap<PublicKey, Budget>);
 impl Budget {
     /// Of somebody whom we do not know.
     pub fn of_stranger(now: Monotonic) -> Budget {
-        Budget { left: BUDGET_MAX / STRANGER_PART, at: now }
+        Budget { left: BUDGET_MAX / STRANGER_PART, at: now, small_frames: 0 }
     }
 
     fn of_masternode(now: Monotonic) -> Budget {
-        Budget { left: BUDGET_MAX, at: now }
+        Budget { left: BUDGET_MAX, at: now, small_frames: 0 }
     }
 
     /// Takes a frame's cost; false when the budget is spent.
@@ -53,6 +54,12 @@ impl Budget {
         let left = self.left.checked_sub(1 + u64::from(bytes) / BYTES_PER_UNIT);
         self.left = left.unwrap_or(self.left);
         left.is_some()
+    }
+
+    /// The next frame is of a fresh read. Only one in four of those costs anything.
+    pub fn discount(&mut self) {
+        self.small_frames = (self.small_frames + 1) % 4;
+        self.left += u64::from(self.small_frames != 0);
     }
 
     /// A quick seal is certified.

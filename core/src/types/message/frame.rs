@@ -78,7 +78,7 @@ pub fn parse_head(head: [u8; FRAME_HEAD]) -> Result<(u8, usize), FrameError> {
 impl Message {
     /// Whether frames of this kind are skipped unread.
     pub fn is_skipped(kind: u8) -> bool {
-        kind >= KIND_LATER && !matches!(kind, 96..=101)
+        kind >= KIND_LATER && !matches!(kind, 96..=102)
     }
 
     /// The whole frame.
@@ -138,6 +138,7 @@ impl Message {
                 codec::encode_after(&head, &(request, question))
             }
             Message::Past { request, answer } => codec::encode_after(&head, &(request, answer)),
+            Message::Space(message) => codec::encode_after(&head, message),
         };
         let length = u32::try_from(frame.len() - FRAME_HEAD).expect("limits are far below 4 GiB");
         frame[1..FRAME_HEAD].copy_from_slice(&length.to_be_bytes());
@@ -243,6 +244,7 @@ impl Message {
                 .map(|(request, question)| Message::WantPast { request, question })?,
             101 => codec::decode(body, max)
                 .map(|(request, answer)| Message::Past { request, answer })?,
+            102 => Message::Space(codec::decode(body, max)?),
             _ => return Ok(None),
         }))
     }
@@ -288,6 +290,7 @@ impl Message {
             },
             Message::Hello(_)
             | Message::Floor(_)
+            | Message::Space(_)
             | Message::WantPast { .. }
             | Message::Sending(_)
             | Message::Test(_)

@@ -8,9 +8,11 @@ use std::path::Path;
 
 use heed::{RoTxn, WithoutTls};
 use hypernode_core::contract::tables::{Reader, Table};
+use hypernode_core::types::message::space::SnapshotPart;
 
 use super::layout::{Part, Step};
 use super::{OpenStore, StoreError, Tree, value};
+use crate::shell::disk::snapshot_file;
 
 /// The database as it was when the reader was made.
 pub struct StoreReader<'a> {
@@ -75,6 +77,10 @@ impl Reader for StoreReader<'_> {
 
     fn last(&self, table: Table) -> Option<Entry> {
         self.read(|read| read.last(table))
+    }
+
+    fn snapshot_part(&self, part: &SnapshotPart) -> Option<Vec<u8>> {
+        snapshot_file::part(self.dir.parent()?, part)
     }
 }
 

@@ -11,6 +11,7 @@ use serde::Serialize;
 use super::error::ApiError;
 use super::port::HttpPort;
 use super::service::Service;
+use super::store;
 use crate::shell::disk::tokens::Tokens;
 
 /// Where a client has come in.
@@ -88,11 +89,7 @@ impl Door {
             Access::None => Err(unauthorized(token.is_some())),
             _ if needed == Access::Owner => {
                 let action = "give the command on the node's own machine";
-                Err(forbidden(
-                    "socket_only",
-                    "tokens are managed on the node's socket only",
-                    action,
-                ))
+                Err(forbidden("socket_only", "this is answered on the node's socket only", action))
             }
             Access::Read | Access::Write | Access::Owner => {
                 let action = "make one with `hypernode token new NAME --write`";
@@ -112,10 +109,13 @@ pub fn access_of(service: &Service, token: Hash) -> Result<Access, ApiError> {
 
 fn needed(method: &Method, path: &str) -> Access {
     let is_read = matches!(*method, Method::GET | Method::HEAD);
-    if path.starts_with("/v1/tokens") {
+    if path.starts_with("/v1/tokens") || path == "/v1/snapshots" || path == "/v1/spaces" && !is_read
+    {
         Access::Owner
     } else if !path.starts_with("/v1") {
         Access::None
+    } else if store::has(path) && !hypernode_etcd::is_write(method, path) {
+        Access::Read
     // This one signs an invitation.
     } else if is_read && !path.starts_with("/v1/invitations/") {
         Access::Read

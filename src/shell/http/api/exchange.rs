@@ -8,6 +8,7 @@ use std::time::Duration;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::{Body, Bytes, Incoming};
 use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
+use hyper::http::request::Parts;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
@@ -18,11 +19,11 @@ use smol::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use smol_hyper::rt::{FuturesIo, SmolTimer};
 
 use super::access::{Access, Client, Door};
-use super::answer::Answered;
+use super::answer::{Answered, ok};
 use super::error::ApiError;
 use super::service::Service;
 use super::stream::{self, RecordStream};
-use super::{history, metrics, overview, query, route, tokens, writing};
+use super::{history, metrics, overview, query, route, spaces, store, tokens, writing};
 use crate::shell::http::page;
 
 /// Bytes of a request before its body.
@@ -155,15 +156,38 @@ async fn answer(
     let header = |name: &str| request.headers.get(name).map(HeaderValue::as_bytes);
     let allowed = route::method(path).or_else(|| page::file(path).map(|_| "GET"));
     let allowed = allowed.ok_or_else(|| ApiError::not_found("there is nothing of this name"))?;
+    let is_allowed = allowed.contains(if request.method == Method::HEAD {
+        "GET"
+    } else {
+        request.method.as_str()
+    });
     match request.method {
+        Method::GET | Method::HEAD | Method::POST if is_allowed && store::has(path) => {
+            ask_store(service, place, &request, incoming).await
+        }
+        Method::GET | Method::HEAD if path == "/v1/fresh" => {
+            query::no_query(query)?;
+            place.is_queued.set(true);
+            spaces::fresh(&service.context).await.map(json)
+        }
+        Method::GET | Method::HEAD if path == "/v1/snapshots" => {
+            place.make_long(service)?;
+            Ok(Reply::Whole(
+                StatusCode::OK,
+                "application/octet-stream",
+                spaces::part(&service.context, query).await?.into(),
+            ))
+        }
         Method::POST if path == "/v1/records" => {
             write(service, place, (query, header("idempotency-key")), incoming).await.map(json)
         }
-        Method::POST if allowed.contains("POST") => {
+        Method::POST if is_allowed => {
             let bytes = body(incoming, BODY_BYTES_MAX).await?;
             query::no_query(query)?;
             match path {
                 "/v1/tokens" => tokens::change(service, &bytes).map(json),
+                "/v1/spaces" => spaces::report(service, &bytes).map(json),
+                "/v1/snapshots" => spaces::hold(service, &bytes).await.map(json),
                 _ => route::post(&service.context, path, &bytes).await.map(json),
             }
         }
@@ -172,7 +196,7 @@ async fn answer(
             place.make_long(service).map(|()| Reply::Stream(records))
         }
         // hyper leaves the body out of the answer to a HEAD.
-        Method::GET | Method::HEAD if allowed.contains("GET") => match door {
+        Method::GET | Method::HEAD if is_allowed => match door {
             Door::Socket => get(service, client, path, query),
             Door::Port { .. } => {
                 place.is_queued.set(true);
@@ -200,6 +224,11 @@ fn get(service: &Service, client: Client, path: &str, query: &str) -> Result<Rep
                 .and_then(|_| whole(stream::TYPE, Bytes::new()));
         }
         "/health" if client.access == Access::None => overview::health(service, query),
+        "/v1/status" => query::no_query(query)
+            .and_then(|()| route::status(&service.context, spaces::list(service))),
+        "/v1/spaces" => {
+            query::no_query(query).and_then(|()| ok("hypernode.spaces/1", spaces::list(service)))
+        }
         "/overview" => overview::read(service, client.access, query),
         "/overview/days" => overview::days(service, query),
         "/v1/history" => history::read(&service.history.borrow(), &service.context, query),
@@ -232,6 +261,22 @@ async fn write(
         Some(wait_ms) => ordered.answer_when_sealed(service, wait_ms).await,
         None => ordered.answer(&service.context),
     }
+}
+
+/// Has the key-value store answer.
+async fn ask_store(
+    service: &Service,
+    place: &Place,
+    head: &Parts,
+    incoming: Incoming,
+) -> Result<Reply, ApiError> {
+    place.make_long(service)?;
+    let is_short = incoming.size_hint().upper().is_some_and(|it| it <= BODY_BYTES_MAX as u64);
+    let _turn = if is_short { None } else { Some(service.store.long_bodies.acquire().await) };
+    let bytes = body(incoming, store::BODY_BYTES_MAX).await?;
+    place.keep_for(service, store::ANSWER_MS);
+    let (status, kind, answer) = store::pass_on(service, head, bytes).await?;
+    Ok(Reply::Whole(status, kind, answer))
 }
 
 fn json((status, bytes): (StatusCode, Vec<u8>)) -> Reply {

@@ -124,8 +124,11 @@ async fn order(context: &ApiContext, order: InvitationOrder) -> Result<(), ApiEr
             "an invitation admits nobody: decline the requests that you do not want",
         )),
         Answer::Voted(Err(_)) => Err(ApiError::cannot_invite()),
-        Answer::Submitted(_) | Answer::Written(_) | Answer::WrittenAll(_) | Answer::Watched(_) => {
-            Err(no_storage())
-        }
+        Answer::Submitted(_)
+        | Answer::Written(_)
+        | Answer::WrittenAll(_)
+        | Answer::Watched(_)
+        | Answer::Fresh(_)
+        | Answer::SnapshotPart(_) => Err(no_storage()),
     }
 }

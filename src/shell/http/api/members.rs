@@ -51,7 +51,9 @@ pub async fn vote(context: &ApiContext, body: &[u8]) -> Answered {
         Answer::Submitted(Ok(_))
         | Answer::Written(_)
         | Answer::WrittenAll(_)
-        | Answer::Watched(_) => Err(no_storage()),
+        | Answer::Watched(_)
+        | Answer::Fresh(_)
+        | Answer::SnapshotPart(_) => Err(no_storage()),
     }
 }
 

@@ -48,6 +48,13 @@ pub fn text(service: &Service) -> String {
         metrics.storage(status);
         metrics.members(&MembersDocument::new(node, engine.network(), now));
     }
+    let spaces = super::spaces::list(service).spaces;
+    if !spaces.is_empty() {
+        let running = spaces.iter().map(|it| {
+            (label("topic", &it.topic), u8::from(it.phase == hypernode_runner::Phase::Running))
+        });
+        metrics.family("space_running", "Whether a key space runs, and has caught up.", running);
+    }
     metrics.delays(service);
     metrics.process(service);
     metrics.0

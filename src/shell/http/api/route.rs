@@ -12,12 +12,13 @@ use hypernode_core::types::hash::{Hash, TxId};
 use hypernode_core::types::hex;
 use hypernode_core::types::network::Parameter;
 use hypernode_core::types::tx::Tx;
+use serde::Serialize;
 
 use super::super::document::{
     AccountDocument, BlockDocument, BlocksDocument, Document, FoundDocument, HaltDocument,
     HeaderDocument, HeadersDocument, ListingDocument, MempoolDocument, PeersDocument,
-    ProofDocument, RecentDocument, RoundDocument, SealDocument, StatusDocument, TxIdDocument,
-    called, verdict,
+    ProofDocument, RecentDocument, RoundDocument, SealDocument, SpacesDocument, StatusDocument,
+    TxIdDocument, called, verdict,
 };
 use super::answer::{Answered, ask, failed, no_storage, ok, status_code, unreadable};
 use super::query::{count, no_query, number, numbers};
@@ -49,6 +50,11 @@ const LISTS: [&str; 7] = [
 pub fn method(path: &str) -> Option<&'static str> {
     match path {
         "/v1/txs" | "/v1/votes" | "/v1/invitations" | "/v1/recovery" => Some("POST"),
+        "/v1/kv/put" | "/v1/kv/delete" | "/v1/kv/txn" | "/v1/kv/calls" | "/v1/kv/query" => {
+            Some("POST")
+        }
+        "/v1/kv" | "/v1/kv/changes" | "/v1/kv/epoch" | "/v1/fresh" => Some("GET"),
+        "/v1/kv/records" | "/v1/spaces" | "/v1/snapshots" => Some("GET, POST"),
         "/v1/records" | "/v1/watch" | "/v1/tokens" => Some("GET, POST"),
         "/metrics" | "/overview" | "/overview/days" | "/v1/history" | "/v1/stream" => Some("GET"),
         "/health" | "/v1/status" | "/v1/peers" | "/v1/mempool" | "/v1/headers" | "/v1/halt"
@@ -66,7 +72,6 @@ pub fn method(path: &str) -> Option<&'static str> {
 pub fn read(context: &ApiContext, path: &str, query: &str) -> Answered {
     match path {
         "/health" => no_query(query).and_then(|()| health(context)),
-        "/v1/status" => no_query(query).and_then(|()| status(context)),
         "/v1/peers" => no_query(query).and_then(|()| peers(context)),
         "/v1/members" => no_query(query).and_then(|()| members::list(context)),
         "/v1/watch" => no_query(query).and_then(|()| watch::read(context)),
@@ -115,9 +120,12 @@ pub async fn submit(context: &ApiContext, body: &[u8]) -> Answered {
     match ask(context, Request::Submit(Box::new(tx))).await? {
         Answer::Submitted(Ok(id)) => ok("hypernode.tx/1", TxIdDocument { id }),
         Answer::Submitted(Err(why)) | Answer::Voted(Err(why)) => Err(ApiError::refused(why)),
-        Answer::Voted(Ok(())) | Answer::Written(_) | Answer::WrittenAll(_) | Answer::Watched(_) => {
-            Err(no_storage())
-        }
+        Answer::Voted(Ok(()))
+        | Answer::Written(_)
+        | Answer::WrittenAll(_)
+        | Answer::Watched(_)
+        | Answer::Fresh(_)
+        | Answer::SnapshotPart(_) => Err(no_storage()),
     }
 }
 
@@ -148,12 +156,20 @@ fn health(context: &ApiContext) -> Answered {
     Ok((status_code(verdict.health), Document::new("hypernode.health/1", verdict).to_json()))
 }
 
-fn status(context: &ApiContext) -> Answered {
+/// `/v1/status`.
+pub fn status(context: &ApiContext, spaces: SpacesDocument) -> Answered {
+    #[derive(Serialize)]
+    struct Status {
+        #[serde(flatten)]
+        node: StatusDocument,
+        #[serde(flatten)]
+        spaces: SpacesDocument,
+    }
     let engine = context.engine.borrow();
     let now = context.clock.now();
     let status = engine.status(now);
-    let document = StatusDocument::new(status, &context.refused.counts(), now.mono.0);
-    ok("hypernode.status/1", document)
+    let node = StatusDocument::new(status, &context.refused.counts(), now.mono.0);
+    ok("hypernode.status/1", Status { node, spaces })
 }
 
 fn halt(context: &ApiContext) -> Answered {

@@ -1,7 +1,7 @@
 //! What all connections of the API share.
 
 use std::cell::{Cell, RefCell};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
@@ -17,6 +17,8 @@ use super::context::ApiContext;
 use super::error::ApiError;
 use super::history::History;
 use super::port::HttpPort;
+use super::spaces::Reports;
+use super::store::StoreLink;
 use crate::shell::disk::tokens::Tokens;
 use block_cache::BlockCache;
 use traffic::Traffic;
@@ -39,6 +41,9 @@ pub struct Service {
     pub traffic: RefCell<Traffic>,
     pub blocks: RefCell<BlockCache>,
     pub long_bodies: Semaphore,
+    pub data_dir: Option<PathBuf>,
+    pub spaces: RefCell<Reports>,
+    pub store: StoreLink,
     tokens: Option<Tokens>,
     /// Each long connection holds a copy.
     long: Rc<()>,
@@ -59,6 +64,9 @@ impl Service {
             traffic: RefCell::default(),
             blocks: RefCell::default(),
             long_bodies: Semaphore::new(LONG_BODIES_MAX),
+            data_dir: data_dir.map(Path::to_owned),
+            spaces: RefCell::default(),
+            store: StoreLink::default(),
             tokens: data_dir.map(Tokens::of),
             long: Rc::new(()),
             sealed: Cell::default(),

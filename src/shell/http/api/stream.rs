@@ -7,6 +7,8 @@ use std::fmt;
 use std::rc::Rc;
 use std::time::Duration;
 
+use hyper::StatusCode;
+use hypernode_core::contract::snapshot::calls_gone_below;
 use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::node::Node;
 use hypernode_core::records::filter::Filter;
@@ -16,7 +18,7 @@ use smol::Timer;
 use smol::future::FutureExt;
 
 use super::access::{self, Access, Client};
-use super::answer::failed;
+use super::answer::{failed, unreadable};
 use super::error::ApiError;
 use super::service::block_cache::{self, RecordEvent};
 use super::service::{LONG_MAX, Service};
@@ -42,6 +44,8 @@ pub struct RecordStream {
     at: Position,
     /// What is sent first.
     opening: Option<String>,
+    /// The sealed height that the client was last told of, if it wants to be.
+    progress: Option<Option<Height>>,
 }
 
 /// A place in the chain: so many records of this block, of whatever topic, are behind it.
@@ -59,8 +63,11 @@ impl RecordStream {
         query: &str,
         last_id: Option<&[u8]>,
     ) -> Result<RecordStream, ApiError> {
-        let numbers =
-            query::numbers_beside(query, &["from"], &["topic", "prefix", "sender", "after"])?;
+        let numbers = query::numbers_beside(
+            query,
+            &["from", "progress"],
+            &["topic", "prefix", "sender", "after"],
+        )?;
         let engine = service.context.engine.borrow();
         let node = engine.node().map_err(failed)?;
         let filter = records::filter(node, engine.network(), query)?;
@@ -76,12 +83,20 @@ impl RecordStream {
                 Position { height: from.unwrap_or(node.sealed_height().next()), passed: 0 }
             }
         };
+        engine.read(|db| require_calls(db, &filter, at.height)).map_err(unreadable)??;
+        let progress = (numbers.get("progress") > Some(&0)).then_some(None);
         // So that a client that loses the connection before its first record knows where to go on. It has no data, since many clients
         // take all data for a record.
-        Ok(RecordStream { client, filter, at, opening: Some(format!("retry: 2000\nid: {at}\n\n")) })
+        Ok(RecordStream {
+            client,
+            filter,
+            at,
+            progress,
+            opening: Some(format!("retry: 2000\nid: {at}\n\n")),
+        })
     }
 
-    /// The next bytes to send. Nothing when the token is revoked or the storage fails.
+    /// The next bytes to send. Nothing when the token is revoked, the storage fails, or calls have gone.
     pub async fn next(&mut self, service: &Service) -> Option<Vec<u8>> {
         if let Some(opening) = self.opening.take() {
             return Some(opening.into_bytes());
@@ -129,10 +144,21 @@ impl RecordStream {
             // A read that failed looks like a block without records.
             service.blocks.take();
         }
-        Some((read.ok()??, self.at.height > node.sealed_height()))
+        let (mut piece, sealed) = (read.ok()??, node.sealed_height());
+        let is_at_end = self.at.height > sealed;
+        if self
+            .progress
+            .as_mut()
+            .filter(|_| is_at_end)
+            .is_some_and(|told| told.replace(sealed) != Some(sealed))
+        {
+            piece.extend(format!(": sealed {sealed}\n\n").bytes());
+        }
+        Some((piece, is_at_end))
     }
 
     fn read_blocks(&mut self, service: &Service, db: &dyn Reader, node: &Node) -> Option<Vec<u8>> {
+        require_calls(db, &self.filter, self.at.height).ok()?;
         let (search, end) =
             (RecordSearch::new(db, node, &self.filter), node.sealed_height().next());
         let mut piece = Vec::new();
@@ -160,6 +186,15 @@ impl RecordStream {
         }
         Some(piece)
     }
+}
+
+/// Fails if calls of the wanted topic from a height on have gone. Who runs them must not miss one.
+fn require_calls(db: &dyn Reader, filter: &Filter, from: Height) -> Result<(), ApiError> {
+    let gone = filter.topic.as_ref().map_or(Height(0), |topic| calls_gone_below(db, topic));
+    let message = || format!("the calls of this topic below block {gone} are pruned");
+    (from >= gone).then_some(()).ok_or_else(|| {
+        ApiError::new(StatusCode::GONE, "pruned", message(), "start from a snapshot")
+    })
 }
 
 fn events_of(db: &dyn Reader, node: &Node, height: Height) -> Rc<[RecordEvent]> {

@@ -66,12 +66,24 @@ pub async fn order(
         });
         WriteOrder { topic, content, number, key }
     };
-    match ask(context, Request::WriteAll((0..).zip(list).map(order).collect())).await? {
+    place(context, (0..).zip(list).map(order).collect(), is_list).await
+}
+
+/// Has orders written, all or none.
+pub async fn place(
+    context: &ApiContext,
+    orders: Vec<WriteOrder>,
+    is_list: bool,
+) -> Result<Ordered, ApiError> {
+    match ask(context, Request::WriteAll(orders)).await? {
         Answer::WrittenAll(Ok(numbers)) => Ok(Ordered { numbers, is_list }),
         Answer::WrittenAll(Err(why)) => Err(refusal(context, why)),
-        Answer::Submitted(_) | Answer::Voted(_) | Answer::Written(_) | Answer::Watched(_) => {
-            Err(no_storage())
-        }
+        Answer::Submitted(_)
+        | Answer::Voted(_)
+        | Answer::Written(_)
+        | Answer::Watched(_)
+        | Answer::Fresh(_)
+        | Answer::SnapshotPart(_) => Err(no_storage()),
     }
 }
 

@@ -13,6 +13,7 @@ pub const FILES: &[(&str, &str)] = &[
     ("health.js", include_str!("health.js")),
     ("history.js", include_str!("history.js")),
     ("invite.js", include_str!("invite.js")),
+    ("keys.js", include_str!("keys.js")),
     ("live.js", include_str!("live.js")),
     ("main.js", include_str!("main.js")),
     ("members.js", include_str!("members.js")),

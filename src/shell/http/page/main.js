@@ -7,6 +7,7 @@ import { number } from "./format.js";
 import { Health } from "./health.js";
 import { History } from "./history.js";
 import { Invite } from "./invite.js";
+import { Store } from "./keys.js";
 import { useOverview } from "./live.js";
 import { Members } from "./members.js";
 import { Picture } from "./picture.js";
@@ -20,6 +21,7 @@ const TABS = [
   ["", "Overview"],
   ["node", "This node"],
   ["chain", "Chain"],
+  ["keys", "Keys"],
 ];
 
 /** @param {{route: string, token: string | null}} props */
@@ -75,6 +77,7 @@ function Page({ route, token }) {
 function View({ tab, route, overview, isFresh }) {
   const canRead = overview.access !== "none";
   if (tab === "node") return canRead ? html`<${History} overview=${overview} />` : html`<${LogIn} what="the plots" />`;
+  if (tab === "keys") return canRead ? html`<${Store} overview=${overview} />` : html`<${LogIn} what="the keys" />`;
   if (tab === "chain") {
     return canRead ? html`<${Chain} overview=${overview} route=${route} />` : html`<${LogIn} what="blocks and seals" />`;
   }

@@ -38,6 +38,9 @@
  *   seal_delay_ms: number | null, healthy_seconds: number, forged: number, missed: number}} Row
  * @typedef {{sender: string, sender_address: string, sender_name: string | null, number: number, topic: string,
  *   content: string, id: string | null, height: number | null, timestamp: number | null, sealed: boolean}} Written
+ * @typedef {{key?: string, key_base64?: string, value?: string, value_base64?: string, revision: number}} Key
+ * @typedef {{topic: string, phase: "starting" | "running" | "stopped", reason: string | null, height: number,
+ *   root: {height: number, hash: string, agree: string[], differ: string[]} | null}} Space
  * @typedef {{time: number, kept: {first_height: number, keep_ms: number | null} | null, disk: {used_bytes: number, room_bytes: number,
  *   limit: "disk" | "map", growth_bytes_per_day: number | null, full_at: number | null, will_prune: boolean} | null}} Storage
  * @typedef {{name: string, public_key: string, invited_by: string, until: number, voted: boolean}} JoinRequest

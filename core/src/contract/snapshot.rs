@@ -1,0 +1,87 @@
+//! The snapshots of programs, as far as a node knows them (`docs/protocol/20-programs.md`).
+
+use serde::{Deserialize, Serialize};
+
+use super::pruned;
+use super::tables::{Extra, Reader};
+use crate::types::clock::{Height, Round};
+use crate::types::hash::Hash;
+use crate::types::hex;
+use crate::types::record::is_topic_of_rules_2;
+
+/// The topic of the records in which members say that they hold a snapshot.
+pub const TOPIC: &str = "snapshot:";
+
+/// A file that stands for all records of a topic below a height.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Snapshot {
+    pub topic: String,
+    pub height: Height,
+    /// How many such records there are.
+    pub records: u64,
+    /// The length and the hash of the file.
+    pub bytes: u64,
+    pub root: Hash,
+}
+
+/// A snapshot that members of more than two thirds of the weight hold, and the round since which they do.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Agreed {
+    pub snapshot: Snapshot,
+    pub since: Round,
+}
+
+impl Snapshot {
+    /// The content of the record.
+    pub fn to_text(&self) -> String {
+        let Snapshot { topic, height, records, bytes, root } = self;
+        format!("{topic} {height} {records} {bytes} {}", hex::encode(&root.0))
+    }
+
+    pub(crate) fn parse(text: &str) -> Option<Snapshot> {
+        let words: Vec<&str> = text.splitn(5, ' ').collect();
+        let [topic, height, records, bytes, root] = words[..] else { return None };
+        let snapshot = Snapshot {
+            topic: topic.to_owned(),
+            height: Height(height.parse().ok()?),
+            records: records.parse().ok()?,
+            bytes: bytes.parse().ok()?,
+            root: Hash(hex::decode_array(root).ok()?),
+        };
+        is_topic_of_calls(topic).then_some(snapshot)
+    }
+}
+
+/// Whether a topic names a program and a key space. Only such records can go.
+pub fn is_topic_of_calls(topic: &str) -> bool {
+    let has_both = topic.split_once(':').is_some_and(|it| !it.0.is_empty() && !it.1.is_empty());
+    has_both && !topic.contains('/') && is_topic_of_rules_2(topic)
+}
+
+/// The height below which some records of a topic are gone; 0 if all are here.
+pub fn calls_gone_below(db: &dyn Reader, topic: &str) -> Height {
+    pruned::get(db, Extra::CallsGone, topic.as_bytes()).unwrap_or_default()
+}
+
+/// The snapshots of a topic that enough members hold, the newest first.
+pub fn snapshots<'a>(db: &'a dyn Reader, topic: &'a str) -> impl Iterator<Item = Snapshot> + 'a {
+    agreed(db, topic).map(|it| it.snapshot)
+}
+
+pub(crate) fn agreed<'a>(db: &'a dyn Reader, topic: &'a str) -> impl Iterator<Item = Agreed> + 'a {
+    let rows = pruned::rows::<Agreed>(db, Extra::Snapshot, &key(topic, Height(u64::MAX)));
+    rows.map(|(_, agreed)| agreed).take_while(move |it| it.snapshot.topic == topic)
+}
+
+/// The newest such snapshot of each topic.
+pub(crate) fn newest_of_each(db: &dyn Reader) -> impl Iterator<Item = Snapshot> + '_ {
+    let first =
+        |from: &[u8]| Some(pruned::rows::<Agreed>(db, Extra::Snapshot, from).next()?.1.snapshot);
+    std::iter::successors(first(&[]), move |it| first(&[it.topic.as_bytes(), &[1]].concat()))
+}
+
+/// The rest of the key of an agreed snapshot.
+pub(crate) fn key(topic: &str, height: Height) -> Vec<u8> {
+    [topic.as_bytes(), &[0], &(!height.0).to_be_bytes()].concat()
+}

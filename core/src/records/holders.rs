@@ -1,0 +1,55 @@
+//! Counts the members that say they hold a snapshot.
+//!
+//! It takes more than two thirds of the weight. Then the snapshot is right, and honest members of more than a third keep it. The
+//! weights are those of the registry that the block names, which stays with the block. So a newcomer comes to the same result.
+
+use crate::contract::pruned;
+use crate::contract::snapshot::{self, Agreed, Snapshot};
+use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::rules::quorum::is_two_thirds;
+use crate::types::checkpoint::Registered;
+use crate::types::codec;
+use crate::types::hash::hash;
+use crate::types::key::PublicKey;
+use crate::types::network::{Network, Source};
+use crate::types::point::Point;
+use crate::types::tx::{Body, Tx};
+
+/// Looks at a sealed block. To do so again changes nothing.
+pub(crate) fn count(db: &mut Overlay, network: &Network, point: &Point, messages: &[Tx]) {
+    // On a ledger network old registries are not kept.
+    for message in messages.iter().filter(|_| network.source == Source::Members) {
+        let Body::Record(record) = &message.body else { continue };
+        let said = (record.topic == snapshot::TOPIC).then(|| Snapshot::parse(&record.content));
+        if let Some(snapshot) = said.flatten().filter(|it| it.height <= point.height) {
+            add(db, network, point, (message.sender, snapshot));
+        }
+    }
+}
+
+fn add(
+    db: &mut Overlay,
+    network: &Network,
+    point: &Point,
+    (holder, snapshot): (PublicKey, Snapshot),
+) -> Option<()> {
+    let key = snapshot::key(&snapshot.topic, snapshot.height);
+    db.get(Table::OwnRecords, &Extra::Snapshot.key(&key)).is_none().then_some(())?;
+    let header = tables::header(db, point)?.header.header;
+    let (_, registry) = pruned::registry_after(db, network, header.seal.index)?;
+    let digest = hash("snapshot", &[&codec::encode(&snapshot)]).0;
+    let mut holders: Vec<PublicKey> = pruned::get(db, Extra::Holders, &digest).unwrap_or_default();
+    if !holders.contains(&holder) {
+        holders.push(holder);
+    }
+    let addresses: Vec<_> = holders.iter().map(|it| network.address_of(it)).collect();
+    let weight = |it: &Registered| u64::from(it.weight);
+    let held = registry.iter().filter(|it| addresses.contains(&it.address)).map(weight).sum();
+    if is_two_thirds(held, registry.iter().map(weight).sum()) {
+        db.delete(Table::OwnRecords, Extra::Holders.key(&digest));
+        pruned::put(db, Extra::Snapshot, &key, &Agreed { snapshot, since: header.round });
+    } else {
+        pruned::put(db, Extra::Holders, &digest, &holders);
+    }
+    Some(())
+}

@@ -1,0 +1,107 @@
+//! Shows that no record is missing although their numbers have holes, because old calls have gone.
+//!
+//! A sealed state says how many records there are, and an agreed snapshot for how many it stands. The rest must be here. Each
+//! block is proven by its path, so no record counts twice. A first walk over the blocks finds the snapshots, and a second counts.
+
+use std::collections::BTreeMap;
+
+use super::calls::{self, Covered};
+use crate::blocks::history;
+use crate::contract::pruned;
+use crate::contract::snapshot;
+use crate::contract::tables::{self, Overlay};
+use crate::records::holders;
+use crate::records::index::RecordIndex;
+use crate::rules::sealed::SealedState;
+use crate::types::checkpoint::Checkpoint;
+use crate::types::clock::Height;
+use crate::types::network::Network;
+use crate::types::point::Point;
+use crate::types::tx::Tx;
+
+/// A step ends after so many reads of rows or KiB.
+const STEP_READS: u64 = 2_000;
+
+/// A count that is under way.
+pub(super) struct Audit {
+    seal: Checkpoint,
+    next: Height,
+    /// The records that are neither found nor stood for.
+    missing: u64,
+    /// Nothing during the first walk.
+    covered: Option<Covered>,
+    /// For each of those topics, how many of the records that its snapshot stands for are not found.
+    gone: BTreeMap<String, u64>,
+}
+
+impl Audit {
+    /// Of all records up to a seal.
+    pub fn new(seal: &Checkpoint, state: &SealedState) -> Audit {
+        let missing = state.writers.iter().map(|it| it.last).sum();
+        Audit { seal: *seal, next: Height(1), missing, covered: None, gone: BTreeMap::new() }
+    }
+
+    /// Takes a step. After the last one it says whether all records are here, each with its path.
+    pub fn step(
+        &mut self,
+        db: &mut Overlay,
+        network: &Network,
+        index: &mut RecordIndex,
+    ) -> Option<bool> {
+        let mut read = 0;
+        while read < STEP_READS {
+            let next = pruned::block_from(db, self.next).filter(|it| it.height <= self.seal.height);
+            let Some(point) = next else { return self.end_walk(db) };
+            let messages = tables::body(db, &point).unwrap_or_default();
+            match self.covered {
+                None => holders::count(db, network, &point, &messages),
+                Some(_) => self.count(db, index, &point, &messages),
+            }
+            let reads = db.take_reads();
+            (self.next, read) = (point.height.next(), read + reads.rows + reads.bytes / 1024);
+        }
+        None
+    }
+
+    fn end_walk(&mut self, db: &mut Overlay) -> Option<bool> {
+        if let Some(covered) = &self.covered {
+            for (topic, _) in self.gone.iter().filter(|it| *it.1 > 0 && self.missing == 0) {
+                calls::note_gone(db, topic, covered[topic]);
+            }
+            return Some(self.missing == 0);
+        }
+        let covered = self.covered.insert(Covered::new());
+        for it in snapshot::newest_of_each(db) {
+            self.missing = self.missing.saturating_sub(it.records);
+            covered.insert(it.topic.clone(), it.height);
+            self.gone.insert(it.topic, it.records);
+        }
+        self.next = Height(1);
+        None
+    }
+
+    fn count(&mut self, db: &mut Overlay, index: &mut RecordIndex, point: &Point, messages: &[Tx]) {
+        let Some(covered) =
+            self.covered.as_ref().filter(|_| calls::records(messages).next().is_some())
+        else {
+            return;
+        };
+        let path = history::inclusion(db, point.height, self.seal.height.0);
+        if path.and_then(|path| path.root(point.hash.0)) != Some(self.seal.history) {
+            // We have it from before a jump. If the others have let it go, nobody has its path.
+            if calls::is_covered(covered, point.height, messages) {
+                calls::delete(db, index, point, messages);
+            }
+            return;
+        }
+        for record in calls::records(messages) {
+            let is_covered = covered.get(&record.topic).is_some_and(|below| point.height < *below);
+            let left = self
+                .gone
+                .get_mut(&record.topic)
+                .filter(|_| is_covered)
+                .unwrap_or(&mut self.missing);
+            *left = left.saturating_sub(1);
+        }
+    }
+}

@@ -1,0 +1,104 @@
+//! Deletes old blocks whose records are all calls that a snapshot stands for (`docs/protocol/20-programs.md`).
+//!
+//! A snapshot may come long after pruning has passed a block. So this is a walk of its own, along the index of each topic.
+
+use std::collections::BTreeMap;
+
+use super::sweep::{ITEM_ROWS, Limit, Progress, STEP_MESSAGES, STEP_ROWS};
+use crate::blocks::history;
+use crate::contract::pruned::{self, Swept};
+use crate::contract::snapshot;
+use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
+use crate::records::filter::Filter;
+use crate::records::index::RecordIndex;
+use crate::types::clock::Height;
+use crate::types::point::Point;
+use crate::types::record::Record;
+use crate::types::tx::{Body, Tx};
+
+/// For each topic, the height below which its records may go.
+pub(super) type Covered = BTreeMap<String, Height>;
+
+/// One pass over all topics.
+pub(super) struct CallSweep {
+    covered: Covered,
+    /// The topics that are left, each with the next height to look at.
+    left: Covered,
+}
+
+impl CallSweep {
+    /// For the snapshots that have stood as long as blocks are kept.
+    pub fn new(db: &dyn Reader, limit: Limit) -> CallSweep {
+        let swept = pruned::get::<Swept>(db, Extra::Swept, &[]).unwrap_or_default().height;
+        let covered: Covered = snapshot::newest_of_each(db)
+            .filter_map(|newest| {
+                let old = snapshot::agreed(db, &newest.topic).find(|it| it.since < limit.round)?;
+                Some((old.snapshot.topic, old.snapshot.height.min(swept)))
+            })
+            .collect();
+        CallSweep { left: covered.keys().map(|it| (it.clone(), Height(1))).collect(), covered }
+    }
+
+    /// Takes one step.
+    pub fn step(&mut self, db: &mut Overlay, index: &mut RecordIndex) -> Progress {
+        let (end, mut read) = (db.written() + STEP_ROWS - ITEM_ROWS, 0);
+        while db.written() <= end && read < STEP_MESSAGES {
+            let Some((topic, from)) = self.left.pop_first() else { return Progress::Done };
+            let filter = Filter { topic: Some(topic.clone()), ..Filter::default() };
+            let next = pruned::block_from(db, index.select(db, &filter).at_or_above(db, from));
+            let Some(point) = next.filter(|it| it.height < self.covered[&topic]) else { continue };
+            let messages = tables::body(db, &point).unwrap_or_default();
+            // A long record counts as several.
+            read += 1 + records(&messages).map(|it| 1 + it.content.len() / 1024).sum::<usize>();
+            if is_covered(&self.covered, point.height, &messages) {
+                delete(db, index, &point, &messages);
+            }
+            self.left.insert(topic, point.height.next());
+        }
+        Progress::More
+    }
+}
+
+/// The records among some messages.
+pub(super) fn records(messages: &[Tx]) -> impl Iterator<Item = &Record> {
+    messages
+        .iter()
+        .filter_map(|it| if let Body::Record(record) = &it.body { Some(record) } else { None })
+}
+
+/// Whether snapshots stand for all records of a block.
+pub(super) fn is_covered(covered: &Covered, height: Height, messages: &[Tx]) -> bool {
+    records(messages).all(|it| covered.get(&it.topic).is_some_and(|below| height < *below))
+}
+
+/// Notes that records of a topic below a height may be gone.
+pub(super) fn note_gone(db: &mut Overlay, topic: &str, below: Height) {
+    if below > snapshot::calls_gone_below(db, topic) {
+        pruned::put(db, Extra::CallsGone, topic.as_bytes(), &below);
+    }
+}
+
+/// Deletes a block below the floor, and all that was kept for it alone.
+pub(super) fn delete(db: &mut Overlay, index: &mut RecordIndex, point: &Point, messages: &[Tx]) {
+    let height = point.height;
+    let named =
+        |db: &dyn Reader, at: Height| Some(pruned::header_at(db, at)?.header.header.seal.index);
+    let beside = [
+        pruned::height_below(db, height),
+        pruned::block_from(db, height.next()).map(|it| it.height),
+    ];
+    let is_shared = |seal: &u64| beside.iter().flatten().any(|at| named(db, *at) == Some(*seal));
+    if let Some(seal) = named(db, height).filter(|seal| !is_shared(seal)) {
+        db.delete(Table::OwnRecords, Extra::Named.key(&seal.to_be_bytes()));
+    }
+    for record in records(messages) {
+        note_gone(db, &record.topic, height.next());
+        let own = record.number.to_be_bytes().to_vec();
+        if db.get(Table::OwnRecords, &own).and_then(|it| tables::parse(&it)) == Some(height) {
+            db.delete(Table::OwnRecords, own);
+        }
+    }
+    index.remove(db, height, messages);
+    super::sweep::delete_block(db, point);
+    history::prune_around(db, height, pruned::Floor::of(db).height);
+}

@@ -1,0 +1,146 @@
+//! The routes below `/v1/kv`: the store in plain JSON, and what gateways ask (`docs/reference/api.md`). A node passes them on to us.
+
+mod keys;
+mod options;
+mod records;
+
+use std::time::Duration;
+
+use http_body_util::{BodyExt, Limited};
+use hyper::body::Incoming;
+use hyper::http::request::Parts as Head;
+use hyper::{Method, Response, StatusCode};
+use hypernode_kv::messages::{Found, Query, TxnRequest};
+use hypernode_kv::{Json, Refusal};
+use hypernode_runner::{Error, ranges};
+use prost::Message;
+use serde_json::{Value, json};
+use smol::Timer;
+use smol::future::FutureExt;
+
+use crate::service::{Access, Client, Service, in_time, require_write};
+use crate::wire::{Parts, REQUEST_BYTES_MAX, invalid, status_of};
+use options::Options;
+
+/// A request for changes is answered after this time, also without any.
+const QUIET: Duration = Duration::from_secs(8);
+const BYTES: &str = "application/octet-stream";
+
+/// Whether a request to one of these routes may change something.
+pub fn is_write(method: &Method, path: &str) -> bool {
+    *method == Method::POST && path != "/v1/kv/query"
+}
+
+pub(crate) async fn answer(
+    service: &Service,
+    head: &Head,
+    client: Client<'_>,
+    body: Incoming,
+) -> Result<Response<Parts>, Refusal> {
+    let (right, path) = (service.right(client), head.uri.path());
+    if right.0 == Access::None {
+        return Err(Refusal { code: 16, message: "this needs a token".to_owned() });
+    }
+    if is_write(&head.method, path) {
+        require_write(right)?;
+    }
+    let body = Limited::new(body, REQUEST_BYTES_MAX)
+        .collect()
+        .await
+        .map_err(|_| Error::TooLong)?
+        .to_bytes();
+    let mut query = Options::of_query(head.uri.query().unwrap_or_default())?;
+    query.check_space(&service.space_name)?;
+    let (schema, mut document) = match (head.method.as_str(), path) {
+        ("GET", "/v1/kv") => ("keys", keys::list(service, query).await?),
+        ("GET", "/v1/kv/changes") => ("changes", keys::changes(service, query).await?),
+        ("GET", "/v1/kv/records") => ("appended", records::list(service, query).await?),
+        ("GET", "/v1/kv/epoch") => {
+            query.end()?;
+            ("epoch", json!(in_time(service.space.epoch()).await?))
+        }
+        ("POST", "/v1/kv/put") => {
+            ("revision", keys::put(service, right, query.and_body(&body)?).await?)
+        }
+        ("POST", "/v1/kv/delete") => {
+            ("revision", keys::delete(service, right, query.and_body(&body)?).await?)
+        }
+        ("POST", "/v1/kv/records") => {
+            ("revision", records::append(service, right, query.and_body(&body)?).await?)
+        }
+        ("POST", "/v1/kv/txn") => {
+            let txn = TxnRequest::from_json(&options::object(&body)?.into()).map_err(invalid)?;
+            query.end()?;
+            ("txn", service.txn(right, txn).await?.to_json())
+        }
+        ("POST", "/v1/kv/calls") => {
+            let group =
+                ranges::decode(&body).map_err(|_| invalid("expected the calls of a gateway"))?;
+            return Ok(Parts::whole(
+                StatusCode::OK,
+                BYTES,
+                ranges::encode(&in_time(service.space.call_numbered(group)).await?),
+            ));
+        }
+        ("POST", "/v1/kv/query") => {
+            let found = match look(service, Query::decode(body).map_err(invalid)?).await {
+                // Another member may be able to answer.
+                Err(refusal) if refusal.code == 14 => return Err(refusal),
+                found => found.unwrap_or_else(|refusal| Found {
+                    refusal: refusal.to_bytes(),
+                    ..Found::default()
+                }),
+            };
+            return Ok(Parts::whole(StatusCode::OK, BYTES, found.encode_to_vec()));
+        }
+        _ => {
+            return Err(Refusal {
+                code: 5,
+                message: format!("the store has no {} {path}", head.method),
+            });
+        }
+    };
+    document["schema"] = format!("hypernode.{schema}/1").into();
+    Ok(in_json(StatusCode::OK, &document))
+}
+
+/// Reads. A wait for changes ends after a while with nothing.
+async fn look(service: &Service, query: Query) -> Result<Found, Refusal> {
+    if query.watches.is_empty() {
+        return service.read(query).await;
+    }
+    let quiet = async {
+        Timer::after(QUIET).await;
+        Ok(Found::default())
+    };
+    service.space.query(query).or(quiet).await
+}
+
+/// The answer that tells of an error, in the form of the node's API.
+pub(crate) fn refused(refusal: &Refusal) -> Response<Parts> {
+    let (code, action) = match refusal.code {
+        5 => ("not_found", "ask for something that is there"),
+        7 => ("read_only", "use a token that may write, and no browser"),
+        8 => ("too_much", "ask for less at once; if the space is full, delete keys and compact"),
+        9 => ("changed", "read the key again"),
+        11 => {
+            ("bad_revision", "ask for a revision between the last compaction and the present one")
+        }
+        12 => ("not_here", "leave that out, or ask there"),
+        14 => ("unavailable", "see `hypernode status`; a write may still happen"),
+        15 => ("result_lost", "read the keys"),
+        16 => ("no_token", "send one as `Authorization: Bearer TOKEN`"),
+        _ => ("bad_request", "correct the request"),
+    };
+    let status = match refusal.code {
+        9 => StatusCode::CONFLICT,
+        12 => StatusCode::BAD_REQUEST,
+        code => status_of(code),
+    };
+    let message = refusal.message.trim_start_matches("etcdserver: ").trim_start_matches("mvcc: ");
+    in_json(status, &json!({ "error": { "code": code, "message": message, "action": action } }))
+}
+
+fn in_json(status: StatusCode, document: &Value) -> Response<Parts> {
+    Parts::whole(status, "application/json", format!("{document}\n").into_bytes())
+}

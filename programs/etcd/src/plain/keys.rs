@@ -1,0 +1,205 @@
+//! Reads, writes, deletes and watches keys in plain JSON. Keys and values are texts, and base64 only where they are no UTF-8.
+
+use hypernode_kv::messages::{
+    Compare, DeleteRangeRequest, Event, KeyValue, PutRequest, Query, RangeRequest, RangeResponse,
+    RequestOp, TxnRequest, TxnResponse, WatchCreateRequest,
+};
+use hypernode_kv::{Json, Refusal};
+use serde_json::{Value, json};
+
+use super::options::Options;
+use crate::service::{Access, Right, Service};
+use crate::wire::invalid;
+
+/// Keys in one answer. So many of the longest values fit an answer of the store.
+const LIMIT_MAX: i64 = 300;
+const LIMIT_DEFAULT: i64 = 100;
+/// A list ends with the key that brings its JSON to so many bytes.
+const LIST_BYTES_MAX: usize = 2 * 1024 * 1024;
+
+/// `GET /v1/kv`.
+pub(super) async fn list(service: &Service, mut options: Options) -> Result<Value, Refusal> {
+    let (mut key, range_end) = span(&mut options)?.unwrap_or_else(|| of_prefix(Vec::new()));
+    if let Some(from) = options.bytes("from")?.filter(|_| !range_end.is_empty()) {
+        key = key.max(from);
+    }
+    let revision = options.number("revision", 1)?.unwrap_or(0);
+    let found = range(
+        service,
+        RangeRequest { key, range_end, revision, ..RangeRequest::default() },
+        options,
+    )
+    .await?;
+    let (keys, next) = page(&found, of_key);
+    let mut list = json!({ "revision": found.header.map_or(0, |it| it.revision), "count": found.count, "keys": keys });
+    if let Some(next) = next {
+        put_bytes(&mut list, "next", &next);
+    }
+    Ok(list)
+}
+
+/// Reads a range, by the options `limit` and `stale`. It has one key more than is wanted if there is one.
+pub(super) async fn range(
+    service: &Service,
+    request: RangeRequest,
+    mut options: Options,
+) -> Result<RangeResponse, Refusal> {
+    let limit = options.number("limit", 1)?.unwrap_or(LIMIT_DEFAULT);
+    let serializable = options.number("stale", 0)? > Some(0);
+    options.end()?;
+    if limit > LIMIT_MAX {
+        return Err(invalid(format!("limit is 1 to {LIMIT_MAX}")));
+    }
+    let request_range = Some(RangeRequest { limit: limit + 1, serializable, ..request });
+    let mut done = service
+        .txn((Access::Read, None), RequestOp { request_range, ..RequestOp::default() }.into())
+        .await?;
+    let found = done.responses.pop().and_then(|it| it.response_range).unwrap_or_default();
+    Ok(RangeResponse { more: found.count > limit, ..found })
+}
+
+/// The keys that fit an answer, and the first that does not.
+pub(super) fn page(
+    found: &RangeResponse,
+    show: impl Fn(&KeyValue) -> Value,
+) -> (Vec<Value>, Option<Vec<u8>>) {
+    let (mut shown, mut bytes) = (Vec::new(), 0);
+    for kv in found.kvs.iter().take(found.kvs.len().saturating_sub(usize::from(found.more))) {
+        if bytes < LIST_BYTES_MAX {
+            shown.push(show(kv));
+            bytes += shown.last().map_or(0, |it| it.to_string().len());
+        }
+    }
+    let next = found.kvs.get(shown.len()).map(|it| it.key.clone());
+    (shown, next)
+}
+
+/// `POST /v1/kv/put`.
+pub(super) async fn put(
+    service: &Service,
+    right: Right<'_>,
+    mut options: Options,
+) -> Result<Value, Refusal> {
+    let (key, value) = (options.bytes("key")?, options.bytes("value")?);
+    let expected = options.number("if_revision", 0)?;
+    options.end()?;
+    let (key, value) = key.zip(value).ok_or_else(|| {
+        invalid(r#"expected a key and a value, such as {"key": "door", "value": "open"}"#)
+    })?;
+    let request_put = Some(PutRequest { key: key.clone(), value, ..PutRequest::default() });
+    let done =
+        write(service, right, (key, expected), RequestOp { request_put, ..RequestOp::default() })
+            .await?;
+    Ok(json!({ "revision": done.header.map_or(0, |it| it.revision) }))
+}
+
+/// `POST /v1/kv/delete`.
+pub(super) async fn delete(
+    service: &Service,
+    right: Right<'_>,
+    mut options: Options,
+) -> Result<Value, Refusal> {
+    let (span, expected) = (span(&mut options)?, options.number("if_revision", 0)?);
+    options.end()?;
+    let (key, range_end) = span.ok_or_else(|| invalid("expected a key or a prefix"))?;
+    if expected.is_some() && !range_end.is_empty() {
+        return Err(invalid("if_revision is for one key, not for a prefix"));
+    }
+    let request_delete_range =
+        Some(DeleteRangeRequest { key: key.clone(), range_end, prev_kv: false });
+    let mut done = write(
+        service,
+        right,
+        (key, expected),
+        RequestOp { request_delete_range, ..RequestOp::default() },
+    )
+    .await?;
+    let deleted =
+        done.responses.pop().and_then(|it| it.response_delete_range).map_or(0, |it| it.deleted);
+    Ok(json!({ "revision": done.header.map_or(0, |it| it.revision), "deleted": deleted }))
+}
+
+/// Does a step, if the key was last changed in the expected revision.
+async fn write(
+    service: &Service,
+    right: Right<'_>,
+    (key, expected): (Vec<u8>, Option<i64>),
+    step: RequestOp,
+) -> Result<TxnResponse, Refusal> {
+    let compare =
+        expected.map(|mod_revision| Compare { target: 2, key, mod_revision, ..Compare::default() });
+    let done = service
+        .txn(right, TxnRequest { compare: compare.into_iter().collect(), ..step.into() })
+        .await?;
+    let message = match expected {
+        Some(0) => "nothing is changed: the key is there already".to_owned(),
+        revision => {
+            format!("nothing is changed: the key does not have revision {}", revision.unwrap_or(0))
+        }
+    };
+    done.succeeded.then_some(done).ok_or(Refusal { code: 9, message })
+}
+
+/// `GET /v1/kv/changes`.
+pub(super) async fn changes(service: &Service, mut options: Options) -> Result<Value, Refusal> {
+    let (key, range_end) = span(&mut options)?.unwrap_or_else(|| of_prefix(Vec::new()));
+    let from = options.number("from", 1)?;
+    options.end()?;
+    let Some(start_revision) = from else {
+        let present = service.read(Query { fresh: true, ..Query::default() }).await?.revision;
+        return Ok(json!({ "changes": [], "next": present + 1 }));
+    };
+    let watches = vec![WatchCreateRequest {
+        key,
+        range_end,
+        start_revision,
+        ..WatchCreateRequest::default()
+    }];
+    let mut found = super::look(service, Query { watches, ..Query::default() }).await?;
+    let news = found.news.pop().unwrap_or_default();
+    if news.canceled {
+        return Err(Refusal {
+            code: 11,
+            message: format!("the changes before revision {} are compacted", news.compact_revision),
+        });
+    }
+    let change = |event: &Event| {
+        let mut change = event.kv.as_ref().map_or_else(|| json!({}), of_key);
+        change["deleted"] = (event.kind == Event::DELETE).into();
+        change
+    };
+    Ok(
+        json!({ "changes": news.events.iter().map(change).collect::<Value>(), "next": found.next.pop().unwrap_or(start_revision) }),
+    )
+}
+
+/// A range as etcd names it: its first key, and its end unless it is one key.
+type Span = (Vec<u8>, Vec<u8>);
+
+fn span(options: &mut Options) -> Result<Option<Span>, Refusal> {
+    match (options.bytes("key")?, options.bytes("prefix")?) {
+        (Some(_), Some(_)) => Err(invalid("key and prefix exclude each other")),
+        (key, prefix) => Ok(key.map(|key| (key, Vec::new())).or(prefix.map(of_prefix))),
+    }
+}
+
+fn of_prefix(prefix: Vec<u8>) -> Span {
+    let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
+    let end = last.map_or_else(|| vec![0], |at| [&prefix[..at], &[prefix[at] + 1]].concat());
+    (if prefix.is_empty() { vec![0] } else { prefix }, end)
+}
+
+fn of_key(kv: &KeyValue) -> Value {
+    let mut key = json!({ "revision": kv.mod_revision, "create_revision": kv.create_revision, "version": kv.version });
+    put_bytes(&mut key, "key", &kv.key);
+    put_bytes(&mut key, "value", &kv.value);
+    key
+}
+
+/// Adds bytes to an object, as a text if they are one.
+pub(super) fn put_bytes(object: &mut Value, name: &str, bytes: &[u8]) {
+    match std::str::from_utf8(bytes) {
+        Ok(text) => object[name] = text.into(),
+        Err(_) => object[format!("{name}_base64")] = bytes.to_vec().to_json(),
+    }
+}

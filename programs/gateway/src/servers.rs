@@ -1,0 +1,73 @@
+//! Some servers, any of which can answer. The one that has answered last is asked first.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::Duration;
+
+use hyper::body::Bytes;
+use hyper::{Method, Request, StatusCode};
+use hypernode_runner::Error;
+use hypernode_runner::http::{Server, within};
+use serde_json::Value;
+
+pub(crate) struct Servers {
+    list: Vec<Server>,
+    first: AtomicUsize,
+}
+
+impl Servers {
+    pub fn new(list: Vec<Server>, first: usize) -> Servers {
+        Servers { list, first: AtomicUsize::new(first) }
+    }
+
+    pub fn len(&self) -> usize {
+        self.list.len()
+    }
+
+    /// Asks one after another, each for some time at most. Returns the place of the first that answers well, and its answer.
+    ///
+    /// The error is [`Error::Stopped`] if each of them has refused, which is not going to change by itself.
+    pub async fn ask(
+        &self,
+        path: &str,
+        body: Option<Bytes>,
+        time: Duration,
+    ) -> Result<(usize, Bytes), Error> {
+        let (first, mut reasons, mut refusals) =
+            (self.first.load(Ordering::Relaxed), Vec::new(), 0);
+        for at in (0..self.len()).map(|it| (first + it) % self.len()) {
+            let method = if body.is_some() { Method::POST } else { Method::GET };
+            let (server, request) = (&self.list[at], Request::builder().method(method).uri(path));
+            match within(time, server.fetch((request, body.clone().unwrap_or_default()))).await {
+                Ok((StatusCode::OK, answer)) => {
+                    self.first.store(at, Ordering::Relaxed);
+                    return Ok((at, answer));
+                }
+                Ok((status, answer)) => {
+                    refusals += usize::from(status.is_client_error());
+                    reasons.push(format!("{server}: {}", reason(status, &answer)));
+                }
+                Err(Error::Unavailable(why)) if !why.starts_with("http") => {
+                    reasons.push(format!("{server}: {why}"))
+                }
+                Err(Error::Unavailable(why)) => reasons.push(why),
+                Err(error) => reasons.push(error.to_string()),
+            }
+            self.pass(at);
+        }
+        Err(if refusals == self.len() { Error::Stopped } else { Error::Unavailable }(
+            reasons.join("; "),
+        ))
+    }
+
+    /// The one after this is asked first from now on.
+    pub fn pass(&self, at: usize) {
+        self.first.store(at + 1, Ordering::Relaxed);
+    }
+}
+
+/// As a node or etcd gives it.
+fn reason(status: StatusCode, answer: &[u8]) -> String {
+    let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
+    let message = answer["error"]["message"].as_str().or(answer["message"].as_str());
+    message.map_or_else(|| status.to_string(), |it| it.chars().take(200).collect())
+}

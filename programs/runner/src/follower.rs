@@ -1,0 +1,133 @@
+//! Brings the executor each sealed record once, and a snapshot first where that is quicker or the only way.
+
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::Path;
+use std::time::Duration;
+
+use smol::Timer;
+use smol::channel::{self, Sender};
+
+use crate::error::Error;
+use crate::executor::Input;
+use crate::http::failed;
+use crate::log::{Log, News, Phase, Snapshot};
+use crate::progress::Shared;
+use crate::snapshot::{self, FETCHED, snapshot_file};
+
+/// Between two attempts to follow a node that does not answer, and to fetch a snapshot that no member has sent.
+const PAUSE: Duration = Duration::from_millis(200);
+const FETCH_PAUSE: Duration = Duration::from_secs(2);
+/// A shorter part is the last one. Otherwise a member could send byte after byte.
+const PART_BYTES_MIN: usize = 32 * 1024;
+/// So many members are asked for a snapshot in one attempt.
+const SOURCES: usize = 8;
+
+/// Follows one topic.
+pub(crate) struct Follower<'a, L> {
+    pub log: &'a L,
+    pub dir: &'a Path,
+    pub inputs: &'a Sender<Input>,
+    pub shared: &'a Shared,
+    /// The id of the last record that the executor was given.
+    pub after: Option<String>,
+    /// How many members have failed to send a snapshot.
+    pub failures: usize,
+}
+
+impl<L: Log> Follower<'_, L> {
+    /// Goes on across restarts of the node, until it is dropped.
+    pub async fn run(mut self, topic: &str) {
+        let mut last = None;
+        loop {
+            let is_needed = last == Some(Error::Gone);
+            let mut restored = Ok(());
+            if is_needed || self.after.is_none() && last.is_none() {
+                restored = self.restore().await;
+            }
+            if let (true, Err(error)) = (is_needed, restored) {
+                self.wait(
+                    topic,
+                    &format!("old calls have gone, and it has no snapshot yet: {error}"),
+                );
+                Timer::after(FETCH_PAUSE).await;
+            }
+            let from = self.after.clone();
+            let take = async |news: News| {
+                if let News::Record(record) = &news {
+                    self.after = Some(record.id.clone());
+                }
+                // When the executor has ended, so does this task.
+                let _ = self.inputs.send(Input::News(news)).await;
+            };
+            let error = self.log.follow(topic, from.as_deref(), take).await;
+            if error != Error::Gone {
+                self.wait(topic, &error.to_string());
+            }
+            last = Some(error);
+            Timer::after(PAUSE).await;
+        }
+    }
+
+    fn wait(&self, topic: &str, why: &str) {
+        let said = self.shared.with(|it| {
+            it.report.phase = Phase::Starting;
+            it.report.reason.replace(why.to_owned())
+        });
+        if said.as_deref() != Some(why) {
+            log::warn!("{topic} waits: {why}");
+        }
+    }
+
+    /// Starts from the newest agreed snapshot that can be had.
+    async fn restore(&mut self) -> Result<(), Error> {
+        let report = self.shared.with(|it| it.report());
+        let mut why = failed("too few members hold one");
+        for snapshot in
+            self.log.report(&report).await?.snapshots.iter().filter(|it| it.height > report.height)
+        {
+            if let Err(error) = self.find(snapshot).await {
+                why = error;
+                continue;
+            }
+            let (loaded, after) = channel::bounded(1);
+            self.inputs.send(Input::Load(snapshot.height, loaded)).await.map_err(failed)?;
+            self.after = after.recv().await.map_err(failed)?;
+            log::info!("{} starts from the snapshot of block {}", snapshot.topic, snapshot.height);
+            return Ok(());
+        }
+        Err(why)
+    }
+
+    /// Makes sure that its file is here.
+    async fn find(&mut self, snapshot: &Snapshot) -> Result<(), Error> {
+        let file = snapshot_file(self.dir, snapshot.height);
+        let mut found = snapshot::is_whole(&file, snapshot).then_some(()).ok_or(Error::Gone);
+        for _ in 0..SOURCES {
+            if found.is_err() {
+                found = self.fetch(snapshot, &file).await.inspect_err(|_| self.failures += 1);
+            }
+        }
+        found
+    }
+
+    /// All parts come from one member, so that one who lies spoils only this attempt.
+    async fn fetch(&self, snapshot: &Snapshot, file: &Path) -> Result<(), Error> {
+        let draft = self.dir.join(FETCHED);
+        let (mut out, mut bytes) = (File::create(&draft).map_err(failed)?, 0);
+        for number in 0.. {
+            let part = self.log.part(snapshot, number, self.failures).await?;
+            out.write_all(&part).map_err(failed)?;
+            bytes += part.len() as u64;
+            let progress = format!("it fetches a snapshot: {bytes} of {} bytes", snapshot.bytes);
+            self.shared.with(|it| it.report.reason = Some(progress));
+            if part.len() < PART_BYTES_MIN || bytes >= snapshot.bytes {
+                break;
+            }
+        }
+        if !snapshot::is_whole(&draft, snapshot) {
+            return Err(failed("a member has sent a wrong one"));
+        }
+        out.sync_all().and_then(|()| fs::rename(draft, file)).map_err(failed)
+    }
+}

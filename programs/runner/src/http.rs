@@ -1,0 +1,146 @@
+//! A client of HTTP/1, on a Unix socket or over TCP, with one request for each connection.
+
+use std::fmt::{self, Display};
+use std::fs::File;
+use std::io;
+use std::os::fd::AsRawFd;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use http_body_util::{BodyExt, Full, Limited};
+use hyper::body::{Bytes, Incoming};
+use hyper::client::conn::http1;
+use hyper::http::request::Builder;
+use hyper::{Response, StatusCode};
+use smol::Timer;
+use smol::future::FutureExt;
+use smol::io::{AsyncRead, AsyncWrite};
+use smol::net::TcpStream;
+use smol::net::unix::{UnixListener, UnixStream};
+use smol_hyper::rt::FuturesIo;
+
+use crate::error::Error;
+
+/// The longest answer that is read whole.
+pub const ANSWER_BYTES_MAX: usize = 4 * 1024 * 1024;
+/// The socket on which a program answers, in the directory of its space.
+const SOCKET: &str = "socket";
+
+/// Where requests go.
+#[derive(Clone, PartialEq, Eq)]
+pub enum Server {
+    Socket(PathBuf),
+    /// The program that runs the space in this directory.
+    Space(PathBuf),
+    /// `HOST:PORT`, and the token to show there.
+    Tcp(String, Option<String>),
+}
+
+impl Server {
+    /// Sends a request, and lets `read` take the answer.
+    pub async fn ask<T>(
+        &self,
+        (request, body): (Builder, Bytes),
+        read: impl AsyncFnOnce(Response<Incoming>) -> Result<T, Error>,
+    ) -> Result<T, Error> {
+        let stream =
+            self.connect().await.map_err(|error| failed(format_args!("{self}: {error}")))?;
+        let (mut sender, connection) =
+            http1::handshake(FuturesIo::new(stream)).await.map_err(failed)?;
+        let request = match self {
+            Server::Tcp(host, Some(token)) => {
+                request.header("host", host).header("authorization", format!("Bearer {token}"))
+            }
+            Server::Tcp(host, None) => request.header("host", host),
+            Server::Socket(_) | Server::Space(_) => request.header("host", "localhost"),
+        };
+        let request = request.body(Full::new(body)).map_err(failed)?;
+        let exchange = async { read(sender.send_request(request).await.map_err(failed)?).await };
+        let connection = async {
+            // The exchange is told of an error, too.
+            let _ = connection.await;
+            smol::future::pending().await
+        };
+        exchange.or(connection).await
+    }
+
+    /// The same for an answer that is read whole.
+    pub async fn fetch(&self, request: (Builder, Bytes)) -> Result<(StatusCode, Bytes), Error> {
+        self.ask(request, async |response| Ok((response.status(), whole(response).await?))).await
+    }
+
+    /// Whether it takes a connection.
+    pub async fn answers(&self) -> bool {
+        self.connect().await.is_ok()
+    }
+
+    async fn connect(&self) -> io::Result<Box<dyn Stream>> {
+        Ok(match self {
+            Server::Socket(path) => Box::new(UnixStream::connect(path).await?),
+            Server::Space(dir) => {
+                Box::new(UnixStream::connect(socket_in(&File::open(dir)?)).await?)
+            }
+            Server::Tcp(host, _) => {
+                let stream = TcpStream::connect(host).await?;
+                stream.set_nodelay(true)?;
+                Box::new(stream)
+            }
+        })
+    }
+}
+
+trait Stream: AsyncRead + AsyncWrite + Unpin + Send {}
+impl<S: AsyncRead + AsyncWrite + Unpin + Send> Stream for S {}
+
+impl Display for Server {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Server::Socket(path) | Server::Space(path) => path.display().fmt(f),
+            Server::Tcp(host, _) => write!(f, "http://{host}"),
+        }
+    }
+}
+
+/// Without the token.
+impl fmt::Debug for Server {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        Display::fmt(self, f)
+    }
+}
+
+/// Listens where [`Server::Space`] asks, for this user alone. The space must be open, so that no other process listens there.
+pub fn listen_in(dir: &Path) -> io::Result<UnixListener> {
+    // It may not be there.
+    let _ = std::fs::remove_file(dir.join(SOCKET));
+    UnixListener::bind(socket_in(&File::open(dir)?))
+}
+
+/// The path of a socket has 107 bytes at most, and that of its directory may be longer.
+fn socket_in(dir: &File) -> String {
+    format!("/proc/self/fd/{}/{SOCKET}", dir.as_raw_fd())
+}
+
+/// The body of an answer.
+pub async fn whole(response: Response<Incoming>) -> Result<Bytes, Error> {
+    Ok(Limited::new(response.into_body(), ANSWER_BYTES_MAX)
+        .collect()
+        .await
+        .map_err(failed)?
+        .to_bytes())
+}
+
+/// Gives up some work after a time.
+pub async fn within<T>(
+    time: Duration,
+    work: impl Future<Output = Result<T, Error>>,
+) -> Result<T, Error> {
+    let late = async {
+        Timer::after(time).await;
+        Err(failed(format_args!("no answer within {} s", time.as_secs())))
+    };
+    work.or(late).await
+}
+
+pub(crate) fn failed(why: impl Display) -> Error {
+    Error::Unavailable(why.to_string())
+}

@@ -1,0 +1,151 @@
+//! The image of a space: a first line, the cursor, the ranges and the rows. Its hash is the root, and its file a snapshot.
+//!
+//! Cursor, keys and values each follow their length in four bytes, and an empty key ends a table. The root is computed from all
+//! rows each time. One that is kept up to date with each call would be cheaper, but would not show what a disk has changed.
+
+use std::fs::{self, File};
+use std::io::{self, BufReader, BufWriter, Read, Write};
+use std::path::{Path, PathBuf};
+
+use blake2::digest::consts::U32;
+use blake2::{Blake2b, Digest};
+use ct_codecs::{Encoder, Hex};
+use heed::{PutFlags, RoTxn};
+
+use crate::database::{Cursor, Database};
+use crate::log::Snapshot;
+use crate::program::Fault;
+
+const FIRST_LINE: &[u8] = b"hypernode snapshot 1\n";
+const PREFIX: &str = "snapshot-";
+/// Files that are being written: by this member, and from another.
+const MADE: &str = "made.tmp";
+pub(crate) const FETCHED: &str = "fetched.tmp";
+/// A transaction holds its pages in memory, so a snapshot is loaded in pieces.
+const LOAD_BYTES: usize = 4 * 1024 * 1024;
+/// Beside the newest agreed snapshot, so many later ones stay.
+const LATER_MAX: usize = 2;
+
+/// BLAKE2b-256 of an image.
+pub(crate) type Root = [u8; 32];
+pub(crate) type Hasher = Blake2b<U32>;
+
+/// Hashes and counts what it is given, and passes it on to a file if there is one.
+#[derive(Default)]
+struct Image {
+    hasher: Hasher,
+    bytes: u64,
+    file: Option<File>,
+}
+
+impl Write for Image {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.file.iter_mut().try_for_each(|file| file.write_all(bytes))?;
+        self.hasher.update(bytes);
+        self.bytes += bytes.len() as u64;
+        Ok(bytes.len())
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.file.iter().try_for_each(File::sync_all)
+    }
+}
+
+/// The file of the snapshot at a height, in the directory of a space.
+pub fn snapshot_file(dir: &Path, height: u64) -> PathBuf {
+    dir.join(format!("{PREFIX}{height}"))
+}
+
+pub(crate) fn hex(root: &Root) -> String {
+    Hex::encode_to_string(root).expect("it is short")
+}
+
+/// The root of a state. With `is_kept` the image is written, too.
+pub(crate) fn scan(
+    database: &Database,
+    txn: &RoTxn<'_>,
+    cursor: &Cursor,
+    is_kept: bool,
+) -> Result<(Root, Option<Snapshot>), Fault> {
+    let draft = database.dir.join(MADE);
+    let file = is_kept.then(|| File::create(&draft)).transpose()?;
+    let mut out = BufWriter::with_capacity(1 << 16, Image { file, ..Image::default() });
+    out.write_all(FIRST_LINE)?;
+    put(&mut out, &postcard::to_stdvec(cursor).expect("it is plain data"))?;
+    for table in [database.ranges, database.rows] {
+        for row in table.iter(txn)? {
+            let (key, value) = row?;
+            put(&mut out, key).and_then(|()| put(&mut out, value))?;
+        }
+        put(&mut out, &[])?;
+    }
+    out.flush()?;
+    let (Image { hasher, bytes, .. }, _) = out.into_parts();
+    let (root, height) = (hasher.finalize().into(), cursor.height);
+    if is_kept {
+        fs::rename(draft, snapshot_file(&database.dir, height))?;
+        File::open(&database.dir)?.sync_all()?;
+    }
+    let (topic, records) = (cursor.topic.clone(), cursor.records_below);
+    Ok((root, is_kept.then(|| Snapshot { topic, height, records, bytes, root: hex(&root) })))
+}
+
+/// Whether a file is this snapshot.
+pub(crate) fn is_whole(path: &Path, snapshot: &Snapshot) -> bool {
+    let mut image = Image::default();
+    let is_read = File::open(path).and_then(|mut file| io::copy(&mut file, &mut image)).is_ok();
+    is_read && hex(&image.hasher.finalize().into()) == snapshot.root
+}
+
+/// Replaces the state by a snapshot that is known to be whole. The cursor is stored last, so a part of it never counts.
+pub(crate) fn load(database: &Database, height: u64) -> Result<Cursor, Fault> {
+    let mut file = BufReader::new(File::open(snapshot_file(&database.dir, height))?);
+    let mut line = [0; FIRST_LINE.len()];
+    file.read_exact(&mut line)?;
+    let cursor = (line == FIRST_LINE).then(|| take(&mut file)).transpose()?;
+    let cursor: Cursor =
+        cursor.and_then(|bytes| postcard::from_bytes(&bytes).ok()).ok_or_else(|| {
+            Fault::Broken("the snapshot is of a later version; update this program".to_owned())
+        })?;
+    let (mut txn, mut bytes) = (database.env.write_txn()?, LOAD_BYTES);
+    database.clear(&mut txn)?;
+    for table in [database.ranges, database.rows] {
+        while let Some(key) = Some(take(&mut file)?).filter(|key| !key.is_empty()) {
+            if bytes >= LOAD_BYTES {
+                txn.commit()?;
+                (txn, bytes) = (database.env.write_txn()?, 0);
+            }
+            let value = take(&mut file)?;
+            table.put_with_flags(&mut txn, PutFlags::APPEND, &key, &value)?;
+            bytes += key.len() + value.len();
+        }
+    }
+    database.commit(txn, &cursor).map(|()| cursor)
+}
+
+/// Deletes the snapshots that are no longer needed. `agreed` are the heights of those that enough members hold, the newest first.
+pub(crate) fn delete_old(dir: &Path, agreed: &[u64]) -> io::Result<()> {
+    let height_of =
+        |entry: fs::DirEntry| entry.file_name().to_str()?.strip_prefix(PREFIX)?.parse().ok();
+    let mut held: Vec<u64> = fs::read_dir(dir)?.flatten().filter_map(height_of).collect();
+    held.sort_unstable_by(|one, other| other.cmp(one));
+    let needed = held.iter().copied().find(|it| agreed.contains(it));
+    for (at, height) in held.into_iter().enumerate() {
+        if Some(height) != needed && (at >= LATER_MAX || Some(height) < needed) {
+            fs::remove_file(snapshot_file(dir, height))?;
+        }
+    }
+    Ok(())
+}
+
+fn put(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
+    out.write_all(&u32::try_from(bytes.len()).map_err(io::Error::other)?.to_be_bytes())?;
+    out.write_all(bytes)
+}
+
+fn take(file: &mut impl Read) -> io::Result<Vec<u8>> {
+    let mut length = [0; 4];
+    file.read_exact(&mut length)?;
+    let mut bytes = vec![0; u32::from_be_bytes(length) as usize];
+    file.read_exact(&mut bytes).map(|()| bytes)
+}

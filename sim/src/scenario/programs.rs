@@ -1,0 +1,211 @@
+//! What nodes do for programs: fresh reads, and letting old calls go.
+//!
+//! May import: `honest_network`, `quick`, `quiet`.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use hypernode_core::contract::event::{Answer, Effect, Event, Request, WriteOrder};
+use hypernode_core::contract::pruned;
+use hypernode_core::contract::snapshot::{self, Snapshot};
+use hypernode_core::contract::tables::Table;
+use hypernode_core::retention::import::ImportError;
+use hypernode_core::retention::policy::Keep;
+use hypernode_core::types::clock::Height;
+use hypernode_core::types::hash::Hash;
+use hypernode_core::types::message::Message;
+use hypernode_core::types::message::past::PastAnswer;
+use hypernode_core::types::message::space::SpaceMessage;
+
+use super::honest_network::{round_ms, run_while};
+use super::quick::{paced, write};
+use super::quiet::{NODES, assert_sound, run_to};
+use crate::oracle::CALLS;
+use crate::pruning::{export, import};
+use crate::script::{Scene, Script};
+use crate::world::World;
+
+/// Changes each message that its host sends.
+struct Liar(fn(&mut Message));
+
+impl Script for Liar {
+    fn bend(&mut self, _: &Event, mut effects: Vec<Effect>, _: &Scene) -> Vec<Effect> {
+        for effect in &mut effects {
+            if let Effect::Send { message, .. } = effect {
+                self.0(Rc::make_mut(message));
+            }
+        }
+        effects
+    }
+}
+
+fn final_height(world: &World, host: usize) -> Height {
+    world.hosts[host].node().unwrap().sealed_height()
+}
+
+/// The answer to a fresh read, and whether any host has written to its disk meanwhile.
+fn read(world: &mut World, host: usize) -> (Option<Height>, bool) {
+    let seen = Rc::new(RefCell::new((None, false)));
+    let noted = seen.clone();
+    world.event_observer = Some(Box::new(move |event| {
+        for effect in event.effects {
+            noted.borrow_mut().1 |= matches!(effect, Effect::Persist(_) | Effect::Guard(_));
+            if let Effect::Reply { answer: Answer::Fresh(height), .. } = effect {
+                noted.borrow_mut().0 = Some(*height);
+            }
+        }
+    }));
+    world.request(host, world.round().unwrap(), Request::Fresh);
+    assert!(run_while(world, world.now + 3_000, 1, |_| seen.borrow().0.is_none()));
+    let (height, has_written) = *seen.borrow();
+    (height.unwrap(), has_written)
+}
+
+#[test]
+fn fresh_read_sees_what_is_final_elsewhere_although_a_voter_lies() {
+    let too_low: fn(&mut Message) = |message| {
+        if let Message::Space(SpaceMessage::Index { index, .. }) = message {
+            *index = 0;
+        }
+    };
+    let too_high: fn(&mut Message) = |message| {
+        if let Message::Space(SpaceMessage::Index { index, .. }) = message {
+            *index = u64::MAX;
+        }
+    };
+    for lie in [too_low, too_high] {
+        let mut world = paced("fresh", 10, 30, 1);
+        world.corrupt(1, Box::new(Liar(lie)));
+        world.hosts[4].script = Some(Box::new(Deaf));
+        for _ in 0..10 {
+            write(&mut world, 0);
+            let written = final_height(&world, 0);
+            assert!(final_height(&world, 4) < written, "the reader must be behind");
+            assert!(read(&mut world, 4).0.unwrap() >= written);
+        }
+        assert_sound(world);
+    }
+}
+
+/// A host that learns of seals only afterwards.
+struct Deaf;
+
+impl Script for Deaf {
+    fn hides(&mut self, event: &Event, _: &Scene) -> bool {
+        matches!(event, Event::Received { message, .. } if !message.votes().is_empty())
+    }
+
+    fn bend(&mut self, _: &Event, effects: Vec<Effect>, _: &Scene) -> Vec<Effect> {
+        effects
+    }
+}
+
+#[test]
+fn fresh_read_writes_nothing_and_fails_without_a_quorum() {
+    let mut world = paced("cut off", 10, 30, 1);
+    run_to(&mut world, 16);
+    assert_eq!(read(&mut world, 4), (Some(final_height(&world, 4)), false));
+    world.split(&vec![0, 0, 0, 1, 1], false);
+    assert_eq!((read(&mut world, 0).0, read(&mut world, 4).0), (None, None));
+}
+
+fn order(world: &mut World, host: usize, topic: &str, content: String) {
+    let order = WriteOrder { topic: topic.to_owned(), content, number: None, key: None };
+    world.request(host, world.round().unwrap(), Request::Write(Box::new(order)));
+    world.run_until(world.now + 2_000);
+}
+
+/// In each round three hosts call, and in some one writes. After round 30, `holders` hosts say that they hold a snapshot. The last
+/// host is away from round `leaves` on. Returns the snapshot, too.
+fn called(holders: usize, leaves: u64) -> (World, Snapshot) {
+    let mut world = paced("calls", 10, 1, 1);
+    world.hosts.iter_mut().for_each(|host| host.retention.keep = Keep::For(0));
+    (0..NODES).for_each(|host| world.restart(host, 100));
+    let mut snapshot = Snapshot {
+        topic: CALLS.to_owned(),
+        height: Height(0),
+        records: 0,
+        bytes: 1,
+        root: Hash::default(),
+    };
+    for round in 14..48 {
+        run_to(&mut world, round);
+        if round % 5 == 0 {
+            write(&mut world, 1);
+        }
+        (0..3).for_each(|host| order(&mut world, host, CALLS, format!("call {round}")));
+        if round == leaves {
+            world.switch_off(NODES - 1);
+        }
+        if round == 30 {
+            snapshot.height = final_height(&world, 0);
+            let chain = world.checks.oracle.chain(&world.checks.tips[0].hash);
+            let below = chain.iter().filter(|it| it.point.height < snapshot.height);
+            snapshot.records =
+                below.flat_map(|it| &it.records).filter(|it| it.is_call).count() as u64;
+            (0..holders)
+                .for_each(|host| order(&mut world, host, snapshot::TOPIC, snapshot.to_text()));
+        }
+    }
+    (world, snapshot)
+}
+
+fn blocks_below(world: &World, host: usize, height: Height) -> usize {
+    world.hosts[host]
+        .disk
+        .rows(Table::Main)
+        .filter(|it| it.0[..] < height.0.to_be_bytes()[..])
+        .count()
+}
+
+#[test]
+fn calls_stay_while_too_few_hold_their_snapshot() {
+    let (world, snapshot) = called(3, 0);
+    assert_eq!(snapshot::calls_gone_below(&world.hosts[0].disk, CALLS), Height(0));
+    assert!(blocks_below(&world, 0, snapshot.height) > 20);
+    assert_sound(world);
+}
+
+#[test]
+fn old_calls_go_and_a_host_that_jumps_gets_all_other_records() {
+    // It has no records at all, or calls whose paths nobody has any more.
+    for leaves in [14, 22] {
+        let (mut world, snapshot) = called(4, leaves);
+        assert_eq!(blocks_below(&world, 0, snapshot.height), 4);
+        world.start_at(NODES - 1, world.now);
+        run_to(&mut world, 52);
+        let disk = &world.hosts[NODES - 1].disk;
+        assert_eq!(snapshot::snapshots(disk, CALLS).collect::<Vec<_>>(), [snapshot.clone()]);
+        assert_eq!(
+            (world.checks.jumps, snapshot::calls_gone_below(disk, CALLS)),
+            (1, snapshot.height)
+        );
+        assert_sound(world);
+    }
+}
+
+#[test]
+fn record_that_is_left_out_among_gone_calls_is_missed() {
+    let (mut world, _) = called(4, 14);
+    let network = world.participants.network.clone();
+    let items = export(&world.hosts[0].disk, &network).unwrap();
+    let now = world.hosts[0].clock.now(world.now);
+    let without =
+        |at: usize| import([&items[..at], &items[at + 1..]].concat(), &network, now).err();
+    assert!((0..items.len()).any(|at| without(at) == Some(ImportError::Records)));
+
+    let leave_out: fn(&mut Message) = |message| {
+        if let Message::Past { answer, .. } = message {
+            if let PastAnswer::Blocks { blocks, .. } = &mut **answer {
+                blocks.pop();
+            }
+        }
+    };
+    (0..4).for_each(|host| world.hosts[host].script = Some(Box::new(Liar(leave_out))));
+    world.start_at(NODES - 1, world.now);
+    world.run_until(world.now + round_ms(&world));
+    assert!(pruned::missing_records(&world.hosts[NODES - 1].disk).is_some());
+    (1..4).for_each(|host| world.hosts[host].script = None);
+    run_to(&mut world, 54);
+    assert_sound(world);
+}

@@ -1,0 +1,144 @@
+//! `gateway`: the key-value store for programs on a machine that is no member.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use argh::{ArgsInfo, FromArgs};
+use hypernode_etcd::{Access, Listeners, Service};
+use hypernode_gateway::messages::Query;
+use hypernode_gateway::{Options, Refusal, Server};
+
+use super::kv::serve::{id, listen, space_name};
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::{self, TOKEN};
+use crate::cli::input::config::value;
+use crate::cli::text::output::{shown, start_log};
+use crate::shell::disk::tokens::Tokens;
+use crate::shell::http::api::DEFAULT_SPACE;
+
+/// The environment variable with the token that clients on other machines must show.
+const CLIENT_TOKEN: &str = "HYPERNODE_GATEWAY_TOKEN";
+
+/// Serve the key-value store on a machine that is no member, until SIGTERM or Ctrl-C. Each write happens exactly once and in order, through any member that answers.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "gateway")]
+pub struct Gateway {
+    /// HTTP ports of members: http://HOST:PORT, separated by commas. HYPERNODE_TOKEN holds a token of each that may write, in the same order
+    #[argh(option)]
+    nodes: String,
+
+    /// directory for the writes that are not final yet; ./hypernode-gateway otherwise
+    #[argh(option, default = "\"hypernode-gateway\".into()")]
+    dir: PathBuf,
+
+    /// address and port to listen on; 127.0.0.1:2379 otherwise. Other machines must show the token in HYPERNODE_GATEWAY_TOKEN
+    #[argh(option, default = "\"on\".to_owned()")]
+    listen: String,
+
+    /// name of the key space; default otherwise
+    #[argh(option, default = "DEFAULT_SPACE.to_owned()", from_str_fn(space_name))]
+    space: String,
+
+    /// servers of a real etcd that give out the range and get the epochs: http://HOST:PORT, separated by commas
+    #[argh(option)]
+    coordinator: Option<String>,
+}
+
+impl Gateway {
+    /// Runs it until it cannot go on or is killed. Neither loses a write that it has taken.
+    pub fn run(self) -> Outcome {
+        let at = value::etcd(&self.listen).ok().flatten();
+        let at =
+            at.ok_or_else(|| Failure::usage("--listen: write IP:PORT, such as 127.0.0.1:2379"))?;
+        let secret = api::variable(CLIENT_TOKEN).map(|it| Tokens::digest(it.trim()));
+        if secret.is_none() && !at.ip.is_loopback() {
+            return Err(Failure::usage(format!(
+                "clients on other machines need a token, and {CLIENT_TOKEN} is not set"
+            ))
+            .action("set it to a long random text, such as that of `openssl rand -hex 16`"));
+        }
+        let nodes = servers("--nodes", &self.nodes, api::variable(TOKEN).as_deref())?;
+        let coordinator = self
+            .coordinator
+            .map(|it| servers("--coordinator", &it, None))
+            .transpose()?
+            .unwrap_or_default();
+        start_log(log::LevelFilter::Info)?;
+        let port = Some(listen(at)?);
+        let options =
+            Options { dir: self.dir.clone(), nodes, space: self.space.clone(), coordinator };
+        let stopped = |error: hypernode_gateway::Error| {
+            let why = if let hypernode_gateway::Error::Stopped(why) = error {
+                why
+            } else {
+                error.to_string()
+            };
+            Failure::new(
+                Exit::Failed,
+                "gateway",
+                format!("the gateway in {} cannot run: {why}", shown(&self.dir)),
+            )
+            .action("give each gateway a directory of its own, with --dir")
+        };
+        let gateway = hypernode_gateway::Gateway::open(options).map_err(stopped)?;
+        match smol::block_on(gateway.read(&Query::default())) {
+            Err(Refusal { code: 9, message }) => {
+                return Err(Failure::new(Exit::Permission, "refused", format!("each node refuses: {message}")).action(format!(
+                    "name their HTTP ports, and set {TOKEN} to what `hypernode token new NAME --write` prints on each, separated by commas"
+                )));
+            }
+            Err(Refusal { message, .. }) => {
+                log::warn!("{message}; writes wait here until one does")
+            }
+            Ok(_) => {}
+        }
+        let guard = move |client: IpAddr, token: Option<&str>| match token {
+            Some(token) if Some(Tokens::digest(token)) == secret => Access::Write,
+            // `hypernode kv` sends whatever token the environment has.
+            _ if client.is_loopback() => Access::Write,
+            Some(_) | None => Access::None,
+        };
+        let (cluster_id, member_id) = (id(&self.space), id(&at.to_string()));
+        let service = Service {
+            space: Box::new(gateway),
+            guard: Box::new(guard),
+            cluster_id,
+            member_id,
+            name: "gateway".to_owned(),
+            space_name: self.space,
+        };
+        log::info!("the gateway answers at http://{at}");
+        Err(stopped(smol::block_on(hypernode_etcd::serve(
+            Listeners { port, socket: None },
+            service,
+        ))))
+    }
+}
+
+/// The servers of a list, each with its token of another list.
+fn servers(option: &str, urls: &str, tokens: Option<&str>) -> Result<Vec<Server>, Failure> {
+    let items = |list: &str| {
+        list.split([',', ' ', '\n'])
+            .map(str::trim)
+            .filter(|it| !it.is_empty())
+            .map(str::to_owned)
+            .collect::<Vec<_>>()
+    };
+    let (urls, tokens) = (items(urls), items(tokens.unwrap_or_default()));
+    if urls.is_empty() {
+        return Err(Failure::usage(format!(
+            "{option} takes http://HOST:PORT, separated by commas"
+        )));
+    }
+    if !tokens.is_empty() && tokens.len() != urls.len() {
+        return Err(Failure::usage(format!("{option} names {} nodes, and {TOKEN} holds the tokens of {}", urls.len(), tokens.len()))
+            .action("each node has tokens of its own: give one of each, in the same order and separated by commas"));
+    }
+    let server = |(at, url): (usize, &String)| {
+        let url = if url.contains("://") { url.clone() } else { format!("http://{url}") };
+        api::remote(option, &url, tokens.get(at).cloned())
+            .map(|it| Server::Tcp(it.place(), it.token))
+    };
+    urls.iter().enumerate().map(server).collect()
+}

@@ -1,0 +1,56 @@
+//! Asks the routes below `/v1/kv`, of a node or a gateway.
+
+use std::path::Path;
+use std::time::Duration;
+
+use ct_codecs::{Base64, Decoder};
+use serde_json::Value;
+
+use crate::cli::failure::Failure;
+use crate::cli::input::api::{self, Api};
+
+/// A write may wait for the slot of a dead member. The store gives up before we do.
+const TIME: Duration = Duration::from_secs(45);
+
+/// One key space.
+pub struct Client {
+    api: Api,
+    space: Option<String>,
+}
+
+impl Client {
+    /// By the options that all these commands have.
+    pub fn new(
+        api: Option<&Path>,
+        config: Option<&Path>,
+        space: Option<String>,
+    ) -> Result<Client, Failure> {
+        Ok(Client { api: Api::choose(api, config)?.waiting(TIME), space })
+    }
+
+    /// A GET with those options that have a value.
+    pub fn get(&self, route: &str, options: &[(&str, Option<String>)]) -> Result<Value, Failure> {
+        self.api.value(&self.path(route, options))
+    }
+
+    /// A POST.
+    pub fn post(&self, route: &str, body: &Value) -> Result<Value, Failure> {
+        api::parse(&self.api.post(&self.path(route, &[]), body)?)
+    }
+
+    fn path(&self, route: &str, options: &[(&str, Option<String>)]) -> String {
+        let space = [("space", self.space.clone())];
+        let given =
+            options.iter().chain(&space).filter_map(|(name, value)| Some((name, value.as_ref()?)));
+        format!(
+            "/v1/kv{route}?{}",
+            form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
+        )
+    }
+}
+
+/// The bytes that an answer has under a name, or in base64.
+pub fn bytes_of(object: &Value, name: &str) -> Vec<u8> {
+    let coded = || Base64::decode_to_vec(object[format!("{name}_base64")].as_str()?, None).ok();
+    object[name].as_str().map(Vec::from).or_else(coded).unwrap_or_default()
+}

@@ -1,0 +1,112 @@
+//! `kv serve`: runs a key space of the store. A node runs this as its child for the default one.
+
+use std::net::IpAddr;
+use std::path::PathBuf;
+
+use argh::{ArgsInfo, FromArgs};
+use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::hash::hash;
+use hypernode_etcd::{Access, Listeners, Service};
+use hypernode_kv::Store;
+use hypernode_runner::{Node, Program, Space};
+
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::Api;
+use crate::cli::input::config::{Layers, value};
+use crate::cli::input::parent;
+use crate::cli::text::output::start_log;
+use crate::shell::disk::tokens::Tokens;
+use crate::shell::http::api::DEFAULT_SPACE;
+use crate::shell::net::tcp;
+
+/// Run another key space beside a running node, until SIGTERM or Ctrl-C. The node runs the default one itself.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "serve")]
+pub struct Serve {
+    /// configuration of the node
+    #[argh(option)]
+    config: Option<PathBuf>,
+
+    /// address and port for the clients of etcd, or off; 127.0.0.1:2379 otherwise
+    #[argh(option, default = "\"on\".to_owned()")]
+    listen: String,
+
+    /// name of the key space, which has keys and revisions of its own; default otherwise
+    #[argh(option, default = "DEFAULT_SPACE.to_owned()", from_str_fn(space_name))]
+    space: String,
+}
+
+impl Serve {
+    /// Runs it until its space stops or it is killed. Neither loses anything: the calls are in the chain.
+    pub fn run(self) -> Outcome {
+        let at =
+            value::etcd(&self.listen).map_err(|why| Failure::usage(format!("--listen: {why}")))?;
+        let layers = Layers::read(self.config.as_deref())?;
+        parent::be_a_child(&layers)?;
+        let config = layers.validate()?;
+        start_log(config.log)?;
+        // Where memory runs out, the kernel shall end this process and not the node.
+        let _ = std::fs::write("/proc/self/oom_score_adj", "500");
+        let status = Api::choose(Some(&config.api_socket), None)?.status()?;
+        let port = at.map(listen).transpose()?;
+        let topic = hypernode_runner::topic(Store::NAME, &self.space).map_err(Failure::usage)?;
+        let dir = hypernode_runner::directory(&config.data_dir, &topic);
+        let failed = |why: &dyn std::fmt::Display, action| {
+            Failure::new(Exit::Failed, "space", why.to_string()).action(action)
+        };
+        let space = Space::open(&dir, &self.space, Store, Node::at(&config.api_socket)).map_err(|error| {
+            failed(&error, "run this once for each key space, as the node's user; delete a damaged data.mdb, which is then made again")
+        })?;
+        let socket = hypernode_runner::http::listen_in(&dir)
+            .map_err(|error| failed(&error, "look at its disk"))?;
+        let tokens = Tokens::of(&config.data_dir);
+        let service = Service {
+            space: Box::new(space),
+            guard: Box::new(move |client, token| access(&tokens, client, token)),
+            cluster_id: id(&format!("{} {}", config.network.id(), self.space)),
+            member_id: id(&status.address),
+            name: status.name.map_or(status.address, |name| name.to_string()),
+            space_name: self.space,
+        };
+        let clients = at
+            .map(|at| format!(", and answers the clients of etcd at http://{at}"))
+            .unwrap_or_default();
+        log::info!("the key space {} runs{clients}", service.space_name);
+        let why = smol::block_on(hypernode_etcd::serve(
+            Listeners { port, socket: Some(socket) },
+            service,
+        ));
+        Err(failed(&why, "look at its disk, and start it again"))
+    }
+}
+
+/// Takes the name of a key space.
+pub fn space_name(text: &str) -> Result<String, String> {
+    hypernode_runner::topic(Store::NAME, text).map(|_| text.to_owned())
+}
+
+/// Opens the port for etcd's clients.
+pub fn listen(at: Endpoint) -> Result<smol::net::TcpListener, Failure> {
+    tcp::bind(at).and_then(TryInto::try_into).map_err(|error| {
+        Failure::new(Exit::Failed, "listen", format!("cannot listen on {at}"))
+            .because(&error)
+            .action("check the address and port, and what else uses them")
+    })
+}
+
+fn access(tokens: &Tokens, client: IpAddr, token: Option<&str>) -> Access {
+    match token.map(|secret| tokens.find(Tokens::digest(secret))) {
+        None if client.is_loopback() => Access::Write,
+        Some(Ok(Some(token))) if token.write => Access::Write,
+        Some(Ok(Some(_))) => Access::Read,
+        None | Some(Ok(None) | Err(_)) => Access::None,
+    }
+}
+
+/// The number by which etcd's clients know a name.
+pub fn id(text: &str) -> u64 {
+    u64::from_be_bytes(
+        *hash("etcd", &[text.as_bytes()]).0.first_chunk().expect("a hash has 32 bytes"),
+    )
+}

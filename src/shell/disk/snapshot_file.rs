@@ -1,0 +1,47 @@
+//! The snapshots that programs beside the node have made. The node only reads them, for other members.
+
+use std::fs::File;
+use std::io::{Read, Seek, SeekFrom};
+use std::path::Path;
+
+use hypernode_core::contract::snapshot::is_topic_of_calls;
+use hypernode_core::types::clock::Height;
+use hypernode_core::types::message::space::{PART_BYTES, SnapshotPart};
+
+/// The length of a snapshot, if it is here.
+pub fn length(data_dir: &Path, topic: &str, height: Height) -> Option<u64> {
+    Some(open(data_dir, topic, height)?.metadata().ok()?.len())
+}
+
+/// Some bytes of one.
+pub fn part(data_dir: &Path, part: &SnapshotPart) -> Option<Vec<u8>> {
+    let (mut file, mut bytes) = (open(data_dir, &part.topic, part.height)?, Vec::new());
+    file.seek(SeekFrom::Start(u64::from(part.number) * PART_BYTES as u64)).ok()?;
+    file.take(PART_BYTES as u64).read_to_end(&mut bytes).ok().map(|_| bytes)
+}
+
+/// The topic comes from a peer, and must not lead out of the directory.
+fn open(data_dir: &Path, topic: &str, height: Height) -> Option<File> {
+    let dir = is_topic_of_calls(topic).then(|| hypernode_runner::directory(data_dir, topic))?;
+    File::open(hypernode_runner::snapshot_file(&dir, height.0)).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn peer_gets_parts_of_snapshots_and_no_other_file() {
+        let data = tempfile::tempdir().unwrap();
+        for dir in ["programs/kv1-a", "b-c"] {
+            std::fs::create_dir_all(data.path().join(dir)).unwrap();
+            std::fs::write(data.path().join(dir).join("snapshot-7"), vec![1; PART_BYTES + 2])
+                .unwrap();
+        }
+        let read = |topic: &str, number| {
+            part(data.path(), &SnapshotPart { topic: topic.to_owned(), height: Height(7), number })
+        };
+        assert_eq!([0, 1, u32::MAX].map(|it| read("kv1:a", it).unwrap().len()), [PART_BYTES, 2, 0]);
+        assert_eq!((read("../b:c", 0), read("kv1:b", 0)), (None, None));
+    }
+}

@@ -1,0 +1,207 @@
+//! The part of the API for programs beside the node: fresh reads, how their key spaces are, and snapshots.
+
+use std::collections::BTreeMap;
+
+use hyper::StatusCode;
+use hypernode_core::contract::event::{Answer, Request, WriteOrder};
+use hypernode_core::contract::snapshot::{self, Snapshot};
+use hypernode_core::contract::tables::Reader;
+use hypernode_core::rules::names::Names;
+use hypernode_core::types::clock::{Height, Monotonic};
+use hypernode_core::types::hash::hash;
+use hypernode_core::types::hex;
+use hypernode_core::types::message::space::SnapshotPart;
+use hypernode_core::types::name::title;
+use hypernode_runner::{Outlook, Phase, Report};
+use serde_json::json;
+
+use super::answer::{Answered, ask, failed, ok, parse, unreadable};
+use super::service::Service;
+use super::{ApiContext, ApiError, query, writing};
+use crate::shell::disk::snapshot_file;
+use crate::shell::http::document::{RootDocument, SpaceDocument, SpacesDocument};
+
+/// The key spaces that are remembered. Beyond that the one that was heard of longest ago is forgotten.
+const SPACES_MAX: usize = 64;
+/// A program reports every five seconds. After so long without a report it counts as stopped, and later it is forgotten.
+const SILENT_MS: u64 = 15_000;
+const FORGOTTEN_MS: u64 = 24 * 3_600_000;
+/// A program is told of so many snapshots.
+const SNAPSHOTS_MAX: usize = 3;
+
+/// The last report of each key space, and when it came.
+pub type Reports = BTreeMap<String, (Report, Monotonic)>;
+
+/// `GET /v1/fresh`.
+pub async fn fresh(context: &ApiContext) -> Answered {
+    let Answer::Fresh(Some(height)) = ask(context, Request::Fresh).await? else {
+        return Err(unavailable(
+            "no_quorum",
+            "too few voters answer",
+            "try again, or write a record and wait for its seal",
+        ));
+    };
+    ok("hypernode.fresh/1", json!({ "height": height }))
+}
+
+/// `POST /v1/spaces`.
+pub fn report(service: &Service, body: &[u8]) -> Answered {
+    let report: Report = parse(body, "bad_report")?;
+    let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
+    if !snapshot::is_topic_of_calls(&report.topic) {
+        return Err(ApiError::bad("bad_report", "the topic of a key space is PROGRAM:NAME"));
+    }
+    let (topic, mut reports) = (report.topic.clone(), service.spaces.borrow_mut());
+    reports.insert(topic.clone(), (report, now.mono));
+    if let Some(oldest) = reports
+        .iter()
+        .min_by_key(|it| it.1.1)
+        .filter(|_| reports.len() > SPACES_MAX)
+        .map(|it| it.0.clone())
+    {
+        reports.remove(&oldest);
+    }
+    let agreed = |db: &dyn Reader| {
+        let gone = snapshot::calls_gone_below(db, &topic);
+        snapshot::snapshots(db, &topic)
+            .take(SNAPSHOTS_MAX)
+            .filter(|it| it.height >= gone)
+            .map(of_runner)
+            .collect()
+    };
+    let node = engine.node().map_err(failed)?;
+    let voters = node
+        .sealed_state()
+        .voters
+        .iter()
+        .map(|it| (it.public_key.to_string(), u64::from(it.weight)))
+        .collect();
+    let status = node.status(now);
+    let beat_ms = status.beats.map_or(1, |it| it.beat_rounds) * status.round_ms;
+    ok(
+        "hypernode.outlook/1",
+        Outlook { voters, beat_ms, snapshots: engine.read(agreed).map_err(unreadable)? },
+    )
+}
+
+fn of_runner(
+    Snapshot { topic, height, records, bytes, root }: Snapshot,
+) -> hypernode_runner::Snapshot {
+    hypernode_runner::Snapshot {
+        topic,
+        height: height.0,
+        records,
+        bytes,
+        root: hex::encode(&root.0),
+    }
+}
+
+/// The key spaces that have reported since the node has started.
+pub fn list(service: &Service) -> SpacesDocument {
+    let (engine, now, reports) = (
+        service.context.engine.borrow(),
+        service.context.clock.now().mono,
+        service.spaces.borrow(),
+    );
+    let document = |(report, at): &(Report, Monotonic)| {
+        let Report { topic, mut phase, mut reason, height, bytes, agreement, recovered_at } =
+            report.clone();
+        if phase != Phase::Stopped && now.since(*at) > SILENT_MS {
+            (phase, reason) = (Phase::Stopped, Some("its program does not run".to_owned()));
+        }
+        let root = agreement.map(|it| RootDocument {
+            height: it.height,
+            hash: it.root,
+            agree: called(engine.names(), it.same),
+            differ: called(engine.names(), it.other),
+        });
+        let read = |db: &dyn Reader| {
+            (
+                snapshot::snapshots(db, &topic).next().map(|it| it.height.0),
+                snapshot::calls_gone_below(db, &topic).0,
+            )
+        };
+        let (snapshot, calls_gone_below) = engine.read(read).unwrap_or_default();
+        SpaceDocument {
+            topic,
+            phase,
+            reason,
+            height,
+            bytes,
+            root,
+            recovered_at,
+            snapshot,
+            calls_gone_below,
+        }
+    };
+    SpacesDocument {
+        spaces: reports
+            .values()
+            .filter(|it| now.since(it.1) < FORGOTTEN_MS)
+            .map(document)
+            .collect(),
+    }
+}
+
+fn called(names: Names<'_>, keys: Vec<String>) -> Vec<String> {
+    let members = keys.iter().filter_map(|key| key.parse().ok()).map(|key| names.of(&key));
+    let mut called: Vec<String> = members.map(|(address, name)| title(name, &address)).collect();
+    called.sort();
+    called
+}
+
+/// `POST /v1/snapshots`: writes the record that says this member holds one. Others will rely on it, so it must be here.
+pub async fn hold(service: &Service, body: &[u8]) -> Answered {
+    let said: Snapshot = parse(body, "bad_snapshot")?;
+    if service
+        .data_dir
+        .as_ref()
+        .and_then(|dir| snapshot_file::length(dir, &said.topic, said.height))
+        != Some(said.bytes)
+    {
+        let action = "keep the key space in programs/ in the node's data directory";
+        return Err(ApiError::unprocessable(
+            "no_snapshot",
+            "the node cannot read this snapshot",
+            action,
+        ));
+    }
+    let content = said.to_text();
+    let key = Some(hash("snapshot held", &[content.as_bytes()]));
+    let order = WriteOrder { topic: snapshot::TOPIC.to_owned(), content, number: None, key };
+    writing::place(&service.context, vec![order], true).await?.answer(&service.context)
+}
+
+/// `GET /v1/snapshots`: fetches a part of one from another member.
+pub async fn part(context: &ApiContext, query: &str) -> Result<Vec<u8>, ApiError> {
+    let numbers = query::numbers_beside(query, &["height", "part", "source"], &["topic"])?;
+    let number = |name: &str| numbers.get(name).copied().unwrap_or(0);
+    let topic = query::text(query, "topic")?.filter(|it| snapshot::is_topic_of_calls(it));
+    let topic = topic
+        .ok_or_else(|| ApiError::bad("bad_query", "the topic of a key space is PROGRAM:NAME"))?;
+    let part = SnapshotPart {
+        topic,
+        height: Height(number("height")),
+        number: number("part").try_into().unwrap_or(u32::MAX),
+    };
+    let request = Request::SnapshotPart {
+        part: Box::new(part),
+        source: number("source").try_into().unwrap_or(0),
+    };
+    let Answer::SnapshotPart(Some(bytes)) = ask(context, request).await? else {
+        return Err(unavailable(
+            "no_snapshot",
+            "the member that was asked does not send it",
+            "ask with another source",
+        ));
+    };
+    Ok(bytes)
+}
+
+pub(super) fn unavailable(
+    code: &'static str,
+    message: impl Into<String>,
+    action: &str,
+) -> ApiError {
+    ApiError::new(StatusCode::SERVICE_UNAVAILABLE, code, message, action)
+}

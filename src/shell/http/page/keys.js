@@ -1,0 +1,113 @@
+// The key-value store: its keys, a box to write one, and how each key space of this node is.
+
+import { ask } from "./api.js";
+import { count, number } from "./format.js";
+import { every, useAction, useAnswer, withChain } from "./live.js";
+import { Card, Problem, html, sentence, useState } from "./ui.js";
+
+/** @import { Key, Overview, Space } from "./types.js" */
+
+const SHOWN = 50;
+/** Characters of a value that are shown. */
+const VALUE_SHOWN = 500;
+const PHASES = { starting: "is starting", running: "runs", stopped: "has stopped" };
+
+/** @param {(text: string) => void} set */
+function typed(set) {
+  return (/** @type {{target: HTMLInputElement}} */ event) => set(event.target.value);
+}
+
+/** @param {Key} key */
+function valueOf({ value, value_base64 }) {
+  const text = value ?? `base64: ${value_base64}`;
+  return text.length > VALUE_SHOWN ? `${text.slice(0, VALUE_SHOWN)}…` : text;
+}
+
+function Put() {
+  const [key, setKey] = useState("");
+  const [value, setValue] = useState("");
+  const [revision, setRevision] = useState(0);
+  const { isBusy, error, run } = useAction();
+  /** @param {Event} event */
+  function submit(event) {
+    event.preventDefault();
+    setRevision(0);
+    run(async () => setRevision((await ask("v1/kv/put", { key, value })).revision));
+  }
+  return html`<form onSubmit=${submit}>
+    <div class="fields">
+      <input name="key" required aria-label="Key" placeholder="Key" autocapitalize="none" value=${key} onInput=${typed(setKey)} />
+      <input name="value" aria-label="Value" placeholder="Value" autocapitalize="none" value=${value} onInput=${typed(setValue)} />
+      <button class="primary" aria-disabled=${isBusy}>Put</button>
+    </div>
+    <p class="soft small" role="status">
+      ${revision ? `Written in revision ${number(revision)}.` : "Every member can read and change every key."}
+    </p>
+    <${Problem} error=${error} />
+  </form>`;
+}
+
+/** @param {{overview: Overview}} props */
+function Keys({ overview }) {
+  const [prefix, setPrefix] = useState("");
+  const query = new URLSearchParams({ prefix, limit: `${SHOWN}`, stale: "1" });
+  const { answer, error } = useAnswer(`v1/kv?${query}`, `${withChain(overview)} ${every(overview, 3)}`);
+  /** @type {Key[]} */
+  const keys = answer?.keys ?? [];
+  const aside = answer && html`<span class="soft small">${count(answer.count, "key")}, revision ${number(answer.revision)}</span>`;
+  return html`<${Card} id="keys" title="Keys" aside=${aside}>
+    ${overview.access === "write" && html`<${Put} />`}
+    <div class="fields">
+      <input name="prefix" type="search" aria-label="Show the keys that begin with" placeholder="Show the keys that begin with…"
+        autocapitalize="none" value=${prefix} onInput=${typed(setPrefix)} />
+    </div>
+    <${Problem} error=${error} />
+    <ul class="rows">
+      ${keys.map(
+        (key) => html`<li key=${key.key ?? key.key_base64}>
+          <p class="spread small">
+            <b class="content" dir="auto">${key.key ?? `base64: ${key.key_base64}`}</b>
+            <span class="soft">revision ${number(key.revision)}</span>
+          </p>
+          <p class="content" dir="auto">${valueOf(key)}</p>
+        </li>`,
+      )}
+    </ul>
+    ${answer?.count > keys.length && html`<p class="soft small">These are the first. Type more of a key to see others.</p>`}
+  <//>`;
+}
+
+/** @param {Space} space */
+function compared({ root }) {
+  if (!root) return "Not compared with other members since its start.";
+  const others = root.differ.length > 0 ? ` Another at ${root.differ.join(", ")}.` : "";
+  return `Root ${root.hash.slice(0, 8)} at block ${number(root.height)}: the same at ${root.agree.join(", ") || "no member"}.${others}`;
+}
+
+/** @param {{overview: Overview}} props */
+function Spaces({ overview }) {
+  const { answer, error } = useAnswer("v1/spaces", every(overview, 3));
+  /** @type {Space[]} */
+  const spaces = answer?.spaces ?? [];
+  return html`<${Card} id="spaces" title="Key spaces">
+    <${Problem} error=${error} />
+    ${answer && spaces.length === 0 && html`<p class="soft">None runs on this node.</p>`}
+    <ul class="rows">
+      ${spaces.map(
+        (space) => html`<li key=${space.topic}>
+          <p class="spread"><b>${space.topic} ${PHASES[space.phase]}</b><span class="soft small">block ${number(space.height)}</span></p>
+          ${space.reason && html`<p class="note warn">${sentence(space.reason)}</p>`}
+          <p class="soft small">${compared(space)}</p>
+        </li>`,
+      )}
+    </ul>
+  <//>`;
+}
+
+/** @param {{overview: Overview}} props */
+export function Store({ overview }) {
+  return html`<div class="columns">
+    <div><${Keys} overview=${overview} /></div>
+    <div><${Spaces} overview=${overview} /></div>
+  </div>`;
+}
