@@ -18,9 +18,9 @@ use serde_json::{Value, json};
 use smol::Timer;
 use smol::future::FutureExt;
 
-use crate::service::{Access, Client, Service, in_time, require_write};
+use crate::service::{Access, Client, Right, Service, in_time, require_write};
 use crate::wire::{Parts, REQUEST_BYTES_MAX, invalid, status_of};
-use options::Options;
+use options::{BAD_QUERY, Options};
 
 /// A request for changes is answered after this time, also without any.
 const QUIET: Duration = Duration::from_secs(8);
@@ -59,49 +59,48 @@ pub(crate) async fn answer(
             query.end()?;
             ("epoch", json!(in_time(service.space.epoch()).await?))
         }
-        ("POST", "/v1/kv/put") => {
-            ("revision", keys::put(service, right, query.and_body(&body)?).await?)
-        }
-        ("POST", "/v1/kv/delete") => {
-            ("revision", keys::delete(service, right, query.and_body(&body)?).await?)
-        }
-        ("POST", "/v1/kv/records") => {
-            ("revision", records::append(service, right, query.and_body(&body)?).await?)
-        }
-        ("POST", "/v1/kv/txn") => {
-            let txn = TxnRequest::from_json(&options::object(&body)?.into()).map_err(invalid)?;
+        ("POST", "/v1/kv/calls" | "/v1/kv/query") => {
             query.end()?;
-            ("txn", service.txn(right, txn).await?.to_json())
+            return Ok(Parts::whole(StatusCode::OK, BYTES, for_gateway(service, path, &body).await?));
         }
-        ("POST", "/v1/kv/calls") => {
-            let group =
-                ranges::decode(&body).map_err(|_| invalid("expected the calls of a gateway"))?;
-            return Ok(Parts::whole(
-                StatusCode::OK,
-                BYTES,
-                ranges::encode(&in_time(service.space.call_numbered(group)).await?),
-            ));
+        ("POST", _) => {
+            query.end()?;
+            post(service, right, path, &body).await?
         }
-        ("POST", "/v1/kv/query") => {
-            let found = match look(service, Query::decode(body).map_err(invalid)?).await {
-                // Another member may be able to answer.
-                Err(refusal) if refusal.code == 14 => return Err(refusal),
-                found => found.unwrap_or_else(|refusal| Found {
-                    refusal: refusal.to_bytes(),
-                    ..Found::default()
-                }),
-            };
-            return Ok(Parts::whole(StatusCode::OK, BYTES, found.encode_to_vec()));
-        }
-        _ => {
-            return Err(Refusal {
-                code: 5,
-                message: format!("the store has no {} {path}", head.method),
-            });
-        }
+        _ => return Err(no_route(head.method.as_str(), path)),
     };
     document["schema"] = format!("hypernode.{schema}/1").into();
     Ok(in_json(StatusCode::OK, &document))
+}
+
+async fn post(service: &Service, right: Right<'_>, path: &str, body: &[u8]) -> Result<(&'static str, Value), Refusal> {
+    Ok(match path {
+        "/v1/kv/put" => ("revision", keys::put(service, right, Options::of_body(body)?).await?),
+        "/v1/kv/delete" => ("revision", keys::delete(service, right, Options::of_body(body)?).await?),
+        "/v1/kv/records" => ("revision", records::append(service, right, Options::of_body(body)?).await?),
+        "/v1/kv/txn" => {
+            let txn = TxnRequest::from_json(&options::object(body)?.into()).map_err(invalid)?;
+            ("txn", service.txn(right, txn).await?.to_json())
+        }
+        _ => return Err(no_route("POST", path)),
+    })
+}
+
+async fn for_gateway(service: &Service, path: &str, body: &[u8]) -> Result<Vec<u8>, Refusal> {
+    if path == "/v1/kv/calls" {
+        let group = ranges::decode(body).map_err(|_| invalid("expected the calls of a gateway"))?;
+        return Ok(ranges::encode(&in_time(service.space.call_numbered(group)).await?));
+    }
+    match look(service, Query::decode(body).map_err(invalid)?).await {
+        // Another member may be able to answer.
+        Err(refusal) if refusal.code == 14 => Err(refusal),
+        Err(refusal) => Ok(Found { refusal: refusal.to_bytes(), ..Found::default() }.encode_to_vec()),
+        Ok(found) => Ok(found.encode_to_vec()),
+    }
+}
+
+fn no_route(method: &str, path: &str) -> Refusal {
+    Refusal { code: 5, message: format!("the store has no {method} {path}") }
 }
 
 /// Reads. A wait for changes ends after a while with nothing.
@@ -130,11 +129,12 @@ pub(crate) fn refused(refusal: &Refusal) -> Response<Parts> {
         14 => ("unavailable", "see `hypernode status`; a write may still happen"),
         15 => ("result_lost", "read the keys"),
         16 => ("no_token", "send one as `Authorization: Bearer TOKEN`"),
+        BAD_QUERY => ("bad_query", "correct the request"),
         _ => ("bad_request", "correct the request"),
     };
     let status = match refusal.code {
         9 => StatusCode::CONFLICT,
-        12 => StatusCode::BAD_REQUEST,
+        12 | BAD_QUERY => StatusCode::BAD_REQUEST,
         code => status_of(code),
     };
     let message = refusal.message.trim_start_matches("etcdserver: ").trim_start_matches("mvcc: ");

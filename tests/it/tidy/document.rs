@@ -6,7 +6,7 @@ use std::path::Path;
 use super::source::Source;
 
 pub fn changelog(files: &[Source]) -> Vec<String> {
-    const SECTIONS: [&str; 6] = ["Added", "Changed", "Deprecated", "Removed", "Fixed", "Security"];
+    const SECTIONS: [&str; 7] = ["Added", "Changed", "Deprecated", "Removed", "Fixed", "Security"];
     let Some(file) = files.iter().find(|file| file.path == "CHANGELOG.md") else {
         return vec!["CHANGELOG.md: missing".to_owned()];
     };
@@ -61,6 +61,7 @@ const MANIFESTS: [&str; 6] = [
     "programs/runner/Cargo.toml",
     "programs/kv/Cargo.toml",
     "programs/etcd/Cargo.toml",
+    "programs/gateway/Cargo.toml",
     "Cargo.toml",
 ];
 

@@ -1,4 +1,4 @@
-//! The options of a request, from its query and its JSON body. Each is taken once, and one that is left over is an error.
+//! The options of a request, from its query or its JSON body. Each is taken once, and one that is left over is an error.
 
 use hypernode_kv::{Json, Refusal};
 use serde_json::{Map, Value};
@@ -8,30 +8,34 @@ use crate::wire::invalid;
 /// Characters of an unknown name that an error repeats.
 const NAME_SHOWN: usize = 40;
 
+/// The code of a refusal that is about the query. gRPC has none from here on.
+pub(super) const BAD_QUERY: u8 = 17;
+
 pub(super) struct Options {
     left: Map<String, Value>,
     /// The names that were asked for.
     known: Vec<String>,
+    is_query: bool,
 }
 
 impl Options {
     pub fn of_query(query: &str) -> Result<Options, Refusal> {
-        let pairs = form_urlencoded::parse(query.as_bytes())
-            .map(|(name, value)| (name.into_owned(), value.into()));
-        Options { left: Map::new(), known: Vec::new() }.and(pairs)
-    }
-
-    pub fn and_body(self, body: &[u8]) -> Result<Options, Refusal> {
-        self.and(object(body)?.into_iter().filter(|(_, value)| !value.is_null()))
-    }
-
-    fn and(mut self, pairs: impl Iterator<Item = (String, Value)>) -> Result<Options, Refusal> {
-        for (name, value) in pairs {
-            if self.left.insert(name.clone(), value).is_some() {
-                return Err(invalid(format!("{} is there twice", shown(&name))));
+        let mut options = Options { left: Map::new(), known: Vec::new(), is_query: true };
+        for (name, value) in form_urlencoded::parse(query.as_bytes()) {
+            if options.left.insert(name.to_string(), value.into()).is_some() {
+                return Err(options.bad(format!("{} is there twice", shown(&name))));
             }
         }
-        Ok(self)
+        Ok(options)
+    }
+
+    pub fn of_body(body: &[u8]) -> Result<Options, Refusal> {
+        let left = object(body)?.into_iter().filter(|(_, value)| !value.is_null()).collect();
+        Ok(Options { left, known: Vec::new(), is_query: false })
+    }
+
+    fn bad(&self, message: String) -> Refusal {
+        if self.is_query { Refusal { code: BAD_QUERY, message } } else { invalid(message) }
     }
 
     /// A node picks the server by `space`. A gateway has only one.
@@ -48,13 +52,13 @@ impl Options {
     pub fn take<T: Json>(&mut self, name: &str) -> Result<Option<T>, Refusal> {
         self.known.push(name.to_owned());
         let value = self.left.remove(name).map(|value| T::from_json(&value));
-        value.transpose().map_err(|why| invalid(format!("{name}: {why}")))
+        value.transpose().map_err(|why| self.bad(format!("{name}: {why}")))
     }
 
     /// A whole number from `least` on.
     pub fn number(&mut self, name: &str, least: i64) -> Result<Option<i64>, Refusal> {
         match self.take(name)? {
-            Some(number) if number < least => Err(invalid(format!("{name} is {least} or more"))),
+            Some(number) if number < least => Err(self.bad(format!("{name} is {least} or more"))),
             number => Ok(number),
         }
     }
@@ -63,7 +67,7 @@ impl Options {
     pub fn bytes(&mut self, name: &str) -> Result<Option<Vec<u8>>, Refusal> {
         match (self.take::<String>(name)?, self.take(&format!("{name}_base64"))?) {
             (Some(_), Some(_)) => {
-                Err(invalid(format!("{name} and {name}_base64 exclude each other")))
+                Err(self.bad(format!("{name} and {name}_base64 exclude each other")))
             }
             (text, bytes) => Ok(text.map(String::into_bytes).or(bytes)),
         }
@@ -71,7 +75,7 @@ impl Options {
 
     pub fn end(self) -> Result<(), Refusal> {
         let unknown = |name: &String| {
-            invalid(format!(
+            self.bad(format!(
                 "unknown option {}; the options are {}",
                 shown(name),
                 self.known.join(", ")
