@@ -61,7 +61,11 @@ pub(crate) async fn answer(
         }
         ("POST", "/v1/kv/calls" | "/v1/kv/query") => {
             query.end()?;
-            return Ok(Parts::whole(StatusCode::OK, BYTES, for_gateway(service, path, &body).await?));
+            return Ok(Parts::whole(
+                StatusCode::OK,
+                BYTES,
+                for_gateway(service, path, &body).await?,
+            ));
         }
         ("POST", _) => {
             query.end()?;
@@ -73,11 +77,20 @@ pub(crate) async fn answer(
     Ok(in_json(StatusCode::OK, &document))
 }
 
-async fn post(service: &Service, right: Right<'_>, path: &str, body: &[u8]) -> Result<(&'static str, Value), Refusal> {
+async fn post(
+    service: &Service,
+    right: Right<'_>,
+    path: &str,
+    body: &[u8],
+) -> Result<(&'static str, Value), Refusal> {
     Ok(match path {
         "/v1/kv/put" => ("revision", keys::put(service, right, Options::of_body(body)?).await?),
-        "/v1/kv/delete" => ("revision", keys::delete(service, right, Options::of_body(body)?).await?),
-        "/v1/kv/records" => ("revision", records::append(service, right, Options::of_body(body)?).await?),
+        "/v1/kv/delete" => {
+            ("revision", keys::delete(service, right, Options::of_body(body)?).await?)
+        }
+        "/v1/kv/records" => {
+            ("revision", records::append(service, right, Options::of_body(body)?).await?)
+        }
         "/v1/kv/txn" => {
             let txn = TxnRequest::from_json(&options::object(body)?.into()).map_err(invalid)?;
             ("txn", service.txn(right, txn).await?.to_json())
@@ -94,7 +107,9 @@ async fn for_gateway(service: &Service, path: &str, body: &[u8]) -> Result<Vec<u
     match look(service, Query::decode(body).map_err(invalid)?).await {
         // Another member may be able to answer.
         Err(refusal) if refusal.code == 14 => Err(refusal),
-        Err(refusal) => Ok(Found { refusal: refusal.to_bytes(), ..Found::default() }.encode_to_vec()),
+        Err(refusal) => {
+            Ok(Found { refusal: refusal.to_bytes(), ..Found::default() }.encode_to_vec())
+        }
         Ok(found) => Ok(found.encode_to_vec()),
     }
 }

@@ -1,6 +1,9 @@
 //! Packs the calls of this member's clients into records, and has them written.
+//!
+//! One request is under way at a time. A block costs far more than a call, and clients that have just got their results are about to
+//! call again. So after a request with many calls, the next waits a moment for as many.
 
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
 
 use smol::Timer;
 use smol::channel::{Receiver, Sender};
@@ -15,19 +18,26 @@ const RECORDS_MAX: usize = 8;
 /// A node that restarts is asked so often, with this pause.
 const TRIES: u32 = 25;
 const PAUSE: Duration = Duration::from_millis(200);
+/// The wait for more calls takes half as long as the last request at most, and never longer than this.
+const GATHER_MAX: Duration = Duration::from_millis(20);
+const GATHER_STEP: Duration = Duration::from_micros(500);
 
 /// Writes what comes until the space ends.
+#[allow(clippy::disallowed_methods, reason = "the time decides only how calls are packed")]
 pub(crate) async fn write(
     log: &impl Log,
     topic: &str,
     calls: &Receiver<(Entry, Answer)>,
     inputs: &Sender<Input>,
 ) {
-    let mut left_over = None;
+    let (mut left_over, mut expected, mut until) = (None, 0, Instant::now());
     loop {
         if left_over.is_none() {
             let Ok(first) = calls.recv().await else { return };
             left_over = Some(first);
+            while 1 + calls.len() < expected && !calls.is_full() && Instant::now() < until {
+                Timer::after(GATHER_STEP).await;
+            }
         }
         let (mut texts, mut waiting, mut key) = (Vec::new(), Vec::new(), String::new());
         while texts.len() < RECORDS_MAX && left_over.is_some() {
@@ -41,11 +51,14 @@ pub(crate) async fn write(
                 return;
             }
         }
+        let begun = Instant::now();
         if let Err(error) = persist(log, topic, &key, &texts).await {
             for answer in waiting.iter().filter_map(|it| it.upgrade()) {
                 let _ = answer.try_send(Err(error.clone()));
             }
         }
+        expected = waiting.len() + calls.len();
+        until = Instant::now() + GATHER_MAX.min(begun.elapsed() / 2);
     }
 }
 

@@ -6,8 +6,11 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use hypernode_runner::{CALL_BYTES_MAX, Call, Error, Fault, Log, News, Outlook, Program, Report, Sealed, Snapshot, Space, State};
 use hypernode_runner::ranges::{Numbered, Outcome, Ran};
+use hypernode_runner::{
+    CALL_BYTES_MAX, Call, Error, Fault, Log, News, Outlook, Program, Report, Sealed, Snapshot,
+    Space, State,
+};
 use smol::block_on;
 use smol::channel::Sender;
 
@@ -40,12 +43,7 @@ impl Log for Member {
         Err(Error::Unavailable("no answer".to_owned()))
     }
 
-    async fn follow(
-        &self,
-        _: &str,
-        after: Option<&str>,
-        mut take: impl AsyncFnMut(News),
-    ) -> Error {
+    async fn follow(&self, _: &str, after: Option<&str>, mut take: impl AsyncFnMut(News)) -> Error {
         let next = after.map_or(0, |id| id.parse::<usize>().unwrap() + 1);
         loop {
             let (sender, changed) = smol::channel::bounded(1);
@@ -56,7 +54,15 @@ impl Log for Member {
             };
             if let Some((sender, text)) = record {
                 let (id, height, is_own) = (next.to_string(), next as u64 + 1, sender == self.0);
-                take(News::Record(Sealed { id, height, sender: sender.to_owned(), is_own, time_ms: 1, text })).await;
+                take(News::Record(Sealed {
+                    id,
+                    height,
+                    sender: sender.to_owned(),
+                    is_own,
+                    time_ms: 1,
+                    text,
+                }))
+                .await;
                 return Error::Unavailable("broken".to_owned());
             }
             take(News::Through(next as u64)).await;
@@ -182,7 +188,9 @@ fn numbered_calls_run_once_and_in_order_through_any_member() {
         let calls = calls.iter().map(|it| it.as_bytes().to_vec()).collect();
         block_on(spaces[member].call_numbered(Numbered { range: 7, owner, first, calls })).unwrap()
     };
-    let done = |texts: &[&str]| Ran::All(texts.iter().map(|it| Outcome::Done(it.as_bytes().to_vec())).collect());
+    let done = |texts: &[&str]| {
+        Ran::All(texts.iter().map(|it| Outcome::Done(it.as_bytes().to_vec())).collect())
+    };
     assert_eq!(bring(0, 1, 1, &["b"]), Ran::Gap);
     assert_eq!(bring(0, 1, 0, &["a"]), done(&["a"]));
     assert_eq!(bring(1, 1, 0, &["a", "b"]), done(&["a", "ab"]));
