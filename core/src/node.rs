@@ -55,8 +55,6 @@ use crate::contract::event::{Request, RequestId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::note::ClockDistrust;
 use crate::contract::tables::{Overlay, Reader};
-use crate::fetch::fresh::FreshReads;
-use crate::fetch::parts::Parts;
 use crate::fetch::serve::RequestQueue;
 use crate::fetch::sync::{self, Sync};
 use crate::finality::certificates::Certificates;
@@ -96,6 +94,7 @@ use blocks::Announced;
 use report::Progress;
 use retention::Past;
 pub use setup::{OpenError, Setup};
+use spaces::Spaces;
 
 /// The wall clock is compared with the monotonic one at least this often, to notice when somebody has set it (§3).
 const WAKE_MS: u64 = 1_000;
@@ -129,8 +128,7 @@ pub struct Node {
     waking: Waking,
     own_records: OwnRecords,
     record_index: RecordIndex,
-    fresh_reads: FreshReads,
-    snapshot_parts: Parts,
+    spaces: Spaces,
     past: Past,
     presence: Presence,
     watchers: Watchers,
@@ -176,11 +174,10 @@ impl Node {
         let (mut chain, recent) = Chain::open(network.clone(), plans, verifier.clone(), db)
             .map_err(OpenError::Damaged)?;
         chain.skip_early(now.wall, db);
-        let own = network.address_of(&key.public());
-        let (public, tip) = (key.public(), &chain.tip().point);
-        let known = (network.clone(), verifier.clone());
+        let (own, signs) = (network.address_of(&key.public()), (&mut signed, &seen));
+        let (public, tip, known) = (key.public(), &chain.tip().point, verifier.clone());
         let double_sign =
-            DoubleSignProtection::open(public, known.0, known.1, tip, (&mut signed, &seen), db);
+            DoubleSignProtection::open(public, network.clone(), known, tip, signs, db);
         let rng = Rng::new(&seed).fork("peers");
         let mut peers = Peers::new(network.clone(), key.clone(), verifier.clone(), limits, rng);
         peers.set_entry_points([setup.entry_points, network.peers.clone()].concat());
@@ -205,8 +202,7 @@ impl Node {
             waking: Waking::new(chain.sealed(), &public, signed.vote),
             own_records: OwnRecords::open(db),
             record_index: RecordIndex::open(db),
-            fresh_reads: FreshReads::default(),
-            snapshot_parts: Parts::default(),
+            spaces: Spaces::default(),
             past: Past::open(&network, &verifier, db),
             was_member: past::was_member(db, &network, chain.sealed().seal.index, &own),
             has_caught_up: false,
@@ -276,7 +272,7 @@ impl Node {
         let is_routine =
             matches!(&event, Event::Received { message, .. } if self.is_routine(message));
         let standing = |node: &Node| {
-            (node.peers.standing(now), node.consensus.due(), node.signed, node.fresh_reads.due())
+            (node.peers.standing(now), node.consensus.due(), node.signed, node.spaces.reads.due())
         };
         let before = (is_quiet && is_routine).then(|| standing(self));
         self.begin_round(&mut ctx);
@@ -364,7 +360,7 @@ impl Node {
         due = self.presence_due().map_or(due, |at| due.min(at.max(now.mono)));
         due =
             self.record_index.due(self.chain.sealed()).map_or(due, |at| due.min(at.max(now.mono)));
-        let asked = [self.requests.due(), self.fresh_reads.due(), self.snapshot_parts.due()];
+        let asked = [self.requests.due(), self.spaces.reads.due(), self.spaces.parts.due()];
         due = asked.into_iter().flatten().fold(due, Monotonic::min);
         due = due.min(now.mono.plus(self.duty.due_in_ms(now.wall)));
         due = due.min(self.early_due(now));

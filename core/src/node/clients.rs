@@ -7,9 +7,9 @@ use crate::contract::event_context::EventContext;
 impl Node {
     pub(super) fn take_client(&mut self, ctx: &mut EventContext, id: RequestId, request: Request) {
         let answer = match request {
-            Request::Fresh => return self.fresh_reads.add(ctx, id),
+            Request::Fresh => return self.spaces.reads.add(ctx, id),
             Request::SnapshotPart { part, source } => {
-                return self.snapshot_parts.ask(ctx, id, (*part, source), &self.peers);
+                return self.spaces.parts.ask(ctx, id, (*part, source), &self.peers);
             }
             Request::Submit(tx) => Answer::Submitted(self.submit(ctx, *tx)),
             Request::Vote { decision, is_for } => {

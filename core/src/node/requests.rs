@@ -4,11 +4,9 @@
 use super::Node;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::contract::tables::Reader;
 use crate::fetch::serve;
 use crate::types::message::Message;
 use crate::types::message::past::PastQuestion;
-use crate::types::message::space::SpaceMessage;
 
 /// To check the two signatures of a request to join takes a board as long as to send so many bytes.
 const JOIN_BYTES: u64 = 32 * 1024;
@@ -42,7 +40,7 @@ impl Node {
     }
 
     /// Whether a peer is served messages, bodies and states.
-    fn may_read(&self, peer: PeerId) -> bool {
+    pub(super) fn may_read(&self, peer: PeerId) -> bool {
         let state = &self.chain.sealed().state;
         let key = || self.peers.get(peer).and_then(|peer| peer.key);
         key().is_some_and(|key| state.may_read(&key, &self.network)) || !self.is_private()
@@ -87,10 +85,7 @@ impl Node {
                 self.relay.answer(ctx, to, ids, &self.mempool);
                 unread_bytes = ctx.out.bytes_after(sent_before);
             }
-            Message::Space(SpaceMessage::WantPart { request, part }) => {
-                let bytes = self.may_read(to).then(|| ctx.db.snapshot_part(part)).flatten();
-                ctx.out.send(to, Message::Space(SpaceMessage::Part { request: *request, bytes }));
-            }
+            Message::Space(message) => self.answer_space(ctx, to, message),
             Message::Join(request) => {
                 self.answer_join(ctx, to, request);
                 unread_bytes = ctx.out.bytes_after(sent_before) + JOIN_BYTES;
@@ -118,7 +113,6 @@ impl Node {
             | Message::Revoked(_)
             | Message::Recoveries(_)
             | Message::Floor(_)
-            | Message::Space(_)
             | Message::Past { .. }
             | Message::Watch(_)
             | Message::Test(_)

@@ -3,6 +3,8 @@
 //! It takes more than two thirds of the weight. Then the snapshot is right, and honest members of more than a third keep it. The
 //! weights are those of the registry that the block names, which stays with the block. So a newcomer comes to the same result.
 
+use std::collections::BTreeSet;
+
 use crate::contract::pruned;
 use crate::contract::snapshot::{self, Agreed, Snapshot};
 use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
@@ -42,7 +44,7 @@ fn add(
     if !holders.contains(&holder) {
         holders.push(holder);
     }
-    let addresses: Vec<_> = holders.iter().map(|it| network.address_of(it)).collect();
+    let addresses: BTreeSet<_> = holders.iter().map(|it| network.address_of(it)).collect();
     let weight = |it: &Registered| u64::from(it.weight);
     let held = registry.iter().filter(|it| addresses.contains(&it.address)).map(weight).sum();
     if is_two_thirds(held, registry.iter().map(weight).sum()) {

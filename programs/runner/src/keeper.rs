@@ -14,8 +14,10 @@ use smol::future::FutureExt;
 
 use crate::batch::Entry;
 use crate::executor::{Answer, Input, MARK_MS_MIN};
-use crate::log::{Log, Outlook, Phase};
-use crate::progress::{Progress, Shared};
+use crate::http::failed;
+use crate::log::{Log, Outlook, Phase, Snapshot};
+use crate::progress::{Comparison, Progress, Shared};
+use crate::snapshot::Root;
 use crate::{database, snapshot};
 
 const TICK_MS: u64 = 250;
@@ -106,14 +108,14 @@ impl<L: Log> Keeper<'_, L> {
                 // It may have ended already.
                 let _ = self.inputs.send(Input::Stop(why)).await;
             }
-            let agreed = self.shared.with(|progress| {
-                let voters = &self.outlook.borrow().voters;
-                let all = progress.comparisons.iter_mut();
-                all.filter(|it| it.own.is_some_and(|own| it.has_thirds(2, &own, voters)))
-                    .find_map(|it| it.snapshot.take())
-            });
-            if let Some(snapshot) = agreed {
-                if let Err(error) = self.log.hold(&snapshot).await {
+            if let Some(snapshot) = self.shared.with(|it| self.confirmed(it)) {
+                let kept = snapshot::confirm(self.dir, snapshot.height).map_err(failed);
+                if let Err(error) = async {
+                    kept?;
+                    self.log.hold(&snapshot).await
+                }
+                .await
+                {
                     log::warn!(
                         "{}: the snapshot of block {} does not count: {error}",
                         snapshot.topic,
@@ -127,11 +129,25 @@ impl<L: Log> Keeper<'_, L> {
     /// The height of a mark at which we are outvoted.
     fn difference(&self, progress: &Progress) -> Option<u64> {
         let voters = &self.outlook.borrow().voters;
-        let mut computed = progress.comparisons.iter().filter(|it| it.own.is_some());
-        let differs = computed.find(|it| {
-            it.roots.values().any(|root| Some(*root) != it.own && it.has_thirds(1, root, voters))
-        });
-        differs.map(|it| it.height)
+        let total: u64 = voters.values().sum();
+        let outvotes = |it: &Comparison, root: &Root| {
+            it.own.is_some_and(|own| own != *root) && 3 * it.weight_of(root, voters) > total
+        };
+        progress
+            .comparisons
+            .iter()
+            .find(|it| it.roots.values().any(|root| outvotes(it, root)))
+            .map(|it| it.height)
+    }
+
+    /// Takes a snapshot of ours whose root enough members have written.
+    fn confirmed(&self, progress: &mut Progress) -> Option<Snapshot> {
+        let outlook = self.outlook.borrow();
+        let total = outlook.members_weight?;
+        let is_shared = |it: &&mut Comparison| {
+            it.own.is_some_and(|own| 3 * it.weight_of(&own, &outlook.voters) > 2 * total)
+        };
+        progress.comparisons.iter_mut().filter(is_shared).find_map(|it| it.snapshot.take())
     }
 
     /// Returns when it has run, or has failed.

@@ -108,6 +108,8 @@ pub struct Agreement {
 pub struct Outlook {
     /// The weight of each voter, by its public key in hex.
     pub voters: BTreeMap<String, u64>,
+    /// The weight of all members, if snapshots can be agreed on this network.
+    pub members_weight: Option<u64>,
     /// How often a changed state is compared.
     pub beat_ms: u64,
     /// The newest snapshots that enough members hold, the newest first.

@@ -84,13 +84,8 @@ impl Progress {
 }
 
 impl Comparison {
-    /// Whether voters of more than so many thirds of the weight have written a root.
-    pub fn has_thirds(&self, thirds: u64, root: &Root, voters: &BTreeMap<String, u64>) -> bool {
-        let weight: u64 = voters
-            .iter()
-            .filter(|(key, _)| self.roots.get(*key) == Some(root))
-            .map(|it| it.1)
-            .sum();
-        3 * weight > thirds * voters.values().sum::<u64>()
+    /// The weight of the voters that have written a root.
+    pub fn weight_of(&self, root: &Root, voters: &BTreeMap<String, u64>) -> u64 {
+        voters.iter().filter(|(key, _)| self.roots.get(*key) == Some(root)).map(|it| it.1).sum()
     }
 }

@@ -3,6 +3,7 @@
 //! Cursor, keys and values each follow their length in four bytes, and an empty key ends a table. The root is computed from all
 //! rows each time. One that is kept up to date with each call would be cheaper, but would not show what a disk has changed.
 
+use std::collections::BTreeSet;
 use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
@@ -17,14 +18,16 @@ use crate::log::Snapshot;
 use crate::program::Fault;
 
 const FIRST_LINE: &[u8] = b"hypernode snapshot 1\n";
-const PREFIX: &str = "snapshot-";
+/// Of the files that other members rely on, and of those that wait until enough members have the same root.
+const HELD: &str = "snapshot-";
+const UNCONFIRMED: &str = "unconfirmed-";
 /// Files that are being written: by this member, and from another.
 const MADE: &str = "made.tmp";
 pub(crate) const FETCHED: &str = "fetched.tmp";
 /// A transaction holds its pages in memory, so a snapshot is loaded in pieces.
 const LOAD_BYTES: usize = 4 * 1024 * 1024;
-/// Beside the newest agreed snapshot, so many later ones stay.
-const LATER_MAX: usize = 2;
+/// So many unconfirmed ones stay.
+const UNCONFIRMED_MAX: usize = 2;
 
 /// BLAKE2b-256 of an image.
 pub(crate) type Root = [u8; 32];
@@ -53,7 +56,7 @@ impl Write for Image {
 
 /// The file of the snapshot at a height, in the directory of a space.
 pub fn snapshot_file(dir: &Path, height: u64) -> PathBuf {
-    dir.join(format!("{PREFIX}{height}"))
+    dir.join(format!("{HELD}{height}"))
 }
 
 pub(crate) fn hex(root: &Root) -> String {
@@ -83,8 +86,7 @@ pub(crate) fn scan(
     let (Image { hasher, bytes, .. }, _) = out.into_parts();
     let (root, height) = (hasher.finalize().into(), cursor.height);
     if is_kept {
-        fs::rename(draft, snapshot_file(&database.dir, height))?;
-        File::open(&database.dir)?.sync_all()?;
+        fs::rename(draft, database.dir.join(format!("{UNCONFIRMED}{height}")))?;
     }
     let (topic, records) = (cursor.topic.clone(), cursor.records_below);
     Ok((root, is_kept.then(|| Snapshot { topic, height, records, bytes, root: hex(&root) })))
@@ -123,19 +125,26 @@ pub(crate) fn load(database: &Database, height: u64) -> Result<Cursor, Fault> {
     database.commit(txn, &cursor).map(|()| cursor)
 }
 
-/// Deletes the snapshots that are no longer needed. `agreed` are the heights of those that enough members hold, the newest first.
+/// From now on the snapshot that was made at this height stays.
+pub(crate) fn confirm(dir: &Path, height: u64) -> io::Result<()> {
+    fs::rename(dir.join(format!("{UNCONFIRMED}{height}")), snapshot_file(dir, height))?;
+    File::open(dir)?.sync_all()
+}
+
+/// Deletes the snapshots that are no longer needed. `agreed` are the heights of those that enough members hold.
+///
+/// One that we have said we hold may become agreed at any time. So it stays until we hold a later one that is.
 pub(crate) fn delete_old(dir: &Path, agreed: &[u64]) -> io::Result<()> {
-    let height_of =
-        |entry: fs::DirEntry| entry.file_name().to_str()?.strip_prefix(PREFIX)?.parse().ok();
-    let mut held: Vec<u64> = fs::read_dir(dir)?.flatten().filter_map(height_of).collect();
-    held.sort_unstable_by(|one, other| other.cmp(one));
-    let needed = held.iter().copied().find(|it| agreed.contains(it));
-    for (at, height) in held.into_iter().enumerate() {
-        if Some(height) != needed && (at >= LATER_MAX || Some(height) < needed) {
-            fs::remove_file(snapshot_file(dir, height))?;
-        }
-    }
-    Ok(())
+    let heights = |prefix: &str| {
+        let height_of =
+            |entry: fs::DirEntry| entry.file_name().to_str()?.strip_prefix(prefix)?.parse().ok();
+        Ok::<BTreeSet<u64>, io::Error>(fs::read_dir(dir)?.flatten().filter_map(height_of).collect())
+    };
+    let held = heights(HELD)?;
+    let needed = agreed.iter().filter(|it| held.contains(it)).max().unwrap_or(&0);
+    held.range(..needed).try_for_each(|height| fs::remove_file(snapshot_file(dir, *height)))?;
+    let mut unconfirmed = heights(UNCONFIRMED)?.into_iter().rev().skip(UNCONFIRMED_MAX);
+    unconfirmed.try_for_each(|height| fs::remove_file(dir.join(format!("{UNCONFIRMED}{height}"))))
 }
 
 fn put(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
@@ -148,4 +157,30 @@ fn take(file: &mut impl Read) -> io::Result<Vec<u8>> {
     file.read_exact(&mut length)?;
     let mut bytes = vec![0; u32::from_be_bytes(length) as usize];
     file.read_exact(&mut bytes).map(|()| bytes)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn snapshot_that_we_hold_stays_until_a_later_one_is_agreed() {
+        let dir = tempfile::tempdir().unwrap();
+        (1..=8).for_each(|height| {
+            fs::write(dir.path().join(format!("{UNCONFIRMED}{height}")), []).unwrap()
+        });
+        (1..=5).for_each(|height| confirm(dir.path(), height).unwrap());
+        delete_old(dir.path(), &[9, 2, 1]).unwrap();
+        let left: BTreeSet<_> =
+            fs::read_dir(&dir).unwrap().map(|it| it.unwrap().file_name()).collect();
+        let expected = [
+            "snapshot-2",
+            "snapshot-3",
+            "snapshot-4",
+            "snapshot-5",
+            "unconfirmed-7",
+            "unconfirmed-8",
+        ];
+        assert_eq!(left, expected.map(Into::into).into());
+    }
 }

@@ -30,9 +30,11 @@ const INPUTS_MAX: usize = 64;
 /// For telling the node that the space has stopped.
 const LAST_REPORT: Duration = Duration::from_secs(2);
 
+type Call = (Entry, Answer);
+
 /// A running key space. Dropping it stores its state, and ends its threads.
 pub struct Space {
-    calls: Sender<(Entry, Answer)>,
+    calls: Sender<Call>,
     inputs: Sender<Input>,
     /// Each is told the height that it has to wait for, if the voters answer.
     reads: Sender<Sender<Option<u64>>>,
@@ -47,7 +49,7 @@ pub struct Space {
 struct Link<L> {
     log: L,
     dir: PathBuf,
-    calls: (Sender<(Entry, Answer)>, Receiver<(Entry, Answer)>),
+    calls: (Sender<Call>, Receiver<Call>),
     reads: Receiver<Sender<Option<u64>>>,
     inputs: Sender<Input>,
     shared: Shared,

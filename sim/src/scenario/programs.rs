@@ -175,7 +175,10 @@ fn old_calls_go_and_a_host_that_jumps_gets_all_other_records() {
         world.start_at(NODES - 1, world.now);
         run_to(&mut world, 52);
         let disk = &world.hosts[NODES - 1].disk;
-        assert_eq!(snapshot::snapshots(disk, CALLS).collect::<Vec<_>>(), [snapshot.clone()]);
+        assert_eq!(
+            snapshot::snapshots(disk, CALLS).collect::<Vec<_>>(),
+            std::slice::from_ref(&snapshot)
+        );
         assert_eq!(
             (world.checks.jumps, snapshot::calls_gone_below(disk, CALLS)),
             (1, snapshot.height)

@@ -6,7 +6,7 @@ use std::path::Path;
 use super::source::Source;
 
 pub fn changelog(files: &[Source]) -> Vec<String> {
-    const SECTIONS: [&str; 7] = ["Added", "Changed", "Deprecated", "Removed", "Fixed", "Security"];
+    const SECTIONS: [&str; 6] = ["Added", "Changed", "Deprecated", "Removed", "Fixed", "Security"];
     let Some(file) = files.iter().find(|file| file.path == "CHANGELOG.md") else {
         return vec!["CHANGELOG.md: missing".to_owned()];
     };
@@ -55,7 +55,7 @@ pub fn dependencies(files: &[Source]) -> Vec<String> {
 pub const DEPENDENCIES: &str = "docs/internals/dependencies.md";
 
 /// What the packages depend on stands in these.
-const MANIFESTS: [&str; 6] = [
+const MANIFESTS: [&str; 7] = [
     "core/Cargo.toml",
     "sim/Cargo.toml",
     "programs/runner/Cargo.toml",

@@ -50,7 +50,8 @@ impl Source {
     /// Whether it is Rust of a package itself, not of its tests, examples or benches.
     pub fn is_shipped(&self) -> bool {
         let places = ["core/src/", "sim/src/", "src/"];
-        self.is_rust() && places.iter().any(|place| self.path.starts_with(place))
+        let is_program = self.path.starts_with("programs/") && self.path.contains("/src/");
+        self.is_rust() && (is_program || places.iter().any(|place| self.path.starts_with(place)))
     }
 }
 

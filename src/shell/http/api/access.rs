@@ -108,14 +108,13 @@ pub fn access_of(service: &Service, token: Hash) -> Result<Access, ApiError> {
 }
 
 fn needed(method: &Method, path: &str) -> Access {
-    let is_read = matches!(*method, Method::GET | Method::HEAD);
+    let is_query = store::has(path) && !hypernode_etcd::is_write(method, path);
+    let is_read = is_query || matches!(*method, Method::GET | Method::HEAD);
     if path.starts_with("/v1/tokens") || path == "/v1/snapshots" || path == "/v1/spaces" && !is_read
     {
         Access::Owner
     } else if !path.starts_with("/v1") {
         Access::None
-    } else if store::has(path) && !hypernode_etcd::is_write(method, path) {
-        Access::Read
     // This one signs an invitation.
     } else if is_read && !path.starts_with("/v1/invitations/") {
         Access::Read

@@ -12,6 +12,7 @@ use hypernode_core::types::hash::hash;
 use hypernode_core::types::hex;
 use hypernode_core::types::message::space::SnapshotPart;
 use hypernode_core::types::name::title;
+use hypernode_core::types::network::Source;
 use hypernode_runner::{Outlook, Phase, Report};
 use serde_json::json;
 
@@ -76,11 +77,18 @@ pub fn report(service: &Service, body: &[u8]) -> Answered {
         .iter()
         .map(|it| (it.public_key.to_string(), u64::from(it.weight)))
         .collect();
+    let members = node.sealed_state().registry.iter().map(|it| u64::from(it.weight));
+    let members_weight = (engine.network().source == Source::Members).then(|| members.sum());
     let status = node.status(now);
     let beat_ms = status.beats.map_or(1, |it| it.beat_rounds) * status.round_ms;
     ok(
         "hypernode.outlook/1",
-        Outlook { voters, beat_ms, snapshots: engine.read(agreed).map_err(unreadable)? },
+        Outlook {
+            voters,
+            members_weight,
+            beat_ms,
+            snapshots: engine.read(agreed).map_err(unreadable)?,
+        },
     )
 }
 

@@ -88,7 +88,9 @@ export function Records({ overview }) {
               <span class=${record.sealed ? "final" : ""}>${record.sealed ? "sealed" : "not sealed yet"}</span>
             </span>
           </p>
-          <p class="content" dir="auto">${record.content}</p>
+          ${record.topic.startsWith("kv1:") || record.topic === "snapshot:"
+            ? html`<p class="soft">Written for <a href="#/keys">the key-value store</a>.</p>`
+            : html`<p class="content" dir="auto">${record.content}</p>`}
         </li>`,
       )}
     </ul>

@@ -125,8 +125,10 @@ fn voters_vouch_only_for_a_time_within_a_slot() {
     let fresh = voter.add(&old, 3, 2);
     assert!(!voter.accepts(&voter.seal(&old, true), 0));
     assert!(voter.accepts(&voter.seal(&fresh, true), 0));
+    let network = &voter.builder.network;
+    let basis = Basis::new(voter.now, network, &voter.chain, &LedgerFollower::new(network.clone()));
     assert_eq!(
-        candidate(voter.now, &voter.chain, &voter.disk).map(|it| it.present),
+        candidate(&basis, voter.now, &voter.chain, &voter.disk).map(|it| it.present),
         Some(voter.seal(&fresh, true))
     );
 }
