@@ -128,7 +128,10 @@ impl<'a> Level<'a> {
     /// `help` alone stays a question, unless the command takes any word, or a file has that name.
     fn has_help_as_argument(&self) -> bool {
         let takes_words = self.info.commands.is_empty() && !self.info.positionals.is_empty();
-        let takes_any = matches!(self.name, Some("write" | "admit" | "decline" | "drop" | "gone"));
+        let takes_any = matches!(
+            self.name,
+            Some("write" | "get" | "put" | "delete" | "admit" | "decline" | "drop" | "gone")
+        );
         let is_meant = takes_any || self.rest.len() > 1 || Path::new("help").is_file();
         let has_dash = self.rest.iter().any(|word| word.starts_with('-'));
         takes_words && self.rest.contains(&"help") && !has_dash && is_meant

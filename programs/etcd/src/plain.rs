@@ -19,11 +19,16 @@ use smol::Timer;
 use smol::future::FutureExt;
 
 use crate::service::{Access, Client, Right, Service, in_time, require_write};
-use crate::wire::{Parts, REQUEST_BYTES_MAX, invalid, status_of};
-use options::{BAD_QUERY, Options};
+use crate::wire::{Parts, REQUEST_BYTES_MAX, invalid};
+use options::Options;
 
 /// A request for changes is answered after this time, also without any.
 const QUIET: Duration = Duration::from_secs(8);
+/// Codes of refusals that only these routes tell apart. gRPC has none from 17 on.
+const BAD_QUERY: u8 = 17;
+const BAD_TOKEN: u8 = 18;
+pub(crate) const FOREIGN_ORIGIN: u8 = 19;
+const JSON: &str = "application/json";
 const BYTES: &str = "application/octet-stream";
 
 /// Whether a request to one of these routes may change something.
@@ -39,7 +44,10 @@ pub(crate) async fn answer(
 ) -> Result<Response<Parts>, Refusal> {
     let (right, path) = (service.right(client), head.uri.path());
     if right.0 == Access::None {
-        return Err(Refusal { code: 16, message: "this needs a token".to_owned() });
+        return Err(match client.token {
+            None => Refusal { code: 16, message: "this needs a token".to_owned() },
+            Some(_) => Refusal { code: BAD_TOKEN, message: "this token is wrong".to_owned() },
+        });
     }
     if is_write(&head.method, path) {
         require_write(right)?;
@@ -51,7 +59,7 @@ pub(crate) async fn answer(
         .to_bytes();
     let mut query = Options::of_query(head.uri.query().unwrap_or_default())?;
     query.check_space(&service.space_name)?;
-    let (schema, mut document) = match (head.method.as_str(), path) {
+    let (schema, document) = match (head.method.as_str(), path) {
         ("GET", "/v1/kv") => ("keys", keys::list(service, query).await?),
         ("GET", "/v1/kv/changes") => ("changes", keys::changes(service, query).await?),
         ("GET", "/v1/kv/records") => ("appended", records::list(service, query).await?),
@@ -73,8 +81,10 @@ pub(crate) async fn answer(
         }
         _ => return Err(no_route(head.method.as_str(), path)),
     };
-    document["schema"] = format!("hypernode.{schema}/1").into();
-    Ok(in_json(StatusCode::OK, &document))
+    // The schema comes first.
+    let fields = document.to_string();
+    let text = format!("{{\"schema\":\"hypernode.{schema}/1\",{}\n", &fields[1..]);
+    Ok(Parts::whole(StatusCode::OK, JSON, text.into_bytes()))
 }
 
 async fn post(
@@ -92,7 +102,15 @@ async fn post(
             ("revision", records::append(service, right, Options::of_body(body)?).await?)
         }
         "/v1/kv/txn" => {
-            let txn = TxnRequest::from_json(&options::object(body)?.into()).map_err(invalid)?;
+            let mut options = Options::of_body(body)?;
+            let (compare, success, failure) =
+                (options.take("compare")?, options.take("success")?, options.take("failure")?);
+            options.end()?;
+            let txn = TxnRequest {
+                compare: compare.unwrap_or_default(),
+                success: success.unwrap_or_default(),
+                failure: failure.unwrap_or_default(),
+            };
             ("txn", service.txn(right, txn).await?.to_json())
         }
         _ => return Err(no_route("POST", path)),
@@ -132,30 +150,33 @@ async fn look(service: &Service, query: Query) -> Result<Found, Refusal> {
 
 /// The answer that tells of an error, in the form of the node's API.
 pub(crate) fn refused(refusal: &Refusal) -> Response<Parts> {
-    let (code, action) = match refusal.code {
-        5 => ("not_found", "ask for something that is there"),
-        7 => ("read_only", "use a token that may write, and no browser"),
-        8 => ("too_much", "ask for less at once; if the space is full, delete keys and compact"),
-        9 => ("changed", "read the key again"),
-        11 => {
-            ("bad_revision", "ask for a revision between the last compaction and the present one")
+    let (status, code, action) = match refusal.code {
+        5 => (404, "not_found", "ask for something that is there; a gateway has only /v1/kv"),
+        6 => (422, "key_used", "give each write a key of its own"),
+        7 => (403, "read_only", "use a token that may write"),
+        8 => {
+            (429, "too_much", "ask for less at once; if the space is full, delete keys and compact")
         }
-        12 => ("not_here", "leave that out, or ask there"),
-        14 => ("unavailable", "see `hypernode status`; a write may still happen"),
-        15 => ("result_lost", "read the keys"),
-        16 => ("no_token", "send one as `Authorization: Bearer TOKEN`"),
-        BAD_QUERY => ("bad_query", "correct the request"),
-        _ => ("bad_request", "correct the request"),
+        9 => (409, "changed", "read the key again"),
+        11 => (
+            400,
+            "bad_revision",
+            "ask for a revision between the last compaction and the present one",
+        ),
+        12 => (400, "not_here", "leave that out, or ask there"),
+        14 => (503, "unavailable", "try again later; a write may still happen"),
+        15 => (500, "result_lost", "read the keys"),
+        16 => (401, "no_token", "send one as `Authorization: Bearer TOKEN`"),
+        BAD_TOKEN => (401, "bad_token", "send the right one as `Authorization: Bearer TOKEN`"),
+        BAD_QUERY => (400, "bad_query", "correct the request"),
+        FOREIGN_ORIGIN => (403, "foreign_origin", "ask from a program, or use the page of a node"),
+        _ if *refusal == Error::TooLong.into() => {
+            (413, "too_large", "a write has about 46,000 bytes at most")
+        }
+        _ => (400, "bad_request", "correct the request"),
     };
-    let status = match refusal.code {
-        9 => StatusCode::CONFLICT,
-        12 | BAD_QUERY => StatusCode::BAD_REQUEST,
-        code => status_of(code),
-    };
+    let status = StatusCode::from_u16(status).expect("they are valid");
     let message = refusal.message.trim_start_matches("etcdserver: ").trim_start_matches("mvcc: ");
-    in_json(status, &json!({ "error": { "code": code, "message": message, "action": action } }))
-}
-
-fn in_json(status: StatusCode, document: &Value) -> Response<Parts> {
-    Parts::whole(status, "application/json", format!("{document}\n").into_bytes())
+    let error = json!({ "error": { "code": code, "message": message, "action": action } });
+    Parts::whole(status, JSON, format!("{error}\n").into_bytes())
 }

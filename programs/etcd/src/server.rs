@@ -141,15 +141,17 @@ async fn respond(
     tasks: Tasks,
 ) -> Result<Response<Parts>, Infallible> {
     let ((head, body), place) = (request.into_parts(), tasks.calls.try_acquire_arc());
+    let is_plain = head.uri.path().starts_with("/v1/");
     let admitted = match place {
         None => Err(Refusal::of_etcd((8, "too many requests"))),
         // Loopback needs no token, and any web site could have a browser ask there.
-        Some(_) if is_of_web_site(&head) => {
-            Err(Refusal { code: 7, message: "web sites may not use this port".to_owned() })
-        }
+        Some(_) if is_of_web_site(&head) => Err(Refusal {
+            code: if is_plain { plain::FOREIGN_ORIGIN } else { 7 },
+            message: "web sites may not use this port".to_owned(),
+        }),
         Some(place) => Ok(place),
     };
-    if head.uri.path().starts_with("/v1/") {
+    if is_plain {
         let answer = async {
             let _place = admitted?;
             plain::answer(&tasks.service, &head, client(&head, ends), body).await

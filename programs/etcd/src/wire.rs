@@ -235,7 +235,7 @@ fn trailers(Refusal { code, message }: &Refusal) -> Frame<Bytes> {
 }
 
 /// As etcd's gateway has them.
-pub fn status_of(code: u8) -> StatusCode {
+fn status_of(code: u8) -> StatusCode {
     match code {
         3 | 9 | 11 => StatusCode::BAD_REQUEST,
         5 => StatusCode::NOT_FOUND,

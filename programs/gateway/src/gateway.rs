@@ -2,7 +2,7 @@
 
 use std::path::PathBuf;
 use std::pin::Pin;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
@@ -14,6 +14,7 @@ use hypernode_runner::ranges::{self, Epoch, Numbered, Outcome};
 use hypernode_runner::{CALL_BYTES_MAX, Error};
 use prost::Message;
 use smol::channel::{self, Receiver, Sender};
+use smol::future::FutureExt;
 
 use crate::journal::Journal;
 use crate::sender::{Order, Work};
@@ -24,6 +25,8 @@ const ORDERS_MAX: usize = 1_024;
 /// A member has so long to answer a read, and a wait for changes, before the next is asked.
 const READ_TIME: Duration = Duration::from_secs(6);
 const WATCH_TIME: Duration = Duration::from_secs(12);
+/// A client of the server is then told why its write waits, a moment before the server would give up.
+const WRITE_TIME: Duration = Duration::from_secs(29);
 const WATCH_PAUSE: Duration = Duration::from_millis(500);
 
 /// How a gateway is set up.
@@ -60,6 +63,8 @@ pub struct Ticket {
 pub(crate) struct Nodes {
     pub servers: Servers,
     pub space: String,
+    /// Why writes wait, if they do.
+    held_up: Mutex<Option<String>>,
 }
 
 impl Gateway {
@@ -74,7 +79,11 @@ impl Gateway {
         // Gateways begin with different members.
         let first = usize::from(journal.head.owner.to_le_bytes()[0]);
         let (nodes, stopped) = (
-            Arc::new(Nodes { servers: Servers::new(nodes, first), space }),
+            Arc::new(Nodes {
+                servers: Servers::new(nodes, first),
+                space,
+                held_up: Mutex::default(),
+            }),
             Arc::new(OnceLock::new()),
         );
         let ((orders, taken), (alive, running)) =
@@ -138,14 +147,24 @@ impl Gateway {
             .ask(&self.nodes.path("query"), Some(query.encode_to_vec().into()), time)
             .await;
         let (_, answer) = asked.map_err(|error| match error {
-            Error::Stopped(message) => Refusal { code: 9, message },
-            Error::Unavailable(why) => {
+            Error::Stopped(why) | Error::Unavailable(why) => {
                 Refusal { code: 14, message: format!("no member answers: {why}") }
             }
             error => error.into(),
         })?;
         let found = Found::decode(answer).map_err(|error| Error::Unavailable(error.to_string()))?;
         if found.refusal.is_empty() { Ok(found) } else { Err(Error::Refused(found.refusal).into()) }
+    }
+
+    /// Whether some member would take a write now. The error is [`Error::Stopped`] if each of them refuses the gateway.
+    pub async fn check(&self) -> Result<(), Error> {
+        // It needs a token that may write, and writes nothing.
+        let nothing = r#"{"success": [{"request_range": {"key": "AA==", "serializable": true}}]}"#;
+        self.nodes
+            .servers
+            .ask(&self.nodes.path("txn"), Some(nothing.into()), READ_TIME)
+            .await
+            .map(drop)
     }
 
     /// Returns when the gateway cannot go on, and says why.
@@ -179,6 +198,10 @@ impl Nodes {
         format!("/v1/kv/{route}?space={}", self.space)
     }
 
+    pub fn hold_up(&self, why: Option<String>) {
+        *self.held_up.lock().unwrap_or_else(PoisonError::into_inner) = why;
+    }
+
     pub async fn epoch(&self) -> Result<Epoch, Error> {
         let (_, answer) = self.servers.ask(&self.path("epoch"), None, READ_TIME).await?;
         serde_json::from_slice(&answer).map_err(|error| Error::Unavailable(error.to_string()))
@@ -187,7 +210,16 @@ impl Nodes {
 
 impl Backend for Gateway {
     fn call<'a>(&'a self, command: &'a Command, key: Option<&'a str>) -> Later<'a, Vec<u8>> {
-        Box::pin(async move { self.submit(command, key).await?.result().await })
+        Box::pin(async move {
+            let ticket = self.submit(command, key).await?;
+            let late = async {
+                smol::Timer::after(WRITE_TIME).await;
+                let why = self.nodes.held_up.lock().unwrap_or_else(PoisonError::into_inner).clone();
+                let why = why.unwrap_or_else(|| "it is not sealed yet".to_owned());
+                Err(Refusal { code: 14, message: format!("the write waits in the gateway: {why}") })
+            };
+            ticket.result().or(late).await
+        })
     }
 
     fn accept<'a>(&'a self, command: &'a Command, key: Option<&'a str>) -> Later<'a, u64> {

@@ -105,7 +105,7 @@ impl Journal {
         if let Some(number) = key.map(|(key, _)| self.keys.get(txn, &key)).transpose()?.flatten() {
             let known = self.entry(txn, number)?;
             let refused = || {
-                Error::Refused(b"\x03this Idempotency-Key was used for another request".to_vec())
+                Error::Refused(b"\x06this Idempotency-Key was used for another request".to_vec())
             };
             return Ok((known.key == key)
                 .then_some((number, known.state.ok()))

@@ -91,9 +91,11 @@ impl<'a> Work<'a> {
         loop {
             let head = self.journal.borrow().head.clone();
             let Some(range) = head.range else {
-                let range = persist("no range is leased yet", async || {
-                    self.coordinator().lease(head.owner).await
-                })
+                let range = persist(
+                    "no range is leased yet",
+                    |why| self.nodes.hold_up(why),
+                    async || self.coordinator().lease(head.owner).await,
+                )
                 .await;
                 log::info!("the gateway has range {range}");
                 self.journal.borrow_mut().set_range(Some(range))?;
@@ -123,7 +125,7 @@ impl<'a> Work<'a> {
         }
     }
 
-    /// Asks until the group has run, or most members say that it cannot.
+    /// Asks until the group has run, or each member that answers has said that it cannot.
     async fn hand_over(&self, group: &Numbered) -> Ran {
         let (path, body) =
             (self.nodes.path("calls"), hyper::body::Bytes::from(ranges::encode(group)));
@@ -136,17 +138,14 @@ impl<'a> Work<'a> {
                     return Ok(Ran::All(outcomes));
                 }
                 Ok(Ran::All(_)) | Err(_) => {}
-                Ok(refusal)
-                    if refusers.union(&BTreeSet::from([at])).count() > servers.len() / 2 =>
-                {
-                    return Ok(refusal);
-                }
+                // All others have been asked since its first refusal.
+                Ok(refusal) if refusers.contains(&at) => return Ok(refusal),
                 Ok(_) => _ = refusers.insert(at),
             }
             servers.pass(at);
             Err(Error::Unavailable("a member has not run them".to_owned()))
         };
-        persist("writes wait", attempt).await
+        persist("no member takes writes", |why| self.nodes.hold_up(why), attempt).await
     }
 
     fn confirm(&self, first: u64, outcomes: Vec<Outcome>) -> Result<(), Fault> {
@@ -162,7 +161,7 @@ impl<'a> Work<'a> {
     /// Writes do not wait for this. While etcd is away, epochs are skipped.
     async fn publish(&self) -> Result<(), Fault> {
         while self.etcd.is_some() {
-            persist("no epoch is published", async || {
+            persist("no epoch is published", drop, async || {
                 self.coordinator().publish(&self.nodes.epoch().await?).await
             })
             .await;
@@ -180,13 +179,21 @@ impl<'a> Work<'a> {
     }
 }
 
-/// Tries something until it works, and logs each new reason why it does not.
-async fn persist<T>(what: &str, mut attempt: impl AsyncFnMut() -> Result<T, Error>) -> T {
+/// Tries something until it works. It logs each new reason why it does not, and `tell` gets it.
+async fn persist<T>(
+    what: &str,
+    tell: impl Fn(Option<String>),
+    mut attempt: impl AsyncFnMut() -> Result<T, Error>,
+) -> T {
     let mut said = None;
     loop {
         match attempt().await {
-            Ok(result) => return result,
+            Ok(result) => {
+                tell(None);
+                return result;
+            }
             Err(Error::Unavailable(why) | Error::Stopped(why)) if said.as_ref() != Some(&why) => {
+                tell(Some(format!("{what}: {why}")));
                 log::warn!("{what}: {}", said.insert(why))
             }
             Err(_) => {}

@@ -67,7 +67,7 @@ impl Space {
     ) -> Result<Space, Error> {
         let topic = topic(P::NAME, name).map_err(Error::Stopped)?;
         let lock = database::lock(dir)
-            .map_err(|error| Error::Stopped(format!("{}: {error}", dir.display())))?;
+            .map_err(|error| failed(format_args!("{}: {error}", dir.display())))?;
         let (opened, shared) = (Database::open(dir, &topic, P::BYTES_MAX), Shared::default());
         shared.with(|it| {
             it.report =

@@ -5,8 +5,7 @@ use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_etcd::{Access, Listeners, Service};
-use hypernode_gateway::messages::Query;
-use hypernode_gateway::{Options, Refusal, Server};
+use hypernode_gateway::{Error, Options, Server};
 
 use super::kv::serve::{id, listen, space_name};
 use crate::cli::exit::Exit;
@@ -68,12 +67,8 @@ impl Gateway {
         let port = Some(listen(at)?);
         let options =
             Options { dir: self.dir.clone(), nodes, space: self.space.clone(), coordinator };
-        let stopped = |error: hypernode_gateway::Error| {
-            let why = if let hypernode_gateway::Error::Stopped(why) = error {
-                why
-            } else {
-                error.to_string()
-            };
+        let stopped = |error: Error| {
+            let why = if let Error::Stopped(why) = error { why } else { error.to_string() };
             Failure::new(
                 Exit::Failed,
                 "gateway",
@@ -82,16 +77,16 @@ impl Gateway {
             .action("give each gateway a directory of its own, with --dir")
         };
         let gateway = hypernode_gateway::Gateway::open(options).map_err(stopped)?;
-        match smol::block_on(gateway.read(&Query::default())) {
-            Err(Refusal { code: 9, message }) => {
+        match smol::block_on(gateway.check()) {
+            Err(Error::Stopped(message)) => {
                 return Err(Failure::new(Exit::Permission, "refused", format!("each node refuses: {message}")).action(format!(
                     "name their HTTP ports, and set {TOKEN} to what `hypernode token new NAME --write` prints on each, separated by commas"
                 )));
             }
-            Err(Refusal { message, .. }) => {
-                log::warn!("{message}; writes wait here until one does")
+            Err(Error::Unavailable(why)) => {
+                log::warn!("no member answers: {why}; writes wait here until one does")
             }
-            Ok(_) => {}
+            Err(_) | Ok(()) => {}
         }
         let guard = move |client: IpAddr, token: Option<&str>| match token {
             Some(token) if Some(Tokens::digest(token)) == secret => Access::Write,

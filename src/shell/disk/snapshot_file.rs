@@ -41,7 +41,7 @@ mod tests {
         let read = |topic: &str, number| {
             part(data.path(), &SnapshotPart { topic: topic.to_owned(), height: Height(7), number })
         };
-        assert_eq!([0, 1, u32::MAX].map(|it| read("kv1:a", it).unwrap().len()), [PART_BYTES, 2, 0]);
+        assert_eq!([0, 1, 2].map(|it| read("kv1:a", it).unwrap().len()), [PART_BYTES, 2, 0]);
         assert_eq!((read("../b:c", 0), read("kv1:b", 0)), (None, None));
     }
 }

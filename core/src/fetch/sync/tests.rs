@@ -142,7 +142,7 @@ impl Fixture {
         }
         let nature = self.natures.get(&peer).cloned().unwrap_or(Nature::Stalls);
         let late = matches!(nature, Nature::Drips(_));
-        if let Some(answer) = answer(&self.builder, &nature, message) {
+        if let Some(answer) = answer(genesis(&self.builder.network), &nature, message) {
             let trip = if late { ANSWER_MS - 100 } else { self.trip_ms };
             self.under_way.push((self.ms + trip, peer, answer));
         }
@@ -247,7 +247,7 @@ impl Fixture {
     }
 }
 
-fn answer(builder: &ChainBuilder, nature: &Nature, message: &Message) -> Option<Message> {
+fn answer(first: Point, nature: &Nature, message: &Message) -> Option<Message> {
     let (blocks, most, hollow) = match nature {
         Nature::Honest(blocks) => (blocks, HEADERS_MAX, false),
         Nature::Drips(blocks) => (blocks, 1, false),
@@ -259,7 +259,6 @@ fn answer(builder: &ChainBuilder, nature: &Nature, message: &Message) -> Option<
         let index = usize::try_from(point.height.0).ok()?.checked_sub(1)?;
         blocks.get(index).filter(|block| block.header.point() == *point).map(|_| index)
     };
-    let first = genesis(&builder.network);
     Some(match message {
         Message::Find { request, locator } => {
             let point = *locator.iter().find(|point| index_of(point).is_some()).unwrap_or(&first);

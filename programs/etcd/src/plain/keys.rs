@@ -46,10 +46,10 @@ pub(super) async fn range(
 ) -> Result<RangeResponse, Refusal> {
     let limit = options.number("limit", 1)?.unwrap_or(LIMIT_DEFAULT);
     let serializable = options.number("stale", 0)? > Some(0);
-    options.end()?;
     if limit > LIMIT_MAX {
-        return Err(invalid(format!("limit is 1 to {LIMIT_MAX}")));
+        return Err(options.bad(format!("limit is 1 to {LIMIT_MAX}")));
     }
+    options.end()?;
     let request_range = Some(RangeRequest { limit: limit + 1, serializable, ..request });
     let mut done = service
         .txn((Access::Read, None), RequestOp { request_range, ..RequestOp::default() }.into())

@@ -3,13 +3,11 @@
 use hypernode_kv::{Json, Refusal};
 use serde_json::{Map, Value};
 
+use super::BAD_QUERY;
 use crate::wire::invalid;
 
 /// Characters of an unknown name that an error repeats.
 const NAME_SHOWN: usize = 40;
-
-/// The code of a refusal that is about the query. gRPC has none from here on.
-pub(super) const BAD_QUERY: u8 = 17;
 
 pub(super) struct Options {
     left: Map<String, Value>,
@@ -34,7 +32,7 @@ impl Options {
         Ok(Options { left, known: Vec::new(), is_query: false })
     }
 
-    fn bad(&self, message: String) -> Refusal {
+    pub fn bad(&self, message: String) -> Refusal {
         if self.is_query { Refusal { code: BAD_QUERY, message } } else { invalid(message) }
     }
 
@@ -86,7 +84,7 @@ impl Options {
 }
 
 /// A body, also behind a byte order mark.
-pub(super) fn object(body: &[u8]) -> Result<Map<String, Value>, Refusal> {
+fn object(body: &[u8]) -> Result<Map<String, Value>, Refusal> {
     let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
     serde_json::from_slice(body)
         .map_err(|error| invalid(format!("expected a JSON object in UTF-8: {error}")))

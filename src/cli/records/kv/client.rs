@@ -7,7 +7,7 @@ use ct_codecs::{Base64, Decoder};
 use serde_json::Value;
 
 use crate::cli::failure::Failure;
-use crate::cli::input::api::{self, Api};
+use crate::cli::input::api::{self, Api, TOKEN};
 
 /// A write may wait for the slot of a dead member. The store gives up before we do.
 const TIME: Duration = Duration::from_secs(45);
@@ -30,12 +30,15 @@ impl Client {
 
     /// A GET with those options that have a value.
     pub fn get(&self, route: &str, options: &[(&str, Option<String>)]) -> Result<Value, Failure> {
-        self.api.value(&self.path(route, options))
+        self.api.value(&self.path(route, options)).map_err(about_token)
     }
 
-    /// A POST.
+    /// A POST, and its answer without the schema.
     pub fn post(&self, route: &str, body: &Value) -> Result<Value, Failure> {
-        api::parse(&self.api.post(&self.path(route, &[]), body)?)
+        let mut answer: Value =
+            api::parse(&self.api.post(&self.path(route, &[]), body).map_err(about_token)?)?;
+        answer.as_object_mut().and_then(|fields| fields.remove("schema"));
+        Ok(answer)
     }
 
     fn path(&self, route: &str, options: &[(&str, Option<String>)]) -> String {
@@ -46,6 +49,15 @@ impl Client {
             "/v1/kv{route}?{}",
             form_urlencoded::Serializer::new(String::new()).extend_pairs(given).finish()
         )
+    }
+}
+
+fn about_token(failure: Failure) -> Failure {
+    match failure.is("no_token") || failure.is("bad_token") {
+        true => failure.action(format!(
+            "set {TOKEN} to a token of that node (`hypernode token new`), or to that of the gateway"
+        )),
+        false => failure,
     }
 }
 

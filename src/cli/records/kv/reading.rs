@@ -190,7 +190,7 @@ impl Watch {
                         && matches!(failure.exit(), Exit::Unreachable | Exit::Later) =>
                 {
                     if is_there.replace(false) == Some(true) {
-                        note(format_args!("{}; waiting", failure.message()));
+                        note("the node does not answer; waiting for it");
                     }
                     smol::block_on(smol::Timer::after(PAUSE));
                     continue;

@@ -8,7 +8,7 @@ use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
 use hypernode_etcd::{Access, Listeners, Service};
 use hypernode_kv::Store;
-use hypernode_runner::{Node, Program, Space};
+use hypernode_runner::{Error, Node, Program, Space};
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
@@ -48,16 +48,30 @@ impl Serve {
         start_log(config.log)?;
         // Where memory runs out, the kernel shall end this process and not the node.
         let _ = std::fs::write("/proc/self/oom_score_adj", "500");
-        let status = Api::choose(Some(&config.api_socket), None)?.status()?;
+        let status = Api::choose(Some(&config.api_socket), None)?.status();
+        let status = status.map_err(|it| {
+            if it.is_not_running() {
+                it.action("start it, or name another with --config")
+            } else {
+                it
+            }
+        })?;
         let port = at.map(listen).transpose()?;
         let topic = hypernode_runner::topic(Store::NAME, &self.space).map_err(Failure::usage)?;
         let dir = hypernode_runner::directory(&config.data_dir, &topic);
         let failed = |why: &dyn std::fmt::Display, action| {
             Failure::new(Exit::Failed, "space", why.to_string()).action(action)
         };
-        let space = Space::open(&dir, &self.space, Store, Node::at(&config.api_socket)).map_err(|error| {
-            failed(&error, "run this once for each key space, as the node's user; delete a damaged data.mdb, which is then made again")
-        })?;
+        let space = Space::open(&dir, &self.space, Store, Node::at(&config.api_socket)).map_err(
+            |error| match error {
+                Error::Unavailable(why) => {
+                    failed(&why, "run this once for each key space, as the node's user")
+                }
+                error => {
+                    failed(&error, "if its data.mdb is damaged, delete that; it is then made again")
+                }
+            },
+        )?;
         let socket = hypernode_runner::http::listen_in(&dir)
             .map_err(|error| failed(&error, "look at its disk"))?;
         let tokens = Tokens::of(&config.data_dir);

@@ -110,7 +110,7 @@ impl Put {
             &json!({ "key": self.key, "value_base64": value, "if_revision": self.if_revision }),
         )?;
         match self.json {
-            true => out.line(done)?,
+            true => out.json("revision", &done)?,
             false => out.line(format_args!("written in revision {}", done["revision"]))?,
         }
         Ok(Exit::Done)
@@ -121,11 +121,15 @@ impl Delete {
     /// Deletes it.
     pub fn run(self, out: &mut Output) -> Outcome {
         let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
+        if self.key.is_empty() {
+            return Err(Failure::usage("the key is empty")
+                .action("to delete all keys, use `etcdctl del --prefix \"\"`"));
+        }
         let kind = if self.prefix { "prefix" } else { "key" };
         let done =
             client.post("/delete", &json!({ kind: self.key, "if_revision": self.if_revision }))?;
         match done["deleted"].as_u64().unwrap_or(0) {
-            _ if self.json => out.line(done)?,
+            _ if self.json => out.json("revision", &done)?,
             0 => out.line("there was no such key")?,
             keys => out.line(format_args!(
                 "{} deleted in revision {}",

@@ -117,6 +117,11 @@ pub fn list(service: &Service) -> SpacesDocument {
         if phase != Phase::Stopped && now.since(*at) > SILENT_MS {
             (phase, reason) = (Phase::Stopped, Some("its program does not run".to_owned()));
         }
+        if phase == Phase::Running
+            && engine.node().is_ok_and(|node| !node.sealed_state().has_rules_2())
+        {
+            (phase, reason) = (Phase::Starting, Some("it waits for rules 2".to_owned()));
+        }
         let root = agreement.map(|it| RootDocument {
             height: it.height,
             hash: it.root,

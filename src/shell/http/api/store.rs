@@ -139,6 +139,12 @@ pub async fn pass_on(
             "the answer is longer than 4 MiB",
             "ask for less, or on etcd's port",
         )),
+        Err(_)
+            if !store.answers().await
+                && !hypernode_etcd::is_write(&head.method, head.uri.path()) =>
+        {
+            Err(not_running(service, &name))
+        }
         Err(_) => Err(unavailable(
             "unavailable",
             "the key-value store does not answer",
