@@ -144,6 +144,22 @@ const STEPS = {
     await tab.press("nav a[href='#/']");
   },
 
+  async "a key full of HTML is put and stays text, and its space is compared"(tab, net) {
+    await until("the store", () => net.ask(1, "kv", "put", "first", "1"));
+    await tab.press("nav a[href='#/keys']");
+    await tab.fill("[name=key]", HOSTILE);
+    await tab.fill("[name=value]", HOSTILE);
+    await tab.press("#keys form button");
+    await tab.sees("#keys form", "Written in revision 3");
+    await tab.sees("#keys li", HOSTILE, "revision 3");
+    await tab.sees("#spaces li", "kv1:default runs", "the same at node-1");
+    await checkNoMarkup(tab);
+    await tab.look("keys");
+    await tab.fill("[name=prefix]", "fi");
+    await tab.sees("#keys header", "1 key,");
+    await tab.press("nav a[href='#/']");
+  },
+
   async "logging out forgets the token, and a reading token gets no buttons"(tab, net) {
     await tab.press("#logout");
     await tab.sees("#login");
