@@ -1,5 +1,7 @@
 //! The text of a record with calls: postcard in base64. Many calls share a record, and so a signature.
 
+use std::time::{SystemTime, UNIX_EPOCH};
+
 use ct_codecs::{Base64, Decoder, Encoder};
 use serde::{Deserialize, Serialize};
 
@@ -48,6 +50,16 @@ impl Entry {
 }
 
 impl Batch {
+    /// One that is to be written now.
+    pub fn new(entries: Vec<Entry>) -> Batch {
+        Batch { nonce: nonce(), time_ms: now_ms(), entries }
+    }
+
+    /// With it, the node writes the batch once.
+    pub fn key(&self) -> String {
+        format!("{:032x}", u128::from_be_bytes(self.nonce))
+    }
+
     pub fn to_text(&self) -> String {
         let bytes = postcard::to_stdvec(self).expect("it is plain data");
         Base64::encode_to_string(bytes).expect("it is short")
@@ -57,6 +69,20 @@ impl Batch {
     pub fn parse(text: &str) -> Option<Batch> {
         postcard::from_bytes(&Base64::decode_to_vec(text, None).ok()?).ok()
     }
+}
+
+#[allow(clippy::disallowed_methods, reason = "no program sees it")]
+fn nonce() -> Nonce {
+    let mut nonce = Nonce::default();
+    getrandom::fill(&mut nonce).expect("Linux has random bytes");
+    nonce
+}
+
+/// This machine's clock, in Unix milliseconds.
+#[allow(clippy::disallowed_methods, reason = "programs see it only in a sealed call")]
+pub fn now_ms() -> u64 {
+    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
+    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }
 
 #[cfg(test)]

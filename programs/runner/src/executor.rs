@@ -11,7 +11,7 @@ use smol::Timer;
 use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
 
-use crate::batch::{Batch, Entry, Nonce};
+use crate::batch::{Batch, Entry, Nonce, now_ms};
 use crate::database::{Cursor, Database};
 use crate::error::Error;
 use crate::log::{News, Phase, Sealed};
@@ -19,7 +19,6 @@ use crate::program::{Call, Fault, Program};
 use crate::progress::Shared;
 use crate::ranges::{self, Outcome};
 use crate::state::State;
-use crate::writer::now_ms;
 use crate::{snapshot, space};
 
 /// A transaction ends after this time, or when it has run records of so many bytes.
@@ -204,7 +203,11 @@ impl<P: Program> Executor<P> {
         let (mut answers, time_ms) =
             (answers.into_iter().flatten(), record.time_ms.max(batch.time_ms));
         let run = |state: &mut State<'_>, bytes: &[u8]| {
-            run_call(&self.program, state, &Call { sender: &record.sender, time_ms, bytes })
+            run_call(
+                &self.program,
+                state,
+                &Call { sender: &record.sender, time_ms, block_time_ms: record.time_ms, bytes },
+            )
         };
         for entry in &batch.entries {
             self.cursor.has_changed |= matches!(entry, Entry::Call(_) | Entry::Numbered(_));

@@ -6,6 +6,7 @@
 //! Read `space.rs` first. `executor.rs` runs the calls, `follower.rs` brings them, `writer.rs` has them written, and `keeper.rs`
 //! compares the state with that of the other members.
 
+mod alone;
 mod batch;
 mod database;
 mod error;
@@ -23,7 +24,8 @@ mod space;
 mod state;
 mod writer;
 
-pub use batch::CALL_BYTES_MAX;
+pub use alone::{find_call, with_state, write_call};
+pub use batch::{CALL_BYTES_MAX, now_ms};
 pub use database::{directory, lock};
 pub use error::Error;
 pub use log::{Agreement, Log, News, Outlook, Phase, Report, Sealed, Snapshot};
@@ -32,4 +34,3 @@ pub use program::{Call, Fault, Program};
 pub use snapshot::snapshot_file;
 pub use space::{Space, topic};
 pub use state::{KEY_BYTES_MAX, Row, State};
-pub use writer::now_ms;

@@ -1,6 +1,6 @@
 //! A node as a [`Log`], through the API on its socket (`docs/reference/api.md`).
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
@@ -46,6 +46,14 @@ impl Node {
     /// The one that answers on this socket. It need not run yet.
     pub fn at(socket: &Path) -> Node {
         Node(Server::Socket(socket.to_owned()))
+    }
+
+    /// The directory for the key space of a topic, from which this node serves its snapshots.
+    pub async fn directory(&self, topic: &str) -> Result<PathBuf, Error> {
+        let spaces: Value = self.json(get("/v1/spaces")).await?;
+        let data_dir =
+            spaces["data_dir"].as_str().ok_or_else(|| failed("it names no data directory"))?;
+        Ok(crate::database::directory(Path::new(data_dir), topic))
     }
 
     async fn bytes(&self, request: (Builder, Bytes)) -> Result<Bytes, Error> {

@@ -20,6 +20,8 @@ pub struct Call<'a> {
     pub sender: &'a str,
     /// Unix milliseconds: the later of its block's time and its sender's. A hostile sender can choose it.
     pub time_ms: u64,
+    /// That of its block alone. It lies within the block's slot, which may be long ago.
+    pub block_time_ms: u64,
     pub bytes: &'a [u8],
 }
 

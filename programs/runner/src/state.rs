@@ -36,7 +36,7 @@ impl<'a> State<'a> {
 
     /// The value of a key.
     pub fn get(&self, key: &[u8]) -> Result<Option<&[u8]>, Fault> {
-        Ok(self.rows.get(&self.txn, key)?)
+        Ok(if is_key(key) { self.rows.get(&self.txn, key)? } else { None })
     }
 
     /// Keys and values from one key on, and below another.
@@ -45,11 +45,12 @@ impl<'a> State<'a> {
         from: &[u8],
         below: &[u8],
     ) -> Result<impl Iterator<Item = Result<Row<'s>, Fault>> + use<'s>, Fault> {
-        let rows = self.rows.range(&self.txn, &(Bound::Included(from), Bound::Excluded(below)))?;
+        let from = if from.is_empty() { Bound::Unbounded } else { Bound::Included(from) };
+        let rows = self.rows.range(&self.txn, &(from, Bound::Excluded(below)))?;
         Ok(rows.map(|row| Ok(row?)))
     }
 
-    /// Gives a key a value.
+    /// Gives a key a value. A key that is empty or too long is refused.
     pub fn put(&mut self, key: &[u8], value: &[u8]) -> Result<(), Fault> {
         self.change(key, Some(value))
     }
@@ -73,6 +74,9 @@ impl<'a> State<'a> {
     }
 
     fn change(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Fault> {
+        if !is_key(key) {
+            return Err(Fault::Refused(format!("a key has 1 to {KEY_BYTES_MAX} bytes").into()));
+        }
         let old = self.replace(key, value)?;
         self.undo.push((key.to_vec(), old));
         Ok(())
@@ -87,5 +91,32 @@ impl<'a> State<'a> {
         let size = |value: Option<&[u8]>| value.map_or(0, |it| (key.len() + it.len()) as u64);
         self.bytes = (self.bytes + size(value)).saturating_sub(size(old.as_deref()));
         Ok(old)
+    }
+}
+
+/// For LMDB any other is a fault, with which one call would stop the space at every member.
+fn is_key(key: &[u8]) -> bool {
+    (1..=KEY_BYTES_MAX).contains(&key.len())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::database::Database;
+
+    #[test]
+    fn key_that_the_database_cannot_have_is_refused_and_stops_nothing() {
+        let dir = tempfile::tempdir().unwrap();
+        let (database, _) = Database::open(dir.path(), "test1:keys", 1 << 20).unwrap();
+        let mut state = State::new(database.env.write_txn().unwrap(), database.rows, 0);
+        state.put(&[1; KEY_BYTES_MAX], b"x").unwrap();
+        for key in [&[][..], &[1; KEY_BYTES_MAX + 1]] {
+            assert!(matches!(state.put(key, b"x"), Err(Fault::Refused(_))));
+            assert_eq!(state.get(key), Ok(None));
+            assert_eq!(
+                state.range(key, &[2]).unwrap().flatten().count(),
+                usize::from(key.is_empty())
+            );
+        }
     }
 }

@@ -3,12 +3,12 @@
 //! One request is under way at a time. A block costs far more than a call, and clients that have just got their results are about to
 //! call again. So after a request with many calls, the next waits a moment for as many.
 
-use std::time::{Duration, Instant, SystemTime, UNIX_EPOCH};
+use std::time::{Duration, Instant};
 
 use smol::Timer;
 use smol::channel::{Receiver, Sender};
 
-use crate::batch::{Batch, CALL_BYTES_MAX, Entry, Nonce};
+use crate::batch::{Batch, CALL_BYTES_MAX, Entry};
 use crate::error::Error;
 use crate::executor::{Answer, Input};
 use crate::log::Log;
@@ -42,8 +42,8 @@ pub(crate) async fn write(
         let (mut texts, mut waiting, mut key) = (Vec::new(), Vec::new(), String::new());
         while texts.len() < RECORDS_MAX && left_over.is_some() {
             let (entries, answers) = fill(&mut left_over, calls);
-            let batch = Batch { nonce: nonce(), time_ms: now_ms(), entries };
-            key = format!("{:032x}", u128::from_be_bytes(batch.nonce));
+            let batch = Batch::new(entries);
+            key = batch.key();
             texts.push(batch.to_text());
             // Weak ones, so that the end of the executor still ends the callers' wait.
             waiting.extend(answers.iter().map(Sender::downgrade));
@@ -81,7 +81,12 @@ fn fill(
     (entries, answers)
 }
 
-async fn persist(log: &impl Log, topic: &str, key: &str, texts: &[String]) -> Result<(), Error> {
+pub(crate) async fn persist(
+    log: &impl Log,
+    topic: &str,
+    key: &str,
+    texts: &[String],
+) -> Result<(), Error> {
     for _ in 1..TRIES {
         if log.write(topic, key, texts).await.is_ok() {
             return Ok(());
@@ -89,18 +94,4 @@ async fn persist(log: &impl Log, topic: &str, key: &str, texts: &[String]) -> Re
         Timer::after(PAUSE).await;
     }
     log.write(topic, key, texts).await
-}
-
-#[allow(clippy::disallowed_methods, reason = "no program sees it")]
-fn nonce() -> Nonce {
-    let mut nonce = Nonce::default();
-    getrandom::fill(&mut nonce).expect("Linux has random bytes");
-    nonce
-}
-
-/// This machine's clock, in Unix milliseconds.
-#[allow(clippy::disallowed_methods, reason = "programs see it only in a sealed call")]
-pub fn now_ms() -> u64 {
-    let since = SystemTime::now().duration_since(UNIX_EPOCH).unwrap_or_default();
-    u64::try_from(since.as_millis()).unwrap_or(u64::MAX)
 }

@@ -55,13 +55,14 @@ pub fn dependencies(files: &[Source]) -> Vec<String> {
 pub const DEPENDENCIES: &str = "docs/internals/dependencies.md";
 
 /// What the packages depend on stands in these.
-const MANIFESTS: [&str; 7] = [
+const MANIFESTS: [&str; 8] = [
     "core/Cargo.toml",
     "sim/Cargo.toml",
     "programs/runner/Cargo.toml",
     "programs/kv/Cargo.toml",
     "programs/etcd/Cargo.toml",
     "programs/gateway/Cargo.toml",
+    "programs/evm/Cargo.toml",
     "Cargo.toml",
 ];
 

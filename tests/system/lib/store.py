@@ -18,6 +18,13 @@ CACHE = Path(os.environ.get("XDG_CACHE_HOME", Path.home() / ".cache"), "hypernod
 OUTSIDE = "10.78.0.1"
 
 
+def built(variable, path, *options):
+    """The binary that a variable of the environment names, or else one that is built now."""
+    if variable not in os.environ:
+        subprocess.run(["cargo", "build", "--quiet", "--locked", "--release", *options], check=True)
+    return os.path.abspath(os.environ.get(variable, f"target/release/{path}"))
+
+
 def find_etcd():
     place = CACHE / "etcd"
     os.environ["PATH"] += f":{place}/bin"
@@ -86,12 +93,13 @@ class LocalNet(Net):
         child.wait()
 
 
-def main(usage, *parts, install=lambda: None):
+def main(usage, *parts, install=lambda: None, needs_etcd=True):
     """Runs the part that the arguments name."""
     parts = {it.__name__: it for it in parts}
     if not sys.argv[1:] or sys.argv[1] not in [*parts, "install"]:
         raise SystemExit(usage)
-    find_etcd()
+    if needs_etcd:
+        find_etcd()
     if os.getpid() != 1:
         install()
         if sys.argv[1] == "install":

@@ -19,7 +19,7 @@ use smol::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use smol_hyper::rt::{FuturesIo, SmolTimer};
 
 use super::access::{Access, Client, Door};
-use super::answer::{Answered, ok};
+use super::answer::Answered;
 use super::error::ApiError;
 use super::service::Service;
 use super::stream::{self, RecordStream};
@@ -226,9 +226,7 @@ fn get(service: &Service, client: Client, path: &str, query: &str) -> Result<Rep
         "/health" if client.access == Access::None => overview::health(service, query),
         "/v1/status" => query::no_query(query)
             .and_then(|()| route::status(&service.context, spaces::list(service))),
-        "/v1/spaces" => {
-            query::no_query(query).and_then(|()| ok("hypernode.spaces/1", spaces::list(service)))
-        }
+        "/v1/spaces" => query::no_query(query).and_then(|()| spaces::read(service, client.access)),
         "/overview" => overview::read(service, client.access, query),
         "/overview/days" => overview::days(service, query),
         "/v1/history" => history::read(&service.history.borrow(), &service.context, query),

@@ -1,6 +1,7 @@
 //! The part of the API for programs beside the node: fresh reads, how their key spaces are, and snapshots.
 
 use std::collections::BTreeMap;
+use std::path::Path;
 
 use hyper::StatusCode;
 use hypernode_core::contract::event::{Answer, Request, WriteOrder};
@@ -16,6 +17,7 @@ use hypernode_core::types::network::Source;
 use hypernode_runner::{Outlook, Phase, Report};
 use serde_json::json;
 
+use super::access::Access;
 use super::answer::{Answered, ask, failed, ok, parse, unreadable};
 use super::service::Service;
 use super::{ApiContext, ApiError, query, writing};
@@ -35,6 +37,8 @@ pub type Reports = BTreeMap<String, (Report, Monotonic)>;
 
 /// `GET /v1/fresh`.
 pub async fn fresh(context: &ApiContext) -> Answered {
+    // A program that could read but not write would look healthy.
+    need_rules_2(context)?;
     let Answer::Fresh(Some(height)) = ask(context, Request::Fresh).await? else {
         return Err(unavailable(
             "no_quorum",
@@ -43,6 +47,15 @@ pub async fn fresh(context: &ApiContext) -> Answered {
         ));
     };
     ok("hypernode.fresh/1", json!({ "height": height }))
+}
+
+/// No call can be written before.
+pub(super) fn need_rules_2(context: &ApiContext) -> Result<(), ApiError> {
+    if context.engine.borrow().node().map_err(failed)?.sealed_state().has_rules_2() {
+        return Ok(());
+    }
+    let action = "`hypernode status` says how far the network is";
+    Err(unavailable("rules_1", "the key-value store and other programs need rules 2", action))
 }
 
 /// `POST /v1/spaces`.
@@ -102,6 +115,19 @@ fn of_runner(
         bytes,
         root: hex::encode(&root.0),
     }
+}
+
+/// `GET /v1/spaces`. Programs on this machine are told where their directories belong.
+pub fn read(service: &Service, access: Access) -> Answered {
+    let data_dir = service
+        .data_dir
+        .as_ref()
+        .filter(|_| access == Access::Owner)
+        .and_then(|it| it.canonicalize().ok());
+    ok(
+        "hypernode.spaces/1",
+        json!({ "spaces": list(service).spaces, "data_dir": data_dir.as_deref().and_then(Path::to_str) }),
+    )
 }
 
 /// The key spaces that have reported since the node has started.

@@ -16,9 +16,8 @@ use smol::Timer;
 use smol::channel::{Receiver, Sender};
 use smol::lock::{Mutex, Semaphore};
 
-use super::answer::failed;
 use super::service::Service;
-use super::spaces::unavailable;
+use super::spaces::{need_rules_2, unavailable};
 use super::{ApiError, query};
 use crate::shell::host::child;
 
@@ -98,13 +97,7 @@ pub async fn pass_on(
     let name = query::text(head.uri.query().unwrap_or(""), "space")?
         .unwrap_or_else(|| DEFAULT_SPACE.to_owned());
     let store = Server::Space(directory(service.data_dir.as_deref(), &name)?);
-    if !service.context.engine.borrow().node().map_err(failed)?.sealed_state().has_rules_2() {
-        return Err(unavailable(
-            "rules_1",
-            "the key-value store needs rules 2",
-            "`hypernode status` says how far the network is",
-        ));
-    }
+    need_rules_2(&service.context)?;
     if name == DEFAULT_SPACE {
         service.store.need();
     }

@@ -1,0 +1,147 @@
+//! The chain as a program. A call is its genesis, or a transaction.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex, PoisonError};
+
+use alloy_consensus::EMPTY_ROOT_HASH;
+use alloy_primitives::{Address, B256, Bytes, U256};
+use alloy_rlp::{RlpDecodable, RlpEncodable};
+use hypernode_runner::{Call, Fault, Program, State};
+use revm::context::TxEnv;
+
+use crate::blocks::{self, Block, HISTORY_BYTES_MAX, Head};
+use crate::machine::{self, Setting};
+use crate::rows::{HEAD, refused};
+use crate::transaction;
+use crate::world::{self, Change, World};
+
+/// From this size on, without the blocks, no transaction may make the state larger.
+const STATE_BYTES_MAX: u64 = 256 * 1024 * 1024;
+/// Begins the call with a genesis. No transaction begins so.
+const GENESIS: u8 = 0x80;
+const SENDERS_MAX: usize = 4_096;
+
+/// How a chain begins. The first one in its key space counts.
+#[derive(Debug, Clone, PartialEq, Eq, RlpEncodable, RlpDecodable)]
+pub struct Genesis {
+    pub chain_id: u64,
+    pub funds: Vec<Fund>,
+}
+
+/// What an address has at the start, in wei.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, RlpEncodable, RlpDecodable)]
+pub struct Fund {
+    pub address: Address,
+    pub amount: U256,
+}
+
+/// The program. Copies share the senders that are known already, which changes no result.
+#[derive(Clone, Default)]
+pub struct Chain {
+    senders: Arc<Mutex<BTreeMap<B256, Address>>>,
+}
+
+impl Genesis {
+    /// As a call.
+    pub fn to_call(&self) -> Vec<u8> {
+        [vec![GENESIS], alloy_rlp::encode(self)].concat()
+    }
+
+    /// The one in a call, if that has one that can count. All money must fit a number, so that no balance overflows.
+    pub fn of_call(call: &[u8]) -> Option<Genesis> {
+        let genesis: Genesis = alloy_rlp::decode_exact(call.strip_prefix(&[GENESIS])?).ok()?;
+        genesis
+            .funds
+            .iter()
+            .try_fold(U256::ZERO, |sum, it| sum.checked_add(it.amount))
+            .map(|_| genesis)
+    }
+
+    fn begin(&self, state: &mut State<'_>, time: u64) -> Result<(), Fault> {
+        if state.get(&[HEAD])?.is_some() {
+            return Err(refused("this chain has begun already"));
+        }
+        let mut changes = world::Changes::new();
+        for Fund { address, amount } in self.funds.iter().filter(|it| !it.amount.is_zero()) {
+            changes.entry(*address).or_default().get_or_insert_with(Change::default).balance +=
+                amount;
+        }
+        let state_root = world::apply(state, &changes)?.unwrap_or(EMPTY_ROOT_HASH);
+        blocks::add(
+            state,
+            Head { chain_id: self.chain_id, ..Head::default() },
+            Block { time, state_root, ..Block::default() },
+        )
+    }
+}
+
+impl Chain {
+    /// Spares the program the work of finding the sender of a transaction that is about to come.
+    pub fn expect(&self, hash: B256, sender: Address) {
+        let mut senders = self.senders.lock().unwrap_or_else(PoisonError::into_inner);
+        if senders.len() >= SENDERS_MAX {
+            senders.pop_first();
+        }
+        senders.insert(hash, sender);
+    }
+
+    fn add(&self, state: &mut State<'_>, bytes: &[u8], time: u64) -> Result<(), Fault> {
+        let (head, block) = (blocks::head(state)?, blocks::newest(state)?.child(time));
+        let tx = transaction::decode(bytes, head.chain_id)?;
+        let known =
+            self.senders.lock().unwrap_or_else(PoisonError::into_inner).remove(tx.tx_hash());
+        let sender = known.map_or_else(|| transaction::sender(&tx), Ok)?;
+        // Gas costs nothing, whatever a wallet offers.
+        let offered = transaction::environment(&tx, sender);
+        let free = TxEnv {
+            gas_price: 0,
+            gas_priority_fee: offered.gas_priority_fee.map(|_| 0),
+            ..offered
+        };
+        let setting =
+            Setting { chain_id: head.chain_id, block: block.environment(), is_trial: false };
+        let (result, changes) = machine::run(World { state, block: None }, &setting, free)?;
+        world::remember(state, &changes, block.number)?;
+        let before = state.bytes();
+        let state_root = world::apply(state, &changes)?.unwrap_or(block.state_root);
+        // A number may need a few more bytes.
+        if state.bytes() > before + 32 && state.bytes() - head.history_bytes > STATE_BYTES_MAX {
+            return Err(refused(
+                "the state is full: only transactions that add no account, slot or code are taken",
+            ));
+        }
+        let (has_succeeded, gas_used, bytes) =
+            (result.is_success(), result.gas_used(), Bytes::copy_from_slice(bytes));
+        blocks::add(
+            state,
+            head,
+            Block {
+                state_root,
+                bytes,
+                sender,
+                has_succeeded,
+                gas_used,
+                logs: result.into_logs(),
+                ..block
+            },
+        )
+    }
+}
+
+impl Program for Chain {
+    const NAME: &'static str = "evm1";
+    const BYTES_MAX: u64 = STATE_BYTES_MAX + HISTORY_BYTES_MAX + 32 * 1024 * 1024;
+
+    fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault> {
+        // Time never goes back here, so it must not be one that a member can choose.
+        let time = call.block_time_ms / 1000;
+        match Genesis::of_call(call.bytes) {
+            Some(genesis) => genesis.begin(state, time)?,
+            None => self.add(state, call.bytes, time)?,
+        }
+        Ok(Vec::new())
+    }
+}
+
+#[cfg(test)]
+mod tests;

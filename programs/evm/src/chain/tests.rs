@@ -1,0 +1,133 @@
+//! Transactions on a chain without a node.
+
+use alloy_consensus::{SignableTransaction, TxEip1559, TxEnvelope};
+use alloy_eips::eip2718::Encodable2718;
+use alloy_primitives::{Signature, TxKind, hex};
+use hypernode_runner::CALL_BYTES_MAX;
+use k256::ecdsa::SigningKey;
+
+use super::*;
+use crate::blocks::GAS_MAX;
+use crate::world::PAST_BLOCKS;
+
+const OTHER: Address = Address::repeat_byte(0xee);
+
+struct Wallet<'a, 'b> {
+    state: &'a mut State<'b>,
+    key: SigningKey,
+    nonce: u64,
+}
+
+impl Wallet<'_, '_> {
+    fn call(&mut self, bytes: &[u8]) -> Result<Block, String> {
+        let call = Call { sender: "", time_ms: u64::MAX, block_time_ms: 7_000, bytes };
+        match Chain::default().run(self.state, &call) {
+            Ok(_) => Ok(blocks::newest(self.state).unwrap()),
+            Err(Fault::Refused(why)) => Err(String::from_utf8(why).unwrap()),
+            Err(Fault::Broken(why)) => panic!("the chain stops: {why}"),
+        }
+    }
+
+    fn signed(&self, to: TxKind, value: u64, input: &[u8]) -> Vec<u8> {
+        let (nonce, value, input) = (self.nonce, U256::from(value), Bytes::copy_from_slice(input));
+        let tx = TxEip1559 {
+            chain_id: 77,
+            nonce,
+            gas_limit: GAS_MAX,
+            max_fee_per_gas: 1 << 40,
+            to,
+            value,
+            input,
+            ..TxEip1559::default()
+        };
+        let signature =
+            Signature::from(self.key.sign_prehash_recoverable(&tx.signature_hash().0).unwrap());
+        TxEnvelope::from(tx.into_signed(signature)).encoded_2718()
+    }
+
+    fn send(&mut self, to: TxKind, value: u64, input: &[u8]) -> Result<Block, String> {
+        self.call(&self.signed(to, value, input)).inspect(|_| self.nonce += 1)
+    }
+
+    fn balance(&self, block: Option<u64>) -> u64 {
+        World { state: self.state, block }.account(OTHER).unwrap().map_or(0, |it| it.balance.to())
+    }
+}
+
+fn with_wallet(test: impl FnOnce(&mut Wallet<'_, '_>)) {
+    let (dir, key) = (tempfile::tempdir().unwrap(), SigningKey::from_slice(&[1; 32]).unwrap());
+    let funds = vec![Fund { address: Address::from_private_key(&key), amount: U256::from(1_000) }];
+    let work = |state: &mut State<'_>| {
+        let mut wallet = Wallet { state, key, nonce: 0 };
+        assert!(wallet.send(OTHER.into(), 0, &[]).unwrap_err().contains("has not begun"));
+        wallet.call(&Genesis { chain_id: 77, funds }.to_call()).unwrap();
+        test(&mut wallet);
+        Ok(())
+    };
+    hypernode_runner::with_state::<Chain, _>(dir.path(), work).unwrap();
+}
+
+#[test]
+fn transfer_is_free_happens_once_and_is_seen_at_earlier_blocks() {
+    with_wallet(|wallet| {
+        let first = wallet.signed(OTHER.into(), 1, &[]);
+        let blocks: Vec<_> = (0..100).map(|_| wallet.send(OTHER.into(), 1, &[]).unwrap()).collect();
+        assert_eq!(
+            (blocks[99].number, blocks[99].gas_used, blocks[99].time, blocks[99].parent),
+            (100, 21_000, 7, blocks[98].hash)
+        );
+        assert!(wallet.call(&first).unwrap_err().starts_with("nonce too low"));
+        assert!(wallet.send(OTHER.into(), 901, &[]).unwrap_err().starts_with("insufficient funds"));
+        assert!(
+            wallet
+                .call(&Genesis { chain_id: 1, funds: Vec::new() }.to_call())
+                .unwrap_err()
+                .contains("begun already")
+        );
+        let oldest = 100 - PAST_BLOCKS;
+        assert_eq!(
+            [None, Some(99), Some(oldest)].map(|block| wallet.balance(block)),
+            [100, 99, oldest]
+        );
+        wallet.send(OTHER.into(), 900, &[]).unwrap();
+    });
+}
+
+#[test]
+fn hostile_transactions_fail_by_themselves() {
+    with_wallet(|wallet| {
+        let blob_proof = wallet.send(Address::with_last_byte(10).into(), 0, &[0; 192]).unwrap();
+        assert!(!blob_proof.has_succeeded);
+        // A loop; memory at 4 GiB and at 2^64; a copy of 4 GiB; contracts that make each other without end.
+        let codes: [&[u8]; 5] = [
+            &hex!("5b5f56"),
+            &hex!("5f64010000000052"),
+            &hex!("5f6801000000000000000052"),
+            &hex!("6401000000005f5f37"),
+            &hex!("385f5f39385f5ff0fe"),
+        ];
+        for code in codes {
+            let block = wallet.send(TxKind::Create, 0, code).unwrap();
+            assert_eq!((block.has_succeeded, block.gas_used), (false, GAS_MAX), "{code:?}");
+        }
+        let good = wallet.signed(OTHER.into(), 1, &[]);
+        let cut = (0..good.len()).map(|length| good[..length].to_vec());
+        for bytes in cut.chain([[&good[..], &[0]].concat(), [&[3], &good[1..]].concat()]) {
+            wallet.call(&bytes).unwrap_err();
+        }
+        assert!(wallet.call(&good).unwrap().has_succeeded);
+    });
+}
+
+#[test]
+fn longest_code_fits_a_call_and_its_gas() {
+    with_wallet(|wallet| {
+        // Returns the 24,576 bytes behind it.
+        let code = [&hex!("61600080600a5f395ff3")[..], &[0x5b; 24_576]].concat();
+        assert!(wallet.signed(TxKind::Create, 0, &code).len() < CALL_BYTES_MAX);
+        let block = wallet.send(TxKind::Create, 0, &code).unwrap();
+        let world = World { state: wallet.state, block: None };
+        let contract = world.account(block.sender.create(0)).unwrap().unwrap();
+        assert_eq!(world.code(contract.code_hash).unwrap()[..], code[10..]);
+    });
+}

@@ -1,0 +1,128 @@
+//! `hypernode-evm`: Ethereum's virtual machine on the order that the members of a network agree on (`docs/use/evm.md`).
+//!
+//! `chain.rs` is the program. It runs a transaction in `machine.rs`, on the accounts of `world.rs`, and adds it to `blocks.rs`.
+//! `rpc.rs` answers wallets.
+
+mod arguments;
+mod blocks;
+mod chain;
+mod fixtures;
+mod machine;
+mod rows;
+mod rpc;
+mod server;
+mod transaction;
+mod trie;
+mod world;
+
+use std::io::{self, Write};
+use std::path::Path;
+use std::process::ExitCode;
+use std::time::Duration;
+
+use hypernode_runner::http::within;
+use hypernode_runner::{Error, Node, Program, Space, find_call, topic, write_call};
+use smol::block_on;
+
+use arguments::{Arguments, Command, New};
+use chain::{Chain, Genesis};
+
+/// For a node to answer, and to seal a genesis.
+const TIMEOUT: Duration = Duration::from_secs(120);
+
+fn main() -> ExitCode {
+    let done = match arguments::read() {
+        Err((text, code)) => {
+            // There is nobody to tell when this fails.
+            let _ = if code == 0 {
+                writeln!(io::stdout(), "{text}")
+            } else {
+                writeln!(io::stderr(), "hypernode-evm: {text}")
+            };
+            return code.into();
+        }
+        Ok(Arguments { version: true, .. }) => {
+            say(concat!("hypernode-evm ", env!("CARGO_PKG_VERSION")))
+        }
+        Ok(Arguments { command: Some(Command::New(new)), api, .. }) => {
+            begin(&new, new.api.as_deref().unwrap_or(&api))
+        }
+        Ok(Arguments { command: Some(Command::Fixtures(it)), .. }) => {
+            match fixtures::run(&it.directory, &mut io::stdout()) {
+                Ok(has_passed) => {
+                    has_passed.then_some(()).ok_or_else(|| "some cases have failed".to_owned())
+                }
+                Err(error) => Err(format!("{}: {error}", it.directory.display())),
+            }
+        }
+        Ok(arguments) => serve(&arguments),
+    };
+    let Err(why) = done else { return ExitCode::SUCCESS };
+    let _ = writeln!(io::stderr(), "hypernode-evm: {why}");
+    ExitCode::FAILURE
+}
+
+/// Runs a chain until it stops or the process is killed. Neither loses anything.
+fn serve(arguments: &Arguments) -> Result<(), String> {
+    let Arguments { api, listen, chain: name, allow_origin, .. } = arguments;
+    simplelog::WriteLogger::init(
+        log::LevelFilter::Info,
+        simplelog::ConfigBuilder::new().set_time_format_rfc3339().build(),
+        io::stderr(),
+    )
+    .map_err(|error| error.to_string())?;
+    // Where memory runs out, the kernel shall end this process and not the node.
+    let _ = std::fs::write("/proc/self/oom_score_adj", "500");
+    let (node, chain) = (Node::at(api), Chain::default());
+    let dir =
+        block_on(within(TIMEOUT, node.directory(&topic(Chain::NAME, name)?))).map_err(no_node)?;
+    let listener = block_on(smol::net::TcpListener::bind(listen))
+        .map_err(|error| format!("cannot listen on {listen}: {error}"))?;
+    let space = Space::open(&dir, name, chain.clone(), node).map_err(|error| match error {
+        Error::Unavailable(why) => {
+            format!("{why}; run this once for each chain, as the node's user")
+        }
+        error => format!("{error}; if data.mdb in {} is damaged, delete that", dir.display()),
+    })?;
+    log::info!("the chain {name} answers JSON-RPC at http://{listen}");
+    Err(block_on(server::serve(&listener, &rpc::Rpc::new(space, chain), allow_origin)).to_string())
+}
+
+/// Writes a genesis, unless the chain has one. To do it again with the same one is no error.
+fn begin(new: &New, api: &Path) -> Result<(), String> {
+    let (node, topic, name) = (Node::at(api), topic(Chain::NAME, &new.name)?, &new.name);
+    let ours = Genesis { chain_id: new.chain_id, funds: new.fund.clone() };
+    Genesis::of_call(&ours.to_call()).ok_or("the funds are more than 256 bits can hold")?;
+    let first = async {
+        if find_call(&node, &topic, Genesis::of_call).await?.is_none() {
+            write_call(&node, &topic, ours.to_call()).await?;
+        }
+        find_call(&node, &topic, Genesis::of_call).await
+    };
+    match block_on(within(TIMEOUT, first)) {
+        Ok(Some(first)) if first == ours => say(&format!(
+            "the chain {name} has begun, with id {}; each member runs it with `hypernode-evm --chain {name}`",
+            ours.chain_id
+        )),
+        Ok(Some(_)) | Err(Error::Gone) => {
+            Err(format!("there is another chain {name} already; choose another name"))
+        }
+        Ok(None) => Err(
+            "the genesis is not sealed yet; see `hypernode status`, and give this command again"
+                .to_owned(),
+        ),
+        Err(Error::TooLong) => Err("there are too many funds; about a thousand fit".to_owned()),
+        Err(error) => Err(no_node(error)),
+    }
+}
+
+fn no_node(error: Error) -> String {
+    match error {
+        Error::Unavailable(why) => format!("{why}; --api names the socket of a running node"),
+        error => error.to_string(),
+    }
+}
+
+fn say(text: &str) -> Result<(), String> {
+    writeln!(io::stdout(), "{text}").map_err(|error| error.to_string())
+}

@@ -1,0 +1,88 @@
+//! `eth_sendRawTransaction`. It answers when the transaction is final.
+//!
+//! There is no pool of transactions. But a wallet may send several at once, and they may overtake each other. So one whose nonce
+//! is too high waits a moment for those before it.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use alloy_consensus::Transaction;
+use alloy_primitives::{Address, B256, Bytes};
+use hypernode_runner::http::within;
+use hypernode_runner::{CALL_BYTES_MAX, Error};
+use smol::Timer;
+
+use super::{Failure, Rpc, TIMEOUT};
+use crate::world::World;
+use crate::{blocks, transaction};
+
+/// The waits for earlier transactions double from the first on, so often. That is four seconds.
+const FIRST_WAIT: Duration = Duration::from_millis(2);
+const WAITS: u32 = 11;
+
+/// The transactions that are on their way to a seal: how many each sender has, and the nonce after the last.
+pub type Nonces = BTreeMap<Address, (u32, u64)>;
+
+/// Takes a transaction off that list when its request ends, also if its client has gone.
+struct Underway<'a>(&'a Rpc, Address);
+
+impl Drop for Underway<'_> {
+    fn drop(&mut self) {
+        let mut nonces = self.0.nonces.borrow_mut();
+        let (count, next) = nonces.remove(&self.1).unwrap_or_default();
+        nonces.extend((count > 1).then(|| (self.1, (count - 1, next))));
+    }
+}
+
+impl Rpc {
+    /// Returns the hash. To send a transaction again does no harm.
+    pub(super) async fn send(&self, bytes: Bytes) -> Result<B256, Failure> {
+        (bytes.len() <= CALL_BYTES_MAX).then_some(()).ok_or(Error::TooLong)?;
+        // What is wrong whatever the state is refused here, and costs the member nothing.
+        let tx = transaction::decode(
+            &bytes,
+            self.read(|state| Ok(blocks::head(state)?.chain_id)).await?,
+        )?;
+        let (hash, sender, nonce) = (*tx.tx_hash(), transaction::sender(&tx)?, tx.nonce());
+        let is_final =
+            async || self.read(move |state| Ok(blocks::find(state, &hash)?.is_some())).await;
+        if let Some(next) = self.wait_for_turn(sender, nonce).await? {
+            let why = format!(
+                "nonce too {}: next nonce {next}, tx nonce {nonce}",
+                if nonce < next { "low" } else { "high" }
+            );
+            return is_final().await?.then_some(hash).ok_or(Failure::new(-32000, why));
+        }
+        let (count, next) = self.nonces.borrow().get(&sender).copied().unwrap_or_default();
+        self.nonces.borrow_mut().insert(sender, (count + 1, next.max(nonce + 1)));
+        let _underway = Underway(self, sender);
+        self.chain.expect(hash, sender);
+        match within(TIMEOUT, self.space.call(bytes.into())).await {
+            Ok(_) => Ok(hash),
+            // Another member may have brought it first.
+            Err(Error::Refused(_)) if is_final().await? => Ok(hash),
+            Err(Error::Unavailable(why)) => Err(Failure::new(
+                -32603,
+                format_args!("{hash} is not final, and may still become so: {why}"),
+            )),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Returns the sender's next nonce, if this one cannot follow.
+    async fn wait_for_turn(&self, sender: Address, nonce: u64) -> Result<Option<u64>, Failure> {
+        let mut next = 0;
+        for turn in 0..WAITS {
+            next = self
+                .read(move |state| {
+                    Ok(World { state, block: None }.account(sender)?.map_or(0, |it| it.nonce))
+                })
+                .await?;
+            if nonce <= self.nonces.borrow().get(&sender).map_or(next, |it| it.1.max(next)) {
+                return Ok((nonce < next).then_some(next));
+            }
+            Timer::after(FIRST_WAIT * (1 << turn)).await;
+        }
+        Ok(Some(next))
+    }
+}

@@ -1,0 +1,93 @@
+//! Blocks, transactions, receipts and logs in the JSON of Ethereum's `execution-apis`.
+
+use std::fmt::LowerHex;
+
+use alloy_consensus::{Transaction, TxEnvelope};
+use alloy_primitives::{Log, keccak256, logs_bloom};
+use alloy_rlp::Encodable;
+use serde_json::{Value, json};
+
+use crate::blocks::Block;
+
+/// Bytes, as JSON-RPC has them.
+pub fn hex(bytes: impl AsRef<[u8]>) -> Value {
+    alloy_primitives::hex::encode_prefixed(bytes).into()
+}
+
+/// A number, as JSON-RPC has it.
+pub fn quantity(number: impl LowerHex) -> Value {
+    format!("{number:#x}").into()
+}
+
+/// A block with its whole transaction, or with the hash of that.
+pub fn block(block: &Block, is_whole: bool) -> Value {
+    let header = block.header();
+    let shown = |tx: TxEnvelope| if is_whole { transaction(block) } else { hex(tx.tx_hash()) };
+    json!({
+        "number": quantity(block.number), "hash": hex(block.hash), "parentHash": hex(block.parent),
+        "timestamp": quantity(block.time), "stateRoot": hex(block.state_root),
+        "transactionsRoot": hex(header.transactions_root), "receiptsRoot": hex(header.receipts_root),
+        "logsBloom": hex(header.logs_bloom), "gasLimit": quantity(header.gas_limit), "gasUsed": quantity(block.gas_used),
+        "miner": hex(header.beneficiary), "mixHash": hex(header.mix_hash), "nonce": hex(header.nonce),
+        "sha3Uncles": hex(header.ommers_hash), "uncles": [], "difficulty": "0x0", "totalDifficulty": "0x0", "extraData": "0x",
+        "baseFeePerGas": "0x0", "withdrawalsRoot": header.withdrawals_root.map(hex), "withdrawals": [],
+        "blobGasUsed": "0x0", "excessBlobGas": "0x0", "parentBeaconBlockRoot": header.parent_beacon_block_root.map(hex),
+        "size": quantity(header.length() + block.bytes.len()),
+        "transactions": block.transaction().map(shown).into_iter().collect::<Value>(),
+    })
+}
+
+/// The transaction of a block; null if it has none.
+pub fn transaction(block: &Block) -> Value {
+    let Some(tx) = block.transaction() else { return Value::Null };
+    let signature = tx.signature();
+    let (parity, kind) = (u128::from(signature.v()), u8::from(tx.tx_type()));
+    let v = if tx.is_legacy() {
+        parity + tx.chain_id().map_or(27, |id| 35 + 2 * u128::from(id))
+    } else {
+        parity
+    };
+    let mut shown = json!({
+        "hash": hex(tx.tx_hash()), "type": quantity(kind), "from": hex(block.sender), "to": tx.to().map(hex),
+        "blockHash": hex(block.hash), "blockNumber": quantity(block.number), "transactionIndex": "0x0",
+        "chainId": tx.chain_id().map(quantity), "nonce": quantity(tx.nonce()), "value": quantity(tx.value()), "input": hex(tx.input()),
+        "gas": quantity(tx.gas_limit()), "gasPrice": quantity(tx.gas_price().unwrap_or(0)),
+        "v": quantity(v), "r": quantity(signature.r()), "s": quantity(signature.s()),
+    });
+    if let Some(list) = tx.access_list() {
+        let items = list.iter().map(|it| json!({ "address": hex(it.address), "storageKeys": it.storage_keys.iter().map(hex).collect::<Value>() }));
+        (shown["accessList"], shown["yParity"]) = (items.collect(), quantity(parity));
+    }
+    if let Some(tip) = tx.max_priority_fee_per_gas() {
+        (shown["maxFeePerGas"], shown["maxPriorityFeePerGas"]) =
+            (quantity(tx.max_fee_per_gas()), quantity(tip));
+    }
+    shown
+}
+
+/// The receipt of a block's transaction; null if it has none.
+pub fn receipt(block: &Block) -> Value {
+    let Some(tx) = block.transaction() else { return Value::Null };
+    json!({
+        "transactionHash": hex(tx.tx_hash()), "type": quantity(u8::from(tx.tx_type())), "from": hex(block.sender), "to": tx.to().map(hex),
+        "blockHash": hex(block.hash), "blockNumber": quantity(block.number), "transactionIndex": "0x0",
+        "status": quantity(u8::from(block.has_succeeded)), "gasUsed": quantity(block.gas_used),
+        "cumulativeGasUsed": quantity(block.gas_used), "effectiveGasPrice": "0x0",
+        "contractAddress": tx.is_create().then(|| hex(block.sender.create(tx.nonce()))),
+        "logs": logs(block, |_| true), "logsBloom": hex(logs_bloom(&block.logs)),
+    })
+}
+
+/// Those logs of a block that are wanted.
+pub fn logs(block: &Block, is_wanted: impl Fn(&Log) -> bool) -> Vec<Value> {
+    let mut hash = None;
+    let shown = |(place, log): (usize, &Log)| {
+        json!({
+            "address": hex(log.address), "topics": log.topics().iter().map(hex).collect::<Value>(), "data": hex(&log.data.data),
+            "blockHash": hex(block.hash), "blockNumber": quantity(block.number), "blockTimestamp": quantity(block.time),
+            "transactionHash": hex(hash.get_or_insert_with(|| keccak256(&block.bytes))), "transactionIndex": "0x0",
+            "logIndex": quantity(place), "removed": false,
+        })
+    };
+    block.logs.iter().enumerate().filter(|(_, log)| is_wanted(log)).map(shown).collect()
+}

@@ -1,0 +1,62 @@
+//! Signed transactions: which bytes are one, and who has signed it.
+
+use alloy_consensus::transaction::SignerRecoverable;
+use alloy_consensus::{Transaction, TxEnvelope};
+use alloy_eips::eip2718::{Decodable2718, Encodable2718};
+use alloy_primitives::{Address, U256};
+use hypernode_runner::Fault;
+use revm::context::TxEnv;
+use revm::interpreter::gas::calculate_initial_tx_gas_for_tx;
+
+use crate::machine::FORK;
+use crate::rows::refused;
+
+/// A transaction for this chain, if the bytes are one in the only form that it can have. One without a chain id is for all chains.
+pub fn decode(bytes: &[u8], chain_id: u64) -> Result<TxEnvelope, Fault> {
+    if let Some(kind @ (3 | 4)) = bytes.first() {
+        return Err(refused(format_args!(
+            "transaction type {kind} is not supported: there are no blobs, and the fork is Cancun"
+        )));
+    }
+    let tx = TxEnvelope::decode_2718(&mut &bytes[..])
+        .map_err(|error| refused(format_args!("this is no transaction: {error}")))?;
+    let needed = calculate_initial_tx_gas_for_tx(environment(&tx, Address::ZERO), FORK).initial_gas;
+    let why = match () {
+        () if tx.encoded_2718() != bytes => {
+            "the transaction is not in its canonical form".to_owned()
+        }
+        () if tx.chain_id().is_some_and(|id| id != chain_id) => {
+            format!("invalid chain id: this chain has {chain_id}")
+        }
+        () if tx.nonce() == u64::MAX => "nonce has max value".to_owned(),
+        () if tx.max_priority_fee_per_gas() > Some(tx.max_fee_per_gas()) => {
+            "max priority fee per gas higher than max fee per gas".to_owned()
+        }
+        () if tx.gas_limit() < needed => format!("intrinsic gas too low: it needs {needed}"),
+        () => return Ok(tx),
+    };
+    Err(refused(why))
+}
+
+/// Who has signed it. This takes longer than to run most transactions.
+pub fn sender(tx: &TxEnvelope) -> Result<Address, Fault> {
+    tx.recover_signer().map_err(|_| refused("invalid sender: the signature is wrong"))
+}
+
+/// As revm takes it, with the prices that it offers.
+pub fn environment(tx: &TxEnvelope, caller: Address) -> TxEnv {
+    TxEnv {
+        tx_type: tx.tx_type().into(),
+        caller,
+        gas_limit: tx.gas_limit(),
+        gas_price: tx.max_fee_per_gas(),
+        gas_priority_fee: tx.max_priority_fee_per_gas(),
+        kind: tx.kind(),
+        value: U256::from(tx.value()),
+        data: tx.input().clone(),
+        nonce: tx.nonce(),
+        chain_id: tx.chain_id(),
+        access_list: tx.access_list().cloned().unwrap_or_default(),
+        ..TxEnv::default()
+    }
+}

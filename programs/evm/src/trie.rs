@@ -1,0 +1,223 @@
+//! Ethereum's Merkle Patricia trie over keys of 32 bytes, kept up to date one key at a time.
+//!
+//! The leaves are plain rows, so a read needs no walk. Only branches have rows of their own, found by their path. An extension is
+//! part of the branch below it. A change rewrites the branches above its key, so it costs the depth of the trie.
+
+use alloy_primitives::{B256, keccak256};
+use alloy_rlp::{EMPTY_STRING_CODE, Encodable, Header};
+use hypernode_runner::{Fault, State};
+
+/// Half bytes, one in each.
+type Path = Vec<u8>;
+/// A node as its parent has it: its RLP, or that of its hash if it has 32 bytes or more. Empty if there is no node.
+type Link = Vec<u8>;
+
+/// The rows of one trie, by what their keys begin with.
+pub struct Trie {
+    pub leaves: Vec<u8>,
+    pub branches: Vec<u8>,
+}
+
+#[derive(Default)]
+struct Branch {
+    /// What all keys below it have between its own path and the place where they part.
+    shared: Path,
+    children: [Link; 16],
+}
+
+impl Trie {
+    /// The key of the row of a leaf.
+    pub fn leaf_key(&self, key: &B256) -> Vec<u8> {
+        [&self.leaves[..], &key.0].concat()
+    }
+
+    /// Gives a key a value in RLP, or deletes it. Returns the new root.
+    pub fn set(
+        &self,
+        state: &mut State<'_>,
+        key: &B256,
+        value: Option<&[u8]>,
+    ) -> Result<B256, Fault> {
+        match value {
+            Some(value) => state.put(&self.leaf_key(key), value)?,
+            None => state.delete(&self.leaf_key(key))?,
+        }
+        // A root has a whole key in it, and so is never short.
+        let root = self.update(state, (&nibbles(&key.0), value.is_some()), 0)?;
+        Ok(root.get(1..).map_or(keccak256([EMPTY_STRING_CODE]), B256::from_slice))
+    }
+
+    /// Brings the node at the first `depth` nibbles of a changed key up to date.
+    fn update(
+        &self,
+        state: &mut State<'_>,
+        (key, is_there): (&[u8], bool),
+        depth: usize,
+    ) -> Result<Link, Fault> {
+        let path = &key[..depth];
+        let Some(mut branch) = self.branch(state, path)? else {
+            return self.of_leaves(state, path);
+        };
+        let common = common_length(&branch.shared, &key[depth..]);
+        if common < branch.shared.len() && is_there {
+            // The key parts from the others earlier, so the branch moves down.
+            let (shared, rest) = branch.shared.split_at(common);
+            let lower = Branch { shared: rest[1..].to_vec(), children: branch.children };
+            let mut upper = Branch { shared: shared.to_vec(), ..Branch::default() };
+            upper.children[usize::from(rest[0])] =
+                self.store(state, &[path, shared, &rest[..1]].concat(), &lower)?;
+            branch = upper;
+        }
+        let at = depth + branch.shared.len();
+        if common == branch.shared.len() {
+            branch.children[usize::from(key[at])] = self.update(state, (key, is_there), at + 1)?;
+        }
+        let mut children = (0..16).filter(|it| !branch.children[usize::from(*it)].is_empty());
+        let (Some(only), None) = (children.next(), children.next()) else {
+            return self.store(state, path, &branch);
+        };
+        // Its last child takes its place.
+        let between = [&branch.shared[..], &[only]].concat();
+        let below = [path, &between].concat();
+        let child = self.branch(state, &below)?;
+        state.delete(&self.branch_key(path))?;
+        state.delete(&self.branch_key(&below))?;
+        match child {
+            Some(Branch { shared, children }) => {
+                self.store(state, path, &Branch { shared: [between, shared].concat(), children })
+            }
+            None => self.of_leaves(state, path),
+        }
+    }
+
+    /// The node at a path that has no branch. It has had one leaf at most, and so has two at most.
+    fn of_leaves(&self, state: &mut State<'_>, path: &[u8]) -> Result<Link, Fault> {
+        let first: Vec<u8> =
+            path.chunks(2).map(|it| it[0] << 4 | it.get(1).unwrap_or(&0)).collect();
+        let rows = state.range(
+            &[&self.leaves[..], &first].concat(),
+            &[&self.leaves[..], &[u8::MAX; 33]].concat(),
+        )?;
+        let rows = rows
+            .take(2)
+            .map(|row| row.map(|(key, value)| (nibbles(&key[self.leaves.len()..]), value)));
+        let mut leaves = rows.collect::<Result<Vec<_>, Fault>>()?;
+        leaves.retain(|(key, _)| key.starts_with(path));
+        match &leaves[..] {
+            [] => Ok(Link::new()),
+            [(key, value)] => Ok(leaf(&key[path.len()..], value)),
+            [(one, _), (other, _), ..] => {
+                let at = common_length(one, other);
+                let mut branch =
+                    Branch { shared: one[path.len()..at].to_vec(), ..Branch::default() };
+                leaves.iter().for_each(|(key, value)| {
+                    branch.children[usize::from(key[at])] = leaf(&key[at + 1..], value)
+                });
+                self.store(state, path, &branch)
+            }
+        }
+    }
+
+    /// Its row is its shared path and its children, each after its length.
+    fn store(&self, state: &mut State<'_>, path: &[u8], branch: &Branch) -> Result<Link, Fault> {
+        let (mut row, mut items) = (Vec::with_capacity(640), Vec::with_capacity(640));
+        for part in [&branch.shared].into_iter().chain(&branch.children) {
+            row.push(u8::try_from(part.len()).expect("a path has 64 nibbles, and a link 33 bytes"));
+            row.extend_from_slice(part);
+        }
+        state.put(&self.branch_key(path), &row)?;
+        for child in branch.children.iter().chain([&Link::new()]) {
+            items.extend_from_slice(if child.is_empty() { &[EMPTY_STRING_CODE] } else { child });
+        }
+        let fork = link(&items);
+        Ok(if branch.shared.is_empty() {
+            fork
+        } else {
+            link(&[packed(&branch.shared, false), fork].concat())
+        })
+    }
+
+    fn branch(&self, state: &State<'_>, path: &[u8]) -> Result<Option<Branch>, Fault> {
+        let Some(mut row) = state.get(&self.branch_key(path))? else { return Ok(None) };
+        let mut branch = Branch::default();
+        for part in [&mut branch.shared].into_iter().chain(&mut branch.children) {
+            let split = row
+                .split_first()
+                .and_then(|(length, rest)| rest.split_at_checked(usize::from(*length)));
+            let (bytes, rest) =
+                split.ok_or_else(|| Fault::Broken("a branch of the trie is damaged".to_owned()))?;
+            (*part, row) = (bytes.to_vec(), rest);
+        }
+        Ok(Some(branch))
+    }
+
+    fn branch_key(&self, path: &[u8]) -> Vec<u8> {
+        [&self.branches[..], path].concat()
+    }
+}
+
+fn leaf(rest: &[u8], value: &[u8]) -> Link {
+    let mut items = packed(rest, true);
+    value.encode(&mut items);
+    link(&items)
+}
+
+/// Of the node that is the list of these items.
+fn link(items: &[u8]) -> Link {
+    let mut node = Vec::with_capacity(items.len() + 3);
+    Header { list: true, payload_length: items.len() }.encode(&mut node);
+    node.extend_from_slice(items);
+    if node.len() < 32 { node } else { alloy_rlp::encode(keccak256(node)) }
+}
+
+/// A path in RLP. Its first nibble says whether it is a leaf's, and whether it is odd.
+fn packed(path: &[u8], is_leaf: bool) -> Vec<u8> {
+    let flags = 2 * u8::from(is_leaf);
+    let mut all = if path.len() % 2 == 1 { vec![flags + 1] } else { vec![flags, 0] };
+    all.extend_from_slice(path);
+    alloy_rlp::encode(&all.chunks(2).map(|it| it[0] << 4 | it[1]).collect::<Vec<u8>>()[..])
+}
+
+fn nibbles(bytes: &[u8]) -> Path {
+    bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]).collect()
+}
+
+fn common_length(one: &[u8], other: &[u8]) -> usize {
+    one.iter().zip(other).take_while(|(one, other)| one == other).count()
+}
+
+#[cfg(test)]
+mod tests {
+    use std::collections::BTreeMap;
+
+    use alloy_trie::{HashBuilder, Nibbles};
+
+    use super::*;
+    use crate::chain::Chain;
+
+    #[test]
+    fn root_is_that_of_alloy_after_each_change_and_nothing_is_left_behind() {
+        let (dir, trie) =
+            (tempfile::tempdir().unwrap(), Trie { leaves: vec![1], branches: vec![2] });
+        let work = |state: &mut State<'_>| {
+            let mut leaves = BTreeMap::new();
+            for step in 0..3_000_u32 {
+                // Keys that part late make extensions, and nodes that are too short for a hash.
+                let (drawn, mut key) = (keccak256(step.to_be_bytes()), B256::ZERO);
+                (key[0], key[9], key[31]) = (drawn[0] & 0x11, drawn[1] & 0x30, drawn[2] & 0x13);
+                let value = (drawn[3] < 130)
+                    .then(|| drawn[4..=4 + usize::from(drawn[5] % 3 * 13)].to_vec());
+                let root = trie.set(state, &key, value.as_deref())?;
+                leaves.insert(key, value);
+                let mut builder = HashBuilder::default();
+                leaves.iter().for_each(|(key, value)| {
+                    value.iter().for_each(|it| builder.add_leaf(Nibbles::unpack(key), it))
+                });
+                assert_eq!(root, builder.root(), "step {step}");
+            }
+            leaves.keys().try_for_each(|key| trie.set(state, key, None).map(drop))?;
+            Ok(state.bytes())
+        };
+        assert_eq!(hypernode_runner::with_state::<Chain, _>(dir.path(), work), Ok(0));
+    }
+}

@@ -1,0 +1,46 @@
+//! The commands, as far as they need no node. `tests/system/evm` has the rest.
+
+use std::process::Command;
+
+/// The exit code, and what it has printed as an error.
+fn run(words: &[&str]) -> (Option<i32>, String) {
+    let done = Command::new(env!("CARGO_BIN_EXE_hypernode-evm")).args(words).output();
+    let done = done.expect("the program is built");
+    (done.status.code(), String::from_utf8_lossy(&done.stderr).into_owned())
+}
+
+#[test]
+fn mistakes_are_named() {
+    let fund = |fund| ["new", "one", "--chain-id", "7", "--fund", fund];
+    let cases: [(&[&str], &str); 7] = [
+        (&["new", "one", "--chain-id", "0"], "expected a number from 1"),
+        (&["--listen", "here"], "write IP:PORT"),
+        (&["--allow-origin", "*"], "name one site"),
+        (&fund("0x12=1"), "40 hex digits"),
+        (&fund("0xf39fd6e51aad88F6F4ce6aB8827279cffFb92266=1"), "mistyped"),
+        (&fund("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266=-1ether"), "whole number of wei"),
+        (&fund("0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266"), "ADDRESS=AMOUNT"),
+    ];
+    for (words, reason) in cases {
+        let (code, said) = run(words);
+        assert!(code == Some(2) && said.contains(reason), "{words:?}: {code:?}, {said}");
+    }
+}
+
+#[test]
+fn without_a_node_it_says_where_to_name_one() {
+    let (code, said) = run(&["--api", "/nowhere/api.sock"]);
+    assert!(code == Some(1) && said.contains("--api names the socket"), "{code:?}, {said}");
+}
+
+#[test]
+fn fixtures_fail_without_a_case_and_with_a_wrong_one() {
+    let dir = tempfile::tempdir().unwrap();
+    let fixtures = || run(&["fixtures", dir.path().to_str().unwrap()]);
+    assert!(fixtures().1.contains("no case"));
+    let (sender, hash) = ("11".repeat(20), "22".repeat(32));
+    let expected = format!(r#"{{"Cancun": {{"sender": "0x{sender}", "hash": "0x{hash}"}}}}"#);
+    let case = format!(r#"{{"one": {{"txbytes": "0xc0", "result": {expected}}}}}"#);
+    std::fs::write(dir.path().join("one.json"), case).unwrap();
+    assert_eq!(fixtures(), (Some(1), "hypernode-evm: some cases have failed\n".to_owned()));
+}

@@ -1,0 +1,96 @@
+"""Ethereum's tools, and chains beside nodes. `tests/system/evm` and `benches/beside-anvil` use it."""
+
+import http.client
+import json
+import os
+import platform
+import subprocess
+from pathlib import Path
+
+from .store import CACHE, built, run, start, wait
+
+EVM = os.environ["HYPERNODE_EVM"] = built("HYPERNODE_EVM", "hypernode-evm", "-p", "hypernode-evm")
+TOOLS = CACHE / "ethereum"
+MACHINE = {"x86_64": "amd64", "aarch64": "arm64"}.get(platform.machine())
+FROM_NPM = [f"@foundry-rs/{it}-linux-{MACHINE}@1.7.1" for it in ("cast", "anvil")]
+FROM_NPM += ["ethers@6.17", "viem@2.58", "solc@0.8.39", "@openzeppelin/contracts@5"]
+CAST, ANVIL = (str(TOOLS / f"node_modules/@foundry-rs/{it}-linux-{MACHINE}/bin/{it}") for it in ("cast", "anvil"))
+PYTHON = str(TOOLS / "python/bin/python")
+CHAIN_ID = 31337
+# The first account of every anvil. Everybody knows its key.
+KEY = "0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80"
+OWNER = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266"
+
+
+def install():
+    ready = TOOLS / "ready"
+    if not ready.exists() or ready.read_text().split() != FROM_NPM:
+        TOOLS.mkdir(parents=True, exist_ok=True)
+        run("npm", "install", "--prefix", TOOLS, "--ignore-scripts", "--no-audit", "--no-fund", *FROM_NPM)
+        run("chmod", "+x", CAST, ANVIL)
+        run("python3", "-m", "venv", TOOLS / "python")
+        run(PYTHON, "-m", "pip", "install", "--quiet", "web3==8.0.*")
+        (TOOLS / "token.json").write_text(script("compile"))
+        ready.write_text(" ".join(FROM_NPM))
+
+
+def script(*words, given=None):
+    """Runs a part of ethereum.cjs."""
+    return run("env", f"NODE_PATH={TOOLS}/node_modules", "node", Path(__file__).with_suffix(".cjs"), *words, given=given)
+
+
+def token():
+    return json.loads((TOOLS / "token.json").read_text())
+
+
+def sign(transactions):
+    """Each has a `key`, and what ethers takes."""
+    return json.loads(script("sign", given=json.dumps([{"chainId": CHAIN_ID, **it} for it in transactions])))
+
+
+class Rpc:
+    def __init__(self, port):
+        self.port, self.url = port, f"http://127.0.0.1:{port}"
+
+    def post(self, body, headers=None):
+        connection = http.client.HTTPConnection("127.0.0.1", self.port, timeout=120)
+        connection.request("POST", "/", body, {"Content-Type": "application/json"} | (headers or {}))
+        answer = connection.getresponse()
+        return answer, answer.read()
+
+    def batch(self, calls):
+        """The result or the error of each."""
+        body = [{"jsonrpc": "2.0", "id": at, "method": it[0], "params": it[1:]} for at, it in enumerate(calls)]
+        answers = sorted(json.loads(self.post(json.dumps(body))[1]), key=lambda it: it["id"])
+        return [it.get("result", it.get("error")) for it in answers]
+
+    def ask(self, *call):
+        return self.batch([call])[0]
+
+    def has_begun(self):
+        try:
+            return self.ask("eth_chainId") == hex(CHAIN_ID)
+        except OSError:
+            return False
+
+
+def serve(net, node, *options):
+    """Runs the chain beside a node, as politely as its service does."""
+    with open(f"{net.directory}/{node}/evm.log", "a") as log:
+        words = ["--api", f"{net.directory}/{node}/api.sock", "--listen", str(8540 + node), *options]
+        return start("nice", EVM, *words, stderr=log)
+
+
+def begin(net, *options):
+    """Begins a chain on a network, and returns its servers and their processes."""
+    new = ["new", "default", "--chain-id", str(CHAIN_ID), "--fund", f"{OWNER}=10000ether"]
+    run(EVM, *new, "--api", f"{net.directory}/1/api.sock")
+    processes, servers = [serve(net, it, *options) for it in net.children], [Rpc(8540 + it) for it in net.children]
+    wait("the chain", lambda: all(it.has_begun() for it in servers))
+    return servers, processes
+
+
+def anvil(*options):
+    start(ANVIL, "--silent", "--port", "8600", "--hardfork", "cancun", *options, stdout=subprocess.DEVNULL)
+    wait("anvil", Rpc(8600).has_begun)
+    return Rpc(8600)
