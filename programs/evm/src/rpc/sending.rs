@@ -11,6 +11,8 @@ use alloy_primitives::{Address, B256, Bytes};
 use hypernode_runner::http::within;
 use hypernode_runner::{CALL_BYTES_MAX, Error};
 use smol::Timer;
+use smol::channel::{self, Sender};
+use smol::future::FutureExt;
 
 use super::{Failure, Rpc, TIMEOUT};
 use crate::world::World;
@@ -20,17 +22,41 @@ use crate::{blocks, transaction};
 const FIRST_WAIT: Duration = Duration::from_millis(2);
 const WAITS: u32 = 11;
 
-/// The transactions that are on their way to a seal: how many each sender has, and the nonce after the last.
-pub type Nonces = BTreeMap<Address, (u32, u64)>;
+/// The transactions of this server that are not final yet.
+#[derive(Default)]
+pub struct Nonces {
+    /// Those on their way to a seal: how many each sender has, and the nonce after the last.
+    underway: BTreeMap<Address, (u32, u64)>,
+    /// Those that wait for the one before, and how each is woken.
+    waiting: BTreeMap<(Address, u64), Sender<()>>,
+}
 
-/// Takes a transaction off that list when its request ends, also if its client has gone.
+/// Takes a transaction off its list when its request ends, also if its client has gone.
 struct Underway<'a>(&'a Rpc, Address);
+struct Waiting<'a>(&'a Rpc, (Address, u64));
+
+impl<'a> Underway<'a> {
+    fn new(rpc: &'a Rpc, sender: Address, nonce: u64) -> Underway<'a> {
+        let Nonces { underway, waiting } = &mut *rpc.nonces.borrow_mut();
+        let (count, next) = underway.entry(sender).or_default();
+        (*count, *next) = (*count + 1, (nonce + 1).max(*next));
+        // It runs after this task, which has written its call by then.
+        let _ = waiting.get(&(sender, nonce + 1)).map(|it| it.try_send(()));
+        Underway(rpc, sender)
+    }
+}
 
 impl Drop for Underway<'_> {
     fn drop(&mut self) {
-        let mut nonces = self.0.nonces.borrow_mut();
-        let (count, next) = nonces.remove(&self.1).unwrap_or_default();
-        nonces.extend((count > 1).then(|| (self.1, (count - 1, next))));
+        let underway = &mut self.0.nonces.borrow_mut().underway;
+        let (count, next) = underway.remove(&self.1).unwrap_or_default();
+        underway.extend((count > 1).then(|| (self.1, (count - 1, next))));
+    }
+}
+
+impl Drop for Waiting<'_> {
+    fn drop(&mut self) {
+        self.0.nonces.borrow_mut().waiting.remove(&self.1);
     }
 }
 
@@ -53,9 +79,7 @@ impl Rpc {
             );
             return is_final().await?.then_some(hash).ok_or(Failure::new(-32000, why));
         }
-        let (count, next) = self.nonces.borrow().get(&sender).copied().unwrap_or_default();
-        self.nonces.borrow_mut().insert(sender, (count + 1, next.max(nonce + 1)));
-        let _underway = Underway(self, sender);
+        let _underway = Underway::new(self, sender, nonce);
         self.chain.expect(hash, sender);
         match within(TIMEOUT, self.space.call(bytes.into())).await {
             Ok(_) => Ok(hash),
@@ -71,17 +95,25 @@ impl Rpc {
 
     /// Returns the sender's next nonce, if this one cannot follow.
     async fn wait_for_turn(&self, sender: Address, nonce: u64) -> Result<Option<u64>, Failure> {
-        let mut next = 0;
+        let ((wake, woken), mut next) = (channel::bounded(1), 0);
+        self.nonces.borrow_mut().waiting.insert((sender, nonce), wake.clone());
+        let _waiting = Waiting(self, (sender, nonce));
         for turn in 0..WAITS {
             next = self
                 .read(move |state| {
                     Ok(World { state, block: None }.account(sender)?.map_or(0, |it| it.nonce))
                 })
                 .await?;
-            if nonce <= self.nonces.borrow().get(&sender).map_or(next, |it| it.1.max(next)) {
+            let known =
+                self.nonces.borrow().underway.get(&sender).map_or(next, |it| it.1.max(next));
+            // The one before may also come through another member, which only the state shows.
+            let is_late = async {
+                Timer::after(FIRST_WAIT * (1 << turn)).await;
+                false
+            };
+            if nonce <= known || async { woken.recv().await.is_ok() }.or(is_late).await {
                 return Ok((nonce < next).then_some(next));
             }
-            Timer::after(FIRST_WAIT * (1 << turn)).await;
         }
         Ok(Some(next))
     }
