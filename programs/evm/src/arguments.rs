@@ -73,12 +73,13 @@ pub struct New {
 #[derive(FromArgs)]
 #[argh(subcommand, name = "fixtures")]
 pub struct Fixtures {
-    /// a checkout of ethereum/tests, or a part of one
+    /// a checkout of ethereum/tests, or a directory or file of it
     #[argh(positional)]
     pub directory: PathBuf,
 }
 
 /// The arguments; or what to print instead, and the exit code.
+#[allow(clippy::disallowed_methods, reason = "this is where the arguments are read")]
 pub fn read() -> Result<Arguments, (String, u8)> {
     let words: Option<Vec<String>> =
         std::env::args_os().skip(1).map(|it| it.into_string().ok()).collect();
@@ -106,7 +107,10 @@ fn place(text: &str) -> Result<SocketAddr, String> {
 }
 
 fn origin(text: &str) -> Result<String, String> {
-    let site = text.trim_end_matches('/');
+    let mut site = text.trim_end_matches('/');
+    // Browsers leave the usual port out.
+    site =
+        site.strip_suffix(if site.starts_with("https:") { ":443" } else { ":80" }).unwrap_or(site);
     let is_one = site
         .split_once("://")
         .is_some_and(|(_, host)| !host.is_empty() && !host.contains(['/', '*']));
@@ -130,7 +134,7 @@ fn fund(text: &str) -> Result<Fund, String> {
     let is_mixed =
         written != written.to_ascii_lowercase() && written != written.to_ascii_uppercase();
     if is_mixed && address.to_checksum(None)[2..] != *written {
-        return Err("the address is mistyped: its capitals do not fit".to_owned());
+        return Err("the address is mistyped: its checksum is wrong".to_owned());
     }
     let wei = match amount.strip_suffix("ether").or(amount.strip_suffix("eth")).map(str::trim) {
         _ if !amount.starts_with(|it: char| it.is_ascii_digit()) => None,

@@ -113,8 +113,9 @@ impl Block {
 
 /// Which blocks there are. It is refused until the chain has begun.
 pub fn head(state: &State<'_>) -> Result<Head, Fault> {
-    rows::get(state, &[HEAD])?
-        .ok_or_else(|| refused("this chain has not begun: run `hypernode-evm new`"))
+    rows::get(state, &[HEAD])?.ok_or_else(|| {
+        refused("this chain has not begun: check --chain, or run `hypernode-evm new`")
+    })
 }
 
 /// The block with a number, unless it is forgotten.

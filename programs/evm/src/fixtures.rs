@@ -36,9 +36,10 @@ enum Verdict {
 pub fn run(dir: &Path, out: &mut impl Write) -> io::Result<bool> {
     let (scratch, mut counts) = (tempfile::tempdir()?, BTreeMap::<(&str, Verdict), u32>::new());
     for file in files(dir)? {
-        let tests: Value =
-            serde_json::from_str(std::fs::read_to_string(&file)?.trim_start_matches('\u{feff}'))
-                .map_err(|error| io::Error::other(format!("{}: {error}", file.display())))?;
+        let text = std::fs::read_to_string(&file);
+        let tests: Value = text
+            .and_then(|text| Ok(serde_json::from_str(text.trim_start_matches('\u{feff}'))?))
+            .map_err(|error| io::Error::other(format!("{file:?}: {error}")))?;
         for (name, test) in tests.as_object().into_iter().flatten() {
             let states = test["post"]["Cancun"].as_array().into_iter().flatten().map(|case| {
                 let verdict = hypernode_runner::with_state::<Chain, _>(scratch.path(), |state| {
@@ -53,7 +54,7 @@ pub fn run(dir: &Path, out: &mut impl Write) -> io::Result<bool> {
                 let verdict = verdict.unwrap_or(Verdict::Failed);
                 *counts.entry((kind, verdict)).or_default() += 1;
                 if verdict != Verdict::Passed {
-                    writeln!(out, "{}, case {number}: {}", name.escape_debug(), verdict.text())?;
+                    writeln!(out, "{file:?}, {name:?}, case {number}: {}", verdict.text())?;
                 }
             }
         }
@@ -62,7 +63,7 @@ pub fn run(dir: &Path, out: &mut impl Write) -> io::Result<bool> {
         writeln!(out, "{count} {kind} cases: {}", verdict.text())
     })?;
     if counts.is_empty() {
-        return Err(io::Error::other("there is no case for Cancun in it"));
+        return Err(io::Error::other(format!("there is no case for Cancun in {dir:?}")));
     }
     Ok(counts.keys().all(|(_, verdict)| *verdict != Verdict::Failed))
 }
@@ -81,14 +82,18 @@ impl Verdict {
     }
 }
 
-fn files(dir: &Path) -> io::Result<Vec<PathBuf>> {
+/// A file itself, or those of JSON below a directory. Links to directories are not followed there, since they may loop.
+fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
+    if !path.is_dir() {
+        return Ok(vec![path.to_owned()]);
+    }
     let mut found = Vec::new();
-    for entry in std::fs::read_dir(dir)? {
-        let path = entry?.path();
-        if path.is_dir() {
+    for entry in std::fs::read_dir(path)? {
+        let (is_dir, path) = entry.and_then(|it| Ok((it.file_type()?.is_dir(), it.path())))?;
+        if is_dir
+            || path.extension().is_some_and(|it| it.eq_ignore_ascii_case("json")) && !path.is_dir()
+        {
             found.extend(files(&path)?);
-        } else if path.extension().is_some_and(|it| it.eq_ignore_ascii_case("json")) {
-            found.push(path);
         }
     }
     found.sort();

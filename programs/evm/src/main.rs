@@ -15,14 +15,18 @@ mod transaction;
 mod trie;
 mod world;
 
+use std::collections::BTreeSet;
 use std::io::{self, Write};
 use std::path::Path;
 use std::process::ExitCode;
 use std::time::Duration;
 
+use alloy_primitives::U256;
+use alloy_primitives::utils::format_ether;
 use hypernode_runner::http::within;
 use hypernode_runner::{Error, Node, Program, Space, find_call, topic, write_call};
 use smol::block_on;
+use smol::future::FutureExt;
 
 use arguments::{Arguments, Command, New};
 use chain::{Chain, Genesis};
@@ -52,7 +56,7 @@ fn main() -> ExitCode {
                 Ok(has_passed) => {
                     has_passed.then_some(()).ok_or_else(|| "some cases have failed".to_owned())
                 }
-                Err(error) => Err(format!("{}: {error}", it.directory.display())),
+                Err(error) => Err(error.to_string()),
             }
         }
         Ok(arguments) => serve(&arguments),
@@ -76,8 +80,9 @@ fn serve(arguments: &Arguments) -> Result<(), String> {
     let (node, chain) = (Node::at(api), Chain::default());
     let dir =
         block_on(within(TIMEOUT, node.directory(&topic(Chain::NAME, name)?))).map_err(no_node)?;
-    let listener = block_on(smol::net::TcpListener::bind(listen))
-        .map_err(|error| format!("cannot listen on {listen}: {error}"))?;
+    let listener = block_on(smol::net::TcpListener::bind(listen)).map_err(|error| {
+        format!("cannot listen on {listen}: {error}; --listen names another port")
+    })?;
     let space = Space::open(&dir, name, chain.clone(), node).map_err(|error| match error {
         Error::Unavailable(why) => {
             format!("{why}; run this once for each chain, as the node's user")
@@ -85,7 +90,16 @@ fn serve(arguments: &Arguments) -> Result<(), String> {
         error => format!("{error}; if data.mdb in {} is damaged, delete that", dir.display()),
     })?;
     log::info!("the chain {name} answers JSON-RPC at http://{listen}");
-    Err(block_on(server::serve(&listener, &rpc::Rpc::new(space, chain), allow_origin)).to_string())
+    let rpc = rpc::Rpc::new(space, chain);
+    let warn_of_typo = async {
+        if let Ok(false) = rpc.space.read(|state| Ok(blocks::head(state).is_ok())).await {
+            log::warn!(
+                "no chain {name} has begun: check --chain, or run `hypernode-evm new {name}`"
+            );
+        }
+        smol::future::pending().await
+    };
+    Err(block_on(server::serve(&listener, &rpc, allow_origin).or(warn_of_typo)).to_string())
 }
 
 /// Writes a genesis, unless the chain has one. To do it again with the same one is no error.
@@ -93,6 +107,11 @@ fn begin(new: &New, api: &Path) -> Result<(), String> {
     let (node, topic, name) = (Node::at(api), topic(Chain::NAME, &new.name)?, &new.name);
     let ours = Genesis { chain_id: new.chain_id, funds: new.fund.clone() };
     Genesis::of_call(&ours.to_call()).ok_or("the funds are more than 256 bits can hold")?;
+    let mut funded = BTreeSet::new();
+    if let Some(twice) = ours.funds.iter().find(|it| !funded.insert(it.address)) {
+        return Err(format!("{} is funded twice; name each address once", twice.address));
+    }
+    block_on(within(TIMEOUT, node.directory(&topic))).map_err(no_node)?;
     let first = async {
         if find_call(&node, &topic, Genesis::of_call).await?.is_none() {
             write_call(&node, &topic, ours.to_call()).await?;
@@ -101,8 +120,16 @@ fn begin(new: &New, api: &Path) -> Result<(), String> {
     };
     match block_on(within(TIMEOUT, first)) {
         Ok(Some(first)) if first == ours => say(&format!(
-            "the chain {name} has begun, with id {}; each member runs it with `hypernode-evm --chain {name}`",
-            ours.chain_id
+            "the chain {name} has begun with id {}, and {}\neach member runs it with `hypernode-evm --chain {name} --api SOCKET`",
+            ours.chain_id,
+            match ours.funds.iter().map(|it| it.amount).sum::<U256>() {
+                U256::ZERO =>
+                    "without money: contracts work, but no address will ever have ether".to_owned(),
+                wei => format!(
+                    "with {} ether in all",
+                    format_ether(wei).trim_end_matches('0').trim_end_matches('.')
+                ),
+            }
         )),
         Ok(Some(_)) | Err(Error::Gone) => {
             Err(format!("there is another chain {name} already; choose another name"))
@@ -112,7 +139,7 @@ fn begin(new: &New, api: &Path) -> Result<(), String> {
                 .to_owned(),
         ),
         Err(Error::TooLong) => Err("there are too many funds; about a thousand fit".to_owned()),
-        Err(error) => Err(no_node(error)),
+        Err(error) => Err(error.to_string()),
     }
 }
 

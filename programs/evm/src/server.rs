@@ -67,7 +67,7 @@ async fn respond(request: Request<Incoming>, rpc: &Rpc, sites: &[String]) -> Res
     {
         return plain(
             StatusCode::FORBIDDEN,
-            format!("this web site is not let in; start with --allow-origin {origin:?}\n"),
+            format!("the origin {origin:?} is not allowed; see --allow-origin\n"),
         );
     }
     let mut response = match *request.method() {

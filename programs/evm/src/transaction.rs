@@ -19,7 +19,7 @@ pub fn decode(bytes: &[u8], chain_id: u64) -> Result<TxEnvelope, Fault> {
         )));
     }
     let tx = TxEnvelope::decode_2718(&mut &bytes[..])
-        .map_err(|error| refused(format_args!("this is no transaction: {error}")))?;
+        .map_err(|error| refused(format_args!("invalid transaction: {error}")))?;
     let needed = calculate_initial_tx_gas_for_tx(environment(&tx, Address::ZERO), FORK).initial_gas;
     let why = match () {
         () if tx.encoded_2718() != bytes => {

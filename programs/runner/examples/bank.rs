@@ -9,8 +9,9 @@
 //!   statement NAME     lists the last changes of an account
 
 use std::error::Error as AnyError;
-use std::io::{self, Write};
-use std::path::PathBuf;
+use std::io::{self, BufRead, Write};
+use std::path::Path;
+use std::process::ExitCode;
 
 use hypernode_runner::{Call, Error, Fault, Node, Program, Space, State};
 
@@ -83,8 +84,8 @@ fn pay(state: &mut State<'_>, sender: &str, name: &str, amount: u64) -> Result<S
     let own = account_of(state, sender)?;
     let answer = book(state, &own, -i128::from(amount), &format!("to {name}"))?;
     // A refusal takes back all that its call has changed, so the order of the steps does not matter.
-    if !has_account(state, name)? {
-        return Err(refused("there is no such account"));
+    if name == own || !has_account(state, name)? {
+        return Err(refused("there is no other account of that name"));
     }
     book(state, name, amount.into(), &format!("from {own}"))?;
     Ok(answer)
@@ -178,18 +179,27 @@ async fn answer(space: &Space, line: String) -> Result<String, Error> {
     }
 }
 
-fn main() -> Result<(), Box<dyn AnyError>> {
-    let socket: PathBuf = std::env::args_os().nth(1).ok_or("usage: bank SOCKET")?.into();
-    let (node, topic) = (Node::at(&socket), hypernode_runner::topic(Bank::NAME, "default")?);
-    let dir = smol::block_on(node.directory(&topic)).map_err(|error| error.to_string())?;
-    let space = Space::open(&dir, "default", Bank, node).map_err(|error| error.to_string())?;
-    for line in io::stdin().lines() {
-        match smol::block_on(answer(&space, line?)) {
+#[allow(clippy::disallowed_methods, reason = "the argument does not reach the program")]
+fn main() -> ExitCode {
+    let socket = std::env::args_os().nth(1).filter(|it| !it.to_string_lossy().starts_with('-'));
+    let Err(error) = socket.map_or(Err("usage: bank SOCKET".into()), |it| serve(it.as_ref()))
+    else {
+        return ExitCode::SUCCESS;
+    };
+    let _ = writeln!(io::stderr(), "bank: {error}");
+    ExitCode::FAILURE
+}
+
+fn serve(socket: &Path) -> Result<(), Box<dyn AnyError>> {
+    let (node, topic) = (Node::at(socket), hypernode_runner::topic(Bank::NAME, "default")?);
+    let space = Space::open(&smol::block_on(node.directory(&topic))?, "default", Bank, node)?;
+    for line in io::stdin().lock().split(b'\n') {
+        match smol::block_on(answer(&space, String::from_utf8_lossy(&line?).into_owned())) {
             Ok(text) => writeln!(io::stdout(), "{text}")?,
             Err(Error::Refused(why)) => {
                 writeln!(io::stdout(), "refused: {}", String::from_utf8_lossy(&why))?
             }
-            Err(error @ Error::Stopped(_)) => return Err(error.to_string().into()),
+            Err(error @ Error::Stopped(_)) => return Err(error.into()),
             Err(error) => writeln!(io::stdout(), "failed: {error}")?,
         }
     }

@@ -16,7 +16,7 @@ pub enum Error {
     Full,
     /// The call is done, but its result was too long to keep until its caller asked again.
     Forgotten,
-    /// The node has not taken the call, or may not have. It says why.
+    /// The node cannot be used at present, for this reason. A call may still happen.
     Unavailable(String),
     /// The node has let old calls go that the space has not run.
     Gone,
@@ -30,7 +30,7 @@ impl fmt::Display for Error {
             Error::Refused(_) => f.write_str("the program has refused the call"),
             Error::TooLong => write!(f, "a call has at most {CALL_BYTES_MAX} bytes"),
             Error::Full => f.write_str("the key space is full"),
-            Error::Unavailable(why) => write!(f, "the node has not confirmed it: {why}"),
+            Error::Unavailable(why) => f.write_str(why),
             Error::Forgotten => {
                 f.write_str("the call is done, but its result was too long to keep")
             }

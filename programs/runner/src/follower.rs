@@ -52,17 +52,22 @@ impl<L: Log> Follower<'_, L> {
                 );
                 Timer::after(FETCH_PAUSE).await;
             }
-            let from = self.after.clone();
+            let (from, mut has_waited) = (self.after.clone(), last.is_some());
             let take = async |news: News| {
                 if let News::Record(record) = &news {
                     self.after = Some(record.id.clone());
+                }
+                if std::mem::take(&mut has_waited) {
+                    log::info!("{topic} goes on");
                 }
                 // When the executor has ended, so does this task.
                 let _ = self.inputs.send(Input::News(news)).await;
             };
             let error = self.log.follow(topic, from.as_deref(), take).await;
-            if error != Error::Gone {
-                self.wait(topic, &error.to_string());
+            match &error {
+                Error::Gone => {}
+                Error::Stopped(why) => _ = self.inputs.send(Input::Stop(why.clone())).await,
+                error => self.wait(topic, &error.to_string()),
             }
             last = Some(error);
             Timer::after(PAUSE).await;

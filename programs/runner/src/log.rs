@@ -13,7 +13,7 @@ pub trait Log: Send + 'static {
     async fn write(&self, topic: &str, key: &str, texts: &[String]) -> Result<(), Error>;
 
     /// Hands over each sealed record of a topic after the one with this id, or from the first on. Ends only when it fails, and with
-    /// [`Error::Gone`] if old records are missing.
+    /// [`Error::Gone`] if old records are missing. [`Error::Stopped`] stops the space.
     async fn follow(&self, topic: &str, after: Option<&str>, take: impl AsyncFnMut(News)) -> Error;
 
     /// A height above which no block was final anywhere before this call.

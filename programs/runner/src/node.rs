@@ -1,6 +1,7 @@
 //! A node as a [`Log`], through the API on its socket (`docs/reference/api.md`).
 
 use std::path::{Path, PathBuf};
+use std::sync::{Arc, OnceLock};
 
 use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
@@ -16,7 +17,17 @@ use crate::log::{Log, News, Outlook, Report, Sealed, Snapshot};
 
 /// The node of this member.
 #[derive(Debug, Clone)]
-pub struct Node(Server);
+pub struct Node {
+    server: Server,
+    /// The id of the network in which it was found first.
+    network_id: Arc<OnceLock<String>>,
+}
+
+#[derive(Deserialize)]
+struct Spaces {
+    data_dir: Option<PathBuf>,
+    network_id: String,
+}
 
 #[derive(Deserialize)]
 struct Status {
@@ -45,19 +56,28 @@ struct NewRecord<'a> {
 impl Node {
     /// The one that answers on this socket. It need not run yet.
     pub fn at(socket: &Path) -> Node {
-        Node(Server::Socket(socket.to_owned()))
+        Node { server: Server::Socket(socket.to_owned()), network_id: Arc::default() }
     }
 
     /// The directory for the key space of a topic, from which this node serves its snapshots.
     pub async fn directory(&self, topic: &str) -> Result<PathBuf, Error> {
-        let spaces: Value = self.json(get("/v1/spaces")).await?;
-        let data_dir =
-            spaces["data_dir"].as_str().ok_or_else(|| failed("it names no data directory"))?;
-        Ok(crate::database::directory(Path::new(data_dir), topic))
+        let data_dir = self.spaces().await?.data_dir;
+        let data_dir = data_dir.ok_or_else(|| failed("the node names no data directory"))?;
+        Ok(crate::database::directory(&data_dir, topic))
+    }
+
+    /// Fails for good if a node of another network answers, as after a new start of a devnet. Its records are not for our state.
+    async fn spaces(&self) -> Result<Spaces, Error> {
+        let spaces: Spaces = self.json(get("/v1/spaces")).await?;
+        if *self.network_id.get_or_init(|| spaces.network_id.clone()) != spaces.network_id {
+            let why = "the node is in another network now; start this program again";
+            return Err(Error::Stopped(why.to_owned()));
+        }
+        Ok(spaces)
     }
 
     async fn bytes(&self, request: (Builder, Bytes)) -> Result<Bytes, Error> {
-        self.0.ask(request, async |response| http::whole(good(response).await?).await).await
+        self.server.ask(request, async |response| http::whole(good(response).await?).await).await
     }
 
     async fn json<T: DeserializeOwned>(&self, request: (Builder, Bytes)) -> Result<T, Error> {
@@ -70,6 +90,7 @@ impl Node {
         after: Option<&str>,
         mut take: impl AsyncFnMut(News),
     ) -> Result<(), Error> {
+        self.spaces().await?;
         let own: Status = self.json(get("/v1/status")).await?;
         let start = after.map_or(("from", "1"), |id| ("after", id));
         let query = form_urlencoded::Serializer::new(String::new())
@@ -102,7 +123,7 @@ impl Node {
             }
             Ok(())
         };
-        self.0.ask(get(&format!("/v1/stream?{query}")), read).await
+        self.server.ask(get(&format!("/v1/stream?{query}")), read).await
     }
 }
 
@@ -115,7 +136,10 @@ impl Log for Node {
     }
 
     async fn follow(&self, topic: &str, after: Option<&str>, take: impl AsyncFnMut(News)) -> Error {
-        self.stream(topic, after, take).await.err().unwrap_or_else(|| failed("it has stopped"))
+        self.stream(topic, after, take)
+            .await
+            .err()
+            .unwrap_or_else(|| failed("the node has stopped"))
     }
 
     async fn fresh(&self) -> Result<u64, Error> {
@@ -160,7 +184,7 @@ async fn good(response: Response<Incoming>) -> Result<Response<Incoming>, Error>
     Err(match answer["error"]["code"].as_str() {
         Some("pruned") => Error::Gone,
         // Our topics are right under rules 2.
-        Some("bad_topic") => failed("the network needs rules 2; see `hypernode status`"),
+        Some("bad_topic") => failed("the network has no rules 2 yet; see `hypernode status`"),
         Some(_) | None => {
             failed(answer["error"]["message"].as_str().unwrap_or("it gives no reason"))
         }

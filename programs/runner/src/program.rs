@@ -36,12 +36,12 @@ pub enum Fault {
 
 impl From<std::io::Error> for Fault {
     fn from(error: std::io::Error) -> Fault {
-        Fault::Broken(format!("its files fail: {error}"))
+        Fault::Broken(format!("a file cannot be read or written: {error}"))
     }
 }
 
 impl From<heed::Error> for Fault {
     fn from(error: heed::Error) -> Fault {
-        Fault::Broken(format!("its database fails: {error}"))
+        Fault::Broken(format!("database error: {error}"))
     }
 }

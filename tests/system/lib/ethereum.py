@@ -16,7 +16,7 @@ FROM_NPM = [f"@foundry-rs/{it}-linux-{MACHINE}@1.7.1" for it in ("cast", "anvil"
 FROM_NPM += ["ethers@6.17", "viem@2.58", "solc@0.8.39", "@openzeppelin/contracts@5"]
 CAST, ANVIL = (str(TOOLS / f"node_modules/@foundry-rs/{it}-linux-{MACHINE}/bin/{it}") for it in ("cast", "anvil"))
 PYTHON = str(TOOLS / "python/bin/python")
-CHAIN_ID = 31337
+CHAIN_ID, ANVIL_PORT = 31337, 8600
 # The first account of every anvil. Everybody knows its key.
 KEY = "0xac0974bec39a17e36ba4a6b4d238ff944bacb478cbed5efcae784d7bf4f2ff80"
 OWNER = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266"
@@ -36,7 +36,8 @@ def install():
 
 def script(*words, given=None):
     """Runs a part of ethereum.cjs."""
-    return run("env", f"NODE_PATH={TOOLS}/node_modules", "node", Path(__file__).with_suffix(".cjs"), *words, given=given)
+    file = Path(__file__).with_suffix(".cjs")
+    return run("env", f"NODE_PATH={TOOLS}/node_modules", "node", file, *words, given=given)
 
 
 def token():
@@ -91,6 +92,6 @@ def begin(net, *options):
 
 
 def anvil(*options):
-    start(ANVIL, "--silent", "--port", "8600", "--hardfork", "cancun", *options, stdout=subprocess.DEVNULL)
-    wait("anvil", Rpc(8600).has_begun)
-    return Rpc(8600)
+    start(ANVIL, "--silent", "--port", str(ANVIL_PORT), "--hardfork", "cancun", *options, stdout=subprocess.DEVNULL)
+    wait("anvil", Rpc(ANVIL_PORT).has_begun)
+    return Rpc(ANVIL_PORT)

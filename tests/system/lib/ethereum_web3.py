@@ -27,7 +27,8 @@ def reason(call):
 
 one, two, three = map(client, sys.argv[2:])
 built = json.load(sys.stdin)
-deployed = one.wait_for_transaction_receipt(one.contract(abi=built["abi"], bytecode=built["code"]).constructor().transact())
+contract = one.contract(abi=built["abi"], bytecode=built["code"])
+deployed = one.wait_for_transaction_receipt(contract.constructor().transact())
 token, read = (it.contract(address=deployed.contractAddress, abi=built["abi"]) for it in (two, three))
 sent = two.wait_for_transaction_receipt(token.functions.transfer(FRIEND, 7).transact())
 logs = read.events.Transfer.get_logs(from_block=0, argument_filters={"to": FRIEND})

@@ -57,7 +57,14 @@ pub fn number(state: &State<'_>, name: &Value) -> Result<u64, Failure> {
         Some("latest" | "pending" | "safe" | "finalized") => blocks::head(state)?.newest,
         Some("earliest") => blocks::head(state)?.oldest,
         Some(text) if text.len() == 66 => by_hash(state, name)?.map_or(u64::MAX, |it| it.number),
-        _ => count(name)?.unwrap_or_default(),
+        _ => count(name)
+            .map_err(|_| {
+                invalid(format_args!(
+                    "expected a block's number in hex, its hash, or \"latest\", not {:.70}",
+                    name.to_string()
+                ))
+            })?
+            .unwrap_or_default(),
     })
 }
 

@@ -4,7 +4,7 @@ use alloy_eips::eip2930::{AccessList, AccessListItem};
 use alloy_primitives::{Bytes, U256};
 use hypernode_runner::{Fault, State};
 use revm::context::TxEnv;
-use revm::context::result::ExecutionResult;
+use revm::context::result::{ExecutionResult, HaltReason};
 use serde_json::Value;
 
 use super::params::{self, Params, count, invalid, optional};
@@ -118,6 +118,9 @@ fn succeeded(result: ExecutionResult) -> Result<ExecutionResult, Failure> {
                 |why| format!("execution reverted: {why}"),
             );
             Err(Failure { code: 3, message, data: Some(output) })
+        }
+        ExecutionResult::Halt { reason: HaltReason::OutOfGas(_), gas_used } => {
+            Err(Failure::new(-32000, format_args!("out of gas after {gas_used}")))
         }
         ExecutionResult::Halt { reason, gas_used } => Err(Failure::new(
             -32000,

@@ -16,9 +16,14 @@ pub fn sentence(space: &SpaceDocument) -> (String, bool) {
         (Phase::Running, _) => format!("{topic} runs, {}", bytes(space.bytes)),
     }];
     if let Some(root) = &space.root {
-        parts.push(format!("at block {} the same at {}", root.height, listed(&root.agree)));
+        let root_start = plain(root.hash.get(..8).unwrap_or_default());
+        parts.push(format!(
+            "root {root_start} at block {}, written by {}",
+            root.height,
+            listed(&root.agree)
+        ));
         parts.extend(
-            (!root.differ.is_empty()).then(|| format!("another at {}", listed(&root.differ))),
+            (!root.differ.is_empty()).then(|| format!("another root by {}", listed(&root.differ))),
         );
     } else if space.phase == Phase::Running {
         parts.push("not compared since its start".to_owned());

@@ -124,9 +124,11 @@ pub fn read(service: &Service, access: Access) -> Answered {
         .as_ref()
         .filter(|_| access == Access::Owner)
         .and_then(|it| it.canonicalize().ok());
+    let (spaces, data_dir) = (list(service).spaces, data_dir.as_deref().and_then(Path::to_str));
+    let network_id = service.context.engine.borrow().network().id();
     ok(
         "hypernode.spaces/1",
-        json!({ "spaces": list(service).spaces, "data_dir": data_dir.as_deref().and_then(Path::to_str) }),
+        json!({ "spaces": spaces, "data_dir": data_dir, "network_id": network_id }),
     )
 }
 
