@@ -290,6 +290,7 @@ impl Checks {
             Note::Pruned { .. } => self.prunings += 1,
             Note::BlockStored { .. }
             | Note::TipChanged { .. }
+            | Note::MessagesMoved { .. }
             | Note::SignatureRefused { .. }
             | Note::ViewEntered { .. }
             | Note::Sealed { .. }

@@ -8,6 +8,7 @@ pub(super) mod check;
 pub(super) mod duties;
 pub(super) mod page;
 pub(super) mod peers;
+pub(super) mod replay;
 pub(super) mod status;
 pub(super) mod system_support;
 pub(super) mod watch;

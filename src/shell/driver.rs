@@ -29,10 +29,12 @@ use super::disk::ledger::Watch;
 use super::disk::mount;
 use super::disk::sign_state_file::SignStateFile;
 use super::disk::store::Store;
+use super::engine::recording::Recorder;
 use super::engine::{Engine, Outward, Parts, Step};
 use super::host::clock::SystemClock;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
+use super::host::tasks::Tasks;
 use super::http::api::{self, Api, ApiContext, HttpPort, Submission};
 use super::memory::Bounds;
 use super::net::discovery::{Discoverer, DiscoveryOptions};
@@ -42,6 +44,7 @@ use super::telemetry::logging;
 mod error;
 mod reload;
 mod report;
+mod watching;
 
 pub use error::RunError;
 pub use reload::{Fresh, Reload};
@@ -89,16 +92,23 @@ pub struct RunOptions {
     pub lives_with: Option<u32>,
 }
 
-/// The options, the port for the API, for how long blocks are kept, and what runs the key-value store, at once or not.
-type Settings = (RunOptions, Option<HttpPort>, Keep, Option<(Command, bool)>);
+/// What a node can be started with beyond its `RunOptions`.
+#[derive(Default)]
+pub(crate) struct Extras {
+    pub port: Option<HttpPort>,
+    pub keep: Keep,
+    /// What runs the key-value store, and whether at once.
+    pub store: Option<(Command, bool)>,
+    pub recorder: Option<Recorder>,
+}
 
 /// Runs a node until it is asked to stop, by SIGTERM or SIGINT. What `reload` reads counts after SIGHUP.
 pub fn run(options: RunOptions, reload: Reload) -> Result<(), RunError> {
-    run_with((options, None, Keep::Auto, None), reload)
+    run_with((options, Extras::default()), reload)
 }
 
 /// The same with all settings.
-pub(crate) fn run_with(settings: Settings, reload: Reload) -> Result<(), RunError> {
+pub(crate) fn run_with(settings: (RunOptions, Extras), reload: Reload) -> Result<(), RunError> {
     let tie = match settings.0.lives_with {
         Some(process) => Tie::to(process).map_err(RunError::Tie)?,
         None => Tie::None,
@@ -129,37 +139,30 @@ pub async fn drive(
     executor: Rc<LocalExecutor<'static>>,
     control: Receiver<Control>,
 ) -> Result<(), RunError> {
-    drive_with((options, None, Keep::Auto, None), reload, executor, control).await
+    drive_with((options, Extras::default()), reload, executor, control).await
 }
 
 async fn drive_with(
-    (options, port, keep, store): Settings,
+    (options, Extras { port, keep, store, recorder }): (RunOptions, Extras),
     reload: Reload,
     executor: Rc<LocalExecutor<'static>>,
     control: Receiver<Control>,
 ) -> Result<(), RunError> {
-    let mut driver = Driver::start(options, reload, &executor, control)?;
+    let mut driver = Driver::start((options, recorder), reload, &executor, control)?;
     driver.engine.borrow_mut().set_keep(keep);
     port.map_or(Ok(()), |port| driver.open_port(port))?;
     driver.service.ready();
     store.into_iter().for_each(|store| driver.api.run_store(store));
     let why = driver.turn_until_stopped().await;
-    match why {
-        Why::Asked(what) => log::info!("stopping: {what}"),
-        Why::Core(StopReason::KeyElsewhere) => log::error!("stopping: this key signs elsewhere"),
+    match &why {
+        Ok(what) => log::info!("stopping: {what}"),
+        Err(RunError::Stopped(StopReason::KeyElsewhere)) => {
+            log::error!("stopping: this key signs elsewhere");
+        }
+        Err(error) => log::error!("stopping: {error}"),
     }
     driver.stop().await;
-    match why {
-        Why::Asked(_) => Ok(()),
-        Why::Core(reason) => Err(RunError::Stopped(reason)),
-    }
-}
-
-/// Why a node ends.
-#[derive(Debug, Clone, Copy)]
-enum Why {
-    Asked(&'static str),
-    Core(StopReason),
+    why.map(drop)
 }
 
 struct Driver {
@@ -169,6 +172,7 @@ struct Driver {
     discoverer: Discoverer,
     api: Api,
     service: ServiceManager,
+    tasks: Tasks,
     reporter: Reporter,
     submissions: Receiver<Submission>,
     ledger: Option<Watch>,
@@ -194,12 +198,12 @@ enum Input {
 
 impl Driver {
     fn start(
-        options: RunOptions,
+        (options, recorder): (RunOptions, Option<Recorder>),
         reload: Reload,
         executor: &Rc<LocalExecutor<'static>>,
         control: Receiver<Control>,
     ) -> Result<Driver, RunError> {
-        let service = ServiceManager::new();
+        let (service, tasks) = (ServiceManager::new(), Tasks::default());
         let network = Rc::new(options.network);
         let key = key_file::read_key(&options.key_file).map_err(RunError::Key)?;
         mount::check(&options.sign_dir, &options.data_dir).map_err(RunError::Unmounted)?;
@@ -213,8 +217,8 @@ impl Driver {
         let socket = api::bind(&options.api_socket).map_err(RunError::Socket)?;
         let clock = Rc::new(SystemClock::start());
         let address = network.address_of(&key.public());
-        let identity = (network.id(), key.public());
-        let discoverer = Discoverer::start(executor, options.discovery, options.listen, identity);
+        let own = (options.listen, network.id(), key.public());
+        let discoverer = Discoverer::start_with(executor, &tasks, options.discovery, own);
         let parts = Parts {
             network: Rc::clone(&network),
             key,
@@ -229,10 +233,10 @@ impl Driver {
             is_metered: options.is_metered,
         };
         service.starting("reading the chain");
-        let engine = Engine::open(parts, clock.now()).map_err(RunError::Engine)?;
+        let engine = Engine::open_with(parts, clock.now(), recorder).map_err(RunError::Engine)?;
         let engine = Rc::new(RefCell::new(engine));
         let mut tcp = Tcp::new(executor, network.id(), &options.bounds);
-        tcp.listen(listener).map_err(RunError::System)?;
+        tcp.listen_with(&tasks, listener).map_err(RunError::System)?;
         let (sender, submissions) = smol::channel::bounded(SUBMISSIONS_MAX);
         let view = ApiContext {
             engine: Rc::clone(&engine),
@@ -240,13 +244,11 @@ impl Driver {
             refused: tcp.refused(),
             submissions: sender,
         };
-        let api =
-            Api::start_in(executor, (socket, &options.api_socket), view, Some(&options.data_dir));
+        let home = (Some(options.data_dir.as_path()), tasks.clone());
+        let api = Api::start_in(executor, (socket, &options.api_socket), view, home);
         let ledger = options.ledger.filter(|_| network.source == Source::Ledger);
-        let ledger = ledger.map(|path| {
-            log::info!("the PoW ledger is {}", path.display());
-            Watch::new(&path, &options.data_dir, network.clock.slot_ms)
-        });
+        let ledger = ledger.inspect(|path| log::info!("the PoW ledger is {}", path.display()));
+        let ledger = ledger.map(|path| Watch::new(&path, &options.data_dir, network.clock.slot_ms));
         log::info!("uses at most {} MiB of memory", options.bounds.bytes() >> 20);
         let (name, at, socket) = (&network.name, options.listen, options.api_socket.display());
         log::info!("{address} on network {name} listens on {at}, answers on {socket}");
@@ -257,6 +259,7 @@ impl Driver {
             discoverer,
             api,
             service,
+            tasks,
             reporter: Reporter::default(),
             submissions,
             ledger,
@@ -271,22 +274,22 @@ impl Driver {
     }
 
     fn open_port(&mut self, port: HttpPort) -> Result<(), RunError> {
-        let (at, is_home_only) = (port.at, port.is_home_only);
-        match tcp::bind(at).and_then(|listener| self.api.open_port(port, listener)) {
-            Ok(()) => log::info!("the page and the API are at http://{at}"),
-            // A card has this port without being asked, and its node matters more than its page.
-            Err(error) if is_home_only => {
-                log::error!("there is no page: cannot listen on {at}: {error}")
-            }
-            Err(error) => return Err(RunError::Listen { at, error }),
-        }
+        let at = port.at;
+        let listener = match listen(at) {
+            // A card has this port without being asked, and its node matters more than its page. Its task tries again.
+            Err(_) if port.is_home_only => None,
+            listener => Some(listener?),
+        };
+        log::info!("the page and the API are at http://{at}");
+        self.api.open_port(port, listener);
         Ok(())
     }
 
-    async fn turn_until_stopped(&mut self) -> Why {
+    /// Returns who has asked for the end.
+    async fn turn_until_stopped(&mut self) -> Result<&'static str, RunError> {
         loop {
             match self.next_input().await {
-                Input::Asked(Control::Stop(who)) => return Why::Asked(who),
+                Input::Asked(Control::Stop(who)) => return Ok(who),
                 Input::Asked(Control::Reload) => self.reload(),
                 Input::Asked(Control::Report) => self.report(),
                 Input::Submitted(submission) => self.submit(submission),
@@ -297,10 +300,14 @@ impl Driver {
                 }
             }
             if let Some(reason) = self.ended {
-                return Why::Core(reason);
+                return Err(RunError::Stopped(reason));
+            }
+            if let Some(why) = self.tasks.fatal() {
+                return Err(RunError::System(std::io::Error::other(why)));
             }
             let now = self.clock.now();
             logging::catch_up();
+            self.watch_jobs();
             self.api.keep();
             let (reporter, engine) = (&mut self.reporter, &self.engine);
             self.service.turn(now.mono, || reporter.line(&engine.borrow(), now));
@@ -355,16 +362,6 @@ impl Driver {
         }
     }
 
-    fn look_at_ledger(&mut self) {
-        let engine = self.engine.borrow();
-        let Some(watch) = &mut self.ledger else { return };
-        // While the database fails there is nobody to tell.
-        let Ok(node) = engine.node() else { return watch.rest() };
-        let event = watch.look(node.ledger());
-        drop(engine);
-        self.give(event);
-    }
-
     /// Gives the core this submission and all that wait behind it, so that they share a flush.
     fn submit(&mut self, first: Submission) {
         let waiting = std::iter::from_fn(|| self.submissions.try_recv().ok());
@@ -387,6 +384,7 @@ impl Driver {
     }
 
     fn give_with(&mut self, event: Event, requests: Vec<(RequestId, Request)>) {
+        self.watch_event(&event);
         let from = match &event {
             Event::Received { peer, message, .. } => {
                 self.api.saw(*peer, message, false);

@@ -40,10 +40,14 @@ use super::disk::store::{Store, StoreError};
 use super::host::crash;
 use super::telemetry::log_throttle::LogThrottle;
 use super::telemetry::logging;
+use recording::{Noting, Recorder};
 use room::RoomWatch;
+use trace::Trace;
 
 mod growth;
+pub(crate) mod recording;
 mod room;
+pub(crate) mod trace;
 
 /// Blocks remembered as they came in: some rounds of them, for who watches forks.
 const RECENT_MAX: usize = 256;
@@ -78,6 +82,8 @@ pub struct Engine {
     recent: VecDeque<RecentBlock>,
     log_throttle: LogThrottle,
     room: RoomWatch,
+    recorder: Option<Recorder>,
+    trace: Trace,
 }
 
 /// A valid block that came in or that we made, on whatever fork.
@@ -139,8 +145,17 @@ impl Parts {
 impl Engine {
     /// Opens the core as its database and its sign state have it.
     pub fn open(parts: Parts, now: Now) -> Result<Engine, EngineError> {
+        Engine::open_with(parts, now, None)
+    }
+
+    /// The same for a core that may be recorded.
+    pub(crate) fn open_with(
+        parts: Parts,
+        now: Now,
+        mut recorder: Option<Recorder>,
+    ) -> Result<Engine, EngineError> {
         let verifier = Verifier::remembering(parts.limits.verified);
-        let node = open_node(&parts, &verifier, now)?;
+        let node = open_node(&parts, &verifier, now, &mut recorder)?;
         Ok(Engine {
             parts,
             verifier,
@@ -149,6 +164,8 @@ impl Engine {
             recent: VecDeque::new(),
             log_throttle: LogThrottle::default(),
             room: RoomWatch::default(),
+            recorder,
+            trace: Trace::default(),
         })
     }
 
@@ -173,15 +190,44 @@ impl Engine {
             self.open_again(now);
             return Step::lost();
         };
-        self.room.look(now, &mut self.parts.store, node, self.parts.network.clock.round_ms());
+        let round_ms = self.parts.network.clock.round_ms();
+        let told = self.room.look(now, &mut self.parts.store, node, round_ms);
+        let mut recorder = self.recorder.as_mut().filter(|it| it.ended().is_none());
+        if let Some(recorder) = &mut recorder {
+            told.into_iter().for_each(|it| recorder.retention(it));
+            recorder.event(now, &event, &requests);
+            self.verifier.take_key_results(true);
+        }
         let reader = self.parts.store.reader();
-        let effects = node.handle_with(now, event, requests, &reader);
+        let effects = match recorder {
+            None => node.handle_with(now, event, requests, &reader),
+            Some(recorder) => {
+                let noting = Noting(&reader, Default::default());
+                let effects = node.handle_with(now, event, requests, &noting);
+                let results = self.verifier.take_key_results(false);
+                if !reader.has_failed() {
+                    recorder.outcome(results, noting, &effects);
+                }
+                effects
+            }
+        };
+        self.trace.seal(now.wall, node.sealed_height());
         // When a read failed, the core saw nothing there and decided by that: these effects must not happen.
         if let Err(error) = reader.finish() {
             self.fail(now, &error, error.action());
             return Step::lost();
         }
         self.perform(now, effects)
+    }
+
+    /// If it was opened with one.
+    pub(crate) fn recorder(&self) -> Option<&Recorder> {
+        self.recorder.as_ref()
+    }
+
+    /// What has lately happened to messages.
+    pub(crate) fn trace(&self) -> &Trace {
+        &self.trace
     }
 
     fn perform(&mut self, now: Now, effects: Vec<Effect>) -> Step {
@@ -194,8 +240,14 @@ impl Engine {
                     Ok(()) => crash::point(),
                     Err(error) => self.fail(now, &error, error.action()),
                 },
-                Effect::Note(note) => self.note(now.mono, &note),
+                Effect::Note(note) => {
+                    self.trace.note(now.wall, &note);
+                    self.note(now.mono, &note);
+                }
                 Effect::Send { peers, message } => {
+                    if let Message::Have(ids) = &*message {
+                        self.trace.announce(now.wall, ids);
+                    }
                     step.outward.push(Outward::Send { peers, message });
                 }
                 Effect::Dial { endpoint } => step.outward.push(Outward::Dial { endpoint }),
@@ -261,7 +313,7 @@ impl Engine {
             // It takes the new one when it is opened again.
             return Ok(Step::default());
         }
-        match open_node(&self.parts, &self.verifier, now) {
+        match open_node(&self.parts, &self.verifier, now, &mut self.recorder) {
             Ok(node) => {
                 self.run(node);
                 Ok(Step::lost())
@@ -341,7 +393,9 @@ impl Engine {
             return;
         }
         let recovered = self.parts.store.recover().map_err(EngineError::Store);
-        match recovered.and_then(|()| open_node(&self.parts, &self.verifier, now)) {
+        match recovered
+            .and_then(|()| open_node(&self.parts, &self.verifier, now, &mut self.recorder))
+        {
             Ok(node) => {
                 log::info!("the node goes on");
                 self.run(node);
@@ -364,7 +418,12 @@ impl Step {
 }
 
 #[allow(clippy::disallowed_methods, reason = "the core is seeded, and this is where")]
-fn open_node(parts: &Parts, verifier: &Verifier, now: Now) -> Result<Node, EngineError> {
+fn open_node(
+    parts: &Parts,
+    verifier: &Verifier,
+    now: Now,
+    recorder: &mut Option<Recorder>,
+) -> Result<Node, EngineError> {
     let mut seed = Hash::default();
     // Jitter and choices only: without random bytes they are the same each time, which harms nobody.
     if getrandom::fill(&mut seed.0).is_err() {
@@ -386,6 +445,10 @@ fn open_node(parts: &Parts, verifier: &Verifier, now: Now) -> Result<Node, Engin
         contact: parts.contact.clone(),
         is_metered: parts.is_metered,
     };
+    if let Some(recorder) = recorder.as_mut().filter(|it| it.ended().is_none()) {
+        let bytes = parts.store.usage().map_or(0, |it| it.used_bytes);
+        recorder.open(now, &setup, &parts.store.reader(), bytes);
+    }
     let reader = parts.store.reader();
     let node = Node::open(setup, now, &reader);
     // A failed read looks like a damaged database to the core.

@@ -5,3 +5,4 @@
 pub mod log_throttle;
 pub mod logging;
 pub mod nonblocking_writer;
+pub(crate) mod parts;

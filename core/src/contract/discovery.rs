@@ -9,7 +9,7 @@ use crate::types::endpoint::{Endpoint, Family};
 use crate::types::host_port::HostName;
 
 /// Something that the driver has found out. It may report the same fact again and again.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Discovery {
     /// The result of a lookup that the core has asked for. There are no addresses if it has failed.
     Resolved { name: HostName, ips: Vec<IpAddr> },
@@ -20,7 +20,7 @@ pub enum Discovery {
 }
 
 /// The connection of this machine with its router.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Uplink {
     /// The address from which this machine sends.
     pub local: IpAddr,
@@ -40,7 +40,7 @@ pub enum Mapping {
 }
 
 /// Why a dial did not lead to a connection.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum DialFailure {
     /// The machine is there, and nothing listens on the port.
     Refused,

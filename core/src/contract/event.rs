@@ -10,7 +10,7 @@
 
 use std::rc::Rc;
 
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::discovery::{DialFailure, Discovery};
 use super::ledger_news::LedgerNews;
@@ -32,11 +32,11 @@ use crate::types::tx::Tx;
 use crate::types::watch::{Notice, SendingReport, WatchCall};
 
 /// A request from outside the peer protocol, numbered by the shell.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RequestId(pub u64);
 
 /// What happened.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Event {
     /// `next_wake` has come, or the shell wants the clock looked at.
     Wake,
@@ -48,6 +48,7 @@ pub enum Event {
     /// News about names, neighbours or our own line.
     Discovery(Discovery),
     /// A peer has sent a message; `bytes` is the length of its frame.
+    #[serde(skip)]
     Received { peer: PeerId, message: Rc<Message>, bytes: u32 },
     /// The connection is gone; not sent for those that the core closed.
     Disconnected { peer: PeerId, fault: Fault },
@@ -60,7 +61,7 @@ pub enum Event {
 }
 
 /// Whose fault the end of a connection is.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fault {
     /// Nobody's: it was closed, reset or timed out.
     None,
@@ -74,7 +75,7 @@ pub enum Fault {
 }
 
 /// What a client may ask the core. Reading needs no request: status, peers and blocks are plain reads.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Request {
     /// Take a signed message into the mempool and pass it on.
     Submit(Box<Tx>),
@@ -104,7 +105,7 @@ pub enum Request {
 }
 
 /// What an operator does about invitations.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum InvitationOrder {
     /// Remember that we have made this one, so that it can be revoked without its text.
     Remember(OpenInvitation),
@@ -115,7 +116,7 @@ pub enum InvitationOrder {
 }
 
 /// What a client wants to have written.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteOrder {
     pub topic: String,
     pub content: String,

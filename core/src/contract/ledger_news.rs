@@ -9,7 +9,7 @@ use crate::types::hash::Hash;
 use crate::types::pow::PowBlock;
 
 /// What the reader has found since it last looked at the ledger.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum LedgerNews {
     /// The blocks that come after the block with the id `after`, or from the start of the ledger. `end` is true when there are no
     /// more at present.

@@ -1,7 +1,9 @@
 //! Bounds that depend on how much memory the machine has. No rule depends on them: nodes with different ones agree.
 
+use serde::{Deserialize, Serialize};
+
 /// What a node holds at most. Without a machine to look at: what 1 GB can spare.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
     /// HNs that dialled us: with 8 dialled each and the jurors, a few times what is expected.
     pub accepted: usize,

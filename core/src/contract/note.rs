@@ -88,6 +88,8 @@ pub enum Note {
     RecordsFetched { count: u64 },
     /// Blocks without records are deleted below this height.
     Pruned { below: Height },
+    /// A block with these messages has joined the best chain, or was taken back.
+    MessagesMoved { point: Point, ids: Vec<TxId>, is_undone: bool },
 }
 
 /// A signature with our key that this node did not make.

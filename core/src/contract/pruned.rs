@@ -126,7 +126,7 @@ pub fn is_readable(key: &[u8], value: &[u8]) -> bool {
         () if of(Extra::Floor) => is::<Floor>(value),
         () if of(Extra::Gap) => is::<Gap>(value),
         () if of(Extra::Holders) => is::<Vec<PublicKey>>(value),
-        () if of(Extra::Snapshot) => is::<super::snapshot::Agreed>(value),
+        () if of(Extra::Snapshot) => is::<super::snapshot::row::Agreed>(value),
         () if of(Extra::Link) => is::<SignedSeal>(value),
         () if of(Extra::Registry) => is::<Vec<Registered>>(value),
         () if of(Extra::Named) => is::<Checkpoint>(value),

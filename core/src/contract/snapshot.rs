@@ -1,36 +1,18 @@
 //! The snapshots of programs, as far as a node knows them (`docs/protocol/20-programs.md`).
 
-use serde::{Deserialize, Serialize};
+pub(super) mod row;
 
 use super::pruned;
 use super::tables::{Extra, Reader};
-use crate::types::clock::{Height, Round};
+use crate::types::clock::Height;
 use crate::types::hash::Hash;
 use crate::types::hex;
 use crate::types::record::is_topic_of_rules_2;
+pub(crate) use row::Agreed;
+pub use row::Snapshot;
 
 /// The topic of the records in which members say that they hold a snapshot.
 pub const TOPIC: &str = "snapshot:";
-
-/// A file that stands for all records of a topic below a height.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Snapshot {
-    pub topic: String,
-    pub height: Height,
-    /// How many such records there are.
-    pub records: u64,
-    /// The length and the hash of the file.
-    pub bytes: u64,
-    pub root: Hash,
-}
-
-/// A snapshot that members of more than two thirds of the weight hold, and the round since which they do.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Agreed {
-    pub snapshot: Snapshot,
-    pub since: Round,
-}
 
 impl Snapshot {
     /// The content of the record.

@@ -337,6 +337,12 @@ impl Node {
                 self.relay.accepted(ctx.now.mono, *id);
             }
         }
+        for (blocks, is_undone) in [(&change.undone, true), (&change.applied, false)] {
+            for block in blocks.iter().filter(|it| !it.body.messages.is_empty()) {
+                let (point, ids) = (block.point, block.body.ids().to_vec());
+                ctx.out.note(Note::MessagesMoved { point, ids, is_undone });
+            }
+        }
         for (point, why) in &change.refused {
             self.refuse(ctx, None, *point, *why);
         }

@@ -134,7 +134,7 @@ impl Node {
             .chain
             .beats(round)
             .due_of(round)
-            .map(|due| self.key.secret_of(&self.network.id(), due));
+            .map(|due| self.verifier.secret_of(&self.key, &self.network.id(), due));
         let commitment = secret.as_ref().map(commitment_to).unwrap_or_default();
         let body = Body::Heartbeat { version: version::OWN, commitment, capacity: CAPACITY };
         let tx = Tx::sign(round, body, &self.key, &self.network, &self.verifier);

@@ -1,5 +1,7 @@
 //! For how long a node keeps blocks without records. The owner and the free room decide, and no rule depends on it.
 
+use serde::{Deserialize, Serialize};
+
 use crate::types::clock::DAY_MS;
 
 /// What a node keeps once it prunes by itself.
@@ -8,7 +10,7 @@ pub const DEFAULT_KEEP_MS: u64 = 30 * DAY_MS;
 const PASSES: u64 = 8;
 
 /// The owner's setting.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Keep {
     /// Everything while there is room.
     #[default]
@@ -20,7 +22,7 @@ pub enum Keep {
 }
 
 /// How much room the database has left.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Room {
     #[default]
     Ample,
@@ -33,7 +35,7 @@ pub enum Room {
 }
 
 /// What decides on pruning.
-#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retention {
     pub keep: Keep,
     pub room: Room,

@@ -435,7 +435,7 @@ impl Rules<'_> {
         key: &SecretKey,
     ) -> Result<Option<Hash>, Refusal> {
         let Some(commitment) = state.due_reveal(round, &key.public()) else { return Ok(None) };
-        let secret = key.secret_of(&self.network.id(), round);
+        let secret = self.verifier.secret_of(key, &self.network.id(), round);
         if commitment_to(&secret) == *commitment { Ok(Some(secret)) } else { Err(Refusal::Reveal) }
     }
 }

@@ -15,7 +15,7 @@ pub const DAY_MS: u64 = 24 * 60 * 60 * 1000;
 pub struct Timestamp(pub u64);
 
 /// Milliseconds since some moment in this process. Unlike wall time it never goes back.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
 pub struct Monotonic(pub u64);
 
 /// Number of a round since the origin.
@@ -34,7 +34,7 @@ pub struct Slot(pub u32);
 pub struct Height(pub u64);
 
 /// The moment of an event, as the shell read it.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Now {
     /// The time on the wall, which says what round and slot it is.
     pub wall: Timestamp,

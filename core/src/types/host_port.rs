@@ -16,7 +16,7 @@ pub const PEERS_MAX: usize = 16;
 const NAME_MAX: usize = 128;
 
 /// A name for DNS or mDNS in small letters, such as `anna.example.org` or `hypernode-ab12.local`.
-#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct HostName(String);
 
 /// An endpoint, or a host name with a port. Parsing and decoding refuse one that cannot be dialled.

@@ -47,7 +47,7 @@ pub struct JoinRequest {
 }
 
 /// An invitation that can still be used, or whose request is still open.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct OpenInvitation {
     /// Public half of its one-time key.
     pub key: PublicKey,

@@ -6,6 +6,8 @@
 //! Ed25519 libraries disagree about some odd signatures, and nodes that disagree about a signature disagree about a block.
 //! Here the verdict of ed25519-compact 2.6 counts.
 
+mod tape;
+
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -17,6 +19,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::clock::Round;
 use super::hash::{Hash, Hasher, hash};
 use super::hex;
+pub use tape::KeyResult;
+use tape::Tape;
 
 /// How many verified signatures a [`Verifier`] remembers by default. They take about 1.5 MiB.
 const VERIFIED_MAX: usize = 16_384;
@@ -204,6 +208,7 @@ struct Verified {
     order: VecDeque<Hash>,
     /// The signatures of greetings made here, by key and text.
     greetings: BTreeMap<(PublicKey, [u8; 41]), Signature>,
+    tape: Tape,
 }
 
 impl Default for Verifier {
@@ -216,7 +221,14 @@ impl Verifier {
     /// A verifier that remembers up to `most` signatures.
     pub fn remembering(most: usize) -> Verifier {
         let (known, order, greetings) = (BTreeSet::new(), VecDeque::new(), BTreeMap::new());
-        Verifier(Rc::new(RefCell::new(Verified { most, checks: 0, known, order, greetings })))
+        Verifier(Rc::new(RefCell::new(Verified {
+            most,
+            checks: 0,
+            known,
+            order,
+            greetings,
+            tape: Tape::Off,
+        })))
     }
 
     /// Whether `signature` is `key`'s for this purpose, network and content.
@@ -271,7 +283,8 @@ impl Verifier {
     ) -> Signature {
         let text = signed_text(purpose, network_id, parts);
         let noise = *mark.0.first_chunk().expect("a hash is longer than the noise");
-        let signature = Signature(*key.0.sk.sign(text, Some(ed25519_compact::Noise::new(noise))));
+        let sign = || Signature(*key.0.sk.sign(text, Some(ed25519_compact::Noise::new(noise))));
+        let signature = self.0.borrow_mut().tape.result(&[&text, &mark.0], sign);
         self.remember(Self::name(&key.public(), &text, &signature));
         signature
     }
@@ -287,7 +300,8 @@ impl Verifier {
     ) -> Signature {
         let (public, text) = (key.public(), signed_text(purpose, network_id, parts));
         let made = self.0.borrow().greetings.get(&(public, text)).copied();
-        let signature = made.unwrap_or_else(|| Signature(*key.0.sk.sign(text, None)));
+        let sign = || made.unwrap_or_else(|| Signature(*key.0.sk.sign(text, None)));
+        let signature = self.0.borrow_mut().tape.result(&[&text, &public.0], sign);
         self.remember(Self::name(&public, &text, &signature));
         if made.is_none() && matches!(purpose, Purpose::Identity) {
             let greetings = &mut self.0.borrow_mut().greetings;

@@ -47,7 +47,7 @@ const NO_DIGIT: u8 = 0xf0;
 pub struct PowAddress(pub [u8; 28]);
 
 /// A block of the ledger: all rows of one height, in ledger order. The mirror rows with the negative height belong to it, too.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PowBlock {
     pub height: u64,
     /// A digest that differs between two blocks of the same height.
@@ -71,7 +71,7 @@ pub struct PowBlockRef {
 }
 
 /// A row of the ledger, with what matters for registrations.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PowRow {
     /// None if the sender's address cannot register.
     pub sender: Option<PowAddress>,
@@ -86,7 +86,7 @@ pub struct PowRow {
 }
 
 /// The text of a row that registers or unregisters a masternode, not yet checked.
-#[derive(Debug, Clone, PartialEq, Eq)]
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Order {
     /// Negative in mirror rows, which register nobody.
     pub height: i64,
@@ -96,7 +96,7 @@ pub struct Order {
 }
 
 /// What such a row asks for.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OrderKind {
     Register,
     Unregister,

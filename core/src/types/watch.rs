@@ -89,7 +89,7 @@ pub struct Notice {
 }
 
 /// What a client that watches says and wants.
-#[derive(Debug, Clone, PartialEq, Eq, Default)]
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct WatchCall {
     /// It can write to owners.
     pub can_tell: bool,

@@ -5,6 +5,7 @@ use hypernode_runner::{Fault, State};
 
 /// Hash of an address → `Account`. These are the leaves of the state's trie.
 pub const ACCOUNTS: u8 = b'a';
+/// Path → a branch of that trie.
 pub const ACCOUNT_BRANCHES: u8 = b'A';
 /// Number → `Block`.
 pub const BLOCKS: u8 = b'b';
@@ -20,6 +21,7 @@ pub const OLD_VALUES: u8 = b'o';
 pub const OLD_KEYS: u8 = b'O';
 /// Hash of an address ‖ hash of a slot → its value.
 pub const SLOTS: u8 = b's';
+/// Hash of an address ‖ path → a branch of the trie of its slots.
 pub const SLOT_BRANCHES: u8 = b'S';
 
 /// The key of a row.

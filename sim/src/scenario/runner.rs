@@ -120,6 +120,7 @@ impl Notes {
             | Note::Halted { .. }
             | Note::Equivocation(_)
             | Note::MessageAccepted { .. }
+            | Note::MessagesMoved { .. }
             | Note::JoinRequested { .. }
             | Note::MemberAway { .. }
             | Note::MemberBack { .. }

@@ -5,14 +5,17 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
+use serde::{Deserialize, Serialize};
 
 use super::address::chain::print_message;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::api::Api;
+use crate::cli::text::date::to_millisecond;
 use crate::cli::text::number::whole;
 use crate::cli::text::output::Output;
 use crate::cli::text::progress::Progress;
+use crate::shell::engine::trace::{Stage, TraceStep};
 use crate::shell::http::document::FoundDocument;
 
 /// How many blocks the search goes back at a time.
@@ -34,6 +37,10 @@ pub struct Tx {
     #[argh(option, from_str_fn(whole))]
     pub from: Option<u64>,
 
+    /// show when this node accepted it, announced it, saw it in a block, lost it in a fork and sealed it
+    #[argh(switch)]
+    pub trace: bool,
+
     /// print one JSON object
     #[argh(switch)]
     pub json: bool,
@@ -43,10 +50,19 @@ pub struct Tx {
     pub id: Hash,
 }
 
+#[derive(Serialize, Deserialize)]
+struct Traced {
+    #[serde(default)]
+    trace: Vec<TraceStep>,
+}
+
 impl Tx {
     /// Prints it.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+        if self.trace {
+            return self.print_trace(&api, out);
+        }
         let mut answer = self.search(&api, self.from.map(Height), Height(u64::MAX))?;
         let (top, mut progress) = (answer.searched.to, Progress::new());
         while answer.found.is_none() && self.from.is_none() && answer.searched.from > Height(1) {
@@ -77,6 +93,32 @@ impl Tx {
             out.json("message", &answer)?;
         } else {
             print_message(found, out)?;
+        }
+        Ok(Exit::Done)
+    }
+
+    fn print_trace(&self, api: &Api, out: &mut Output) -> Outcome {
+        let traced: Traced = api.value(&format!("/v1/txs/{}", self.id))?;
+        let Some(first) = traced.trace.first().map(|it| it.at) else {
+            let message = format!("this node has no trace of message {}", self.id);
+            return Err(Failure::new(Exit::Failed, "not_found", message).action(
+                "it traces only the newest messages since its start; try without --trace",
+            ));
+        };
+        if self.json {
+            return out.json("trace", &traced).map(|()| Exit::Done);
+        }
+        for TraceStep { at, step, height } in traced.trace {
+            let block = height.unwrap_or_default();
+            let what = match step {
+                Stage::Accepted => "accepted".to_owned(),
+                Stage::Announced => "announced to peers".to_owned(),
+                Stage::InBlock => format!("in block {block}"),
+                Stage::LostInFork => format!("lost in a fork, with block {block}"),
+                Stage::Sealed => format!("sealed, with block {block}"),
+            };
+            let after = at.0.saturating_sub(first.0);
+            out.line(format_args!("{} {after:>+7} ms  {what}", to_millisecond(at)))?;
         }
         Ok(Exit::Done)
     }

@@ -13,7 +13,6 @@ use hypernode_core::monitor::health::{Health, Verdict};
 use hypernode_core::types::name::title;
 
 use super::alerts::{self, Weight};
-use super::system_support::{self, Support};
 use crate::cli::chain::seal::{missing, waiting};
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
@@ -24,13 +23,12 @@ use crate::cli::text::output::{Output, shortened};
 use crate::cli::text::repeat::repeat;
 use crate::cli::text::rules;
 use crate::cli::text::style::Style;
-use crate::shell::host::clock::SystemClock;
-use crate::shell::http::document::{SpacesDocument, StatusDocument};
+use crate::shell::http::document::StatusDocument;
 
+mod beside;
 mod history;
 mod ledger;
 pub mod reach;
-mod spaces;
 pub mod storage;
 
 /// Duties shown; more do not fit on one screen.
@@ -100,26 +98,7 @@ impl Status {
         if self.json {
             return Ok((text, exit));
         }
-        let mut screen = screen(&answer, style);
-        let mut add = |mut name: &str, text: &str, is_well: bool| {
-            for line in wrapped(text) {
-                screen += &format!(
-                    "\n{:<9} {}",
-                    std::mem::take(&mut name),
-                    if is_well { line } else { style.warn(line) }
-                );
-            }
-        };
-        for (text, is_well) in
-            api::parse::<SpacesDocument>(&text)?.spaces.iter().map(spaces::sentence)
-        {
-            add("space", &text, is_well);
-        }
-        let now = SystemClock::start().now().wall;
-        if let Some(support) = Support::of_machine().filter(|support| support.ends_soon(now)) {
-            add("system", &format!("{}: {}", support.sentence(), system_support::ACTION), false);
-        }
-        Ok((screen, exit))
+        Ok((screen(&answer, style) + &beside::lines(&text, style)?, exit))
     }
 }
 
@@ -132,7 +111,8 @@ fn exit_of(health: Health) -> Exit {
     }
 }
 
-fn screen(answer: &StatusDocument, style: Style) -> String {
+/// All that a node says of itself.
+pub(super) fn screen(answer: &StatusDocument, style: Style) -> String {
     let mut lines = health(&answer.verdict, style);
     let Some(report) = &answer.status else { return lines.join("\n") };
     let mut put = |name: &str, text: String| lines.push(format!("{name:<9} {text}"));

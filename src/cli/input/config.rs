@@ -18,6 +18,7 @@ use crate::shell::http::api::HttpPort;
 use crate::shell::http::api::SOCKET_PATH_MAX;
 use crate::shell::memory::{Bounds, MemoryClass};
 use crate::shell::net::discovery::DiscoveryOptions;
+use crate::shell::telemetry::parts::Levels;
 use fault::Fault;
 use raw::{Key, Raw, Source};
 use value::{
@@ -219,6 +220,11 @@ impl Layers {
     /// Where the key-value store answers etcd's clients, if it is to.
     pub(crate) fn etcd(&self) -> Result<Option<Endpoint>, Failure> {
         self.value(Key::Etcd, etcd)
+    }
+
+    /// How much each part logs.
+    pub(crate) fn levels(&self) -> Result<Levels, Failure> {
+        self.value(Key::Log, value::levels)
     }
 
     /// For how long blocks without records are kept.

@@ -30,7 +30,7 @@ pub fn start(config: &Path, out: &mut Output) -> Outcome {
     if !is_service(config) {
         out.flush()?;
         note("the node runs here, until Ctrl-C; give other commands in another terminal");
-        return Run { config: Some(config.to_owned()), log: None }.run();
+        return Run { config: Some(config.to_owned()), ..Run::default() }.run();
     }
     let started = Command::new("systemctl").args(["start", "hypernode"]).status();
     if started.is_ok_and(|status| status.success()) {

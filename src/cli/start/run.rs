@@ -15,21 +15,35 @@ use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::config::raw::Key;
 use crate::cli::input::config::{Config, Layers};
 use crate::cli::input::parent;
-use crate::cli::text::output::start_log;
-use crate::shell::driver::{self, Fresh, Reload, RunOptions};
+use crate::cli::text::number::size;
+use crate::cli::text::output::{shown, start_log};
+use crate::shell::disk::file_permissions;
+use crate::shell::driver::{self, Extras, Fresh, Reload, RunOptions};
+use crate::shell::engine::recording::Recorder;
 use crate::shell::http::api::HttpPort;
 
+/// A replay holds the database in memory, so this is what a board can replay.
+const RECORD_BYTES: u64 = 256 * 1024 * 1024;
+
 /// Run the node, until SIGTERM or Ctrl-C.
-#[derive(FromArgs, ArgsInfo, Debug)]
+#[derive(FromArgs, ArgsInfo, Debug, Default)]
 #[argh(subcommand, name = "run")]
 pub struct Run {
     /// configuration; otherwise the installed one, or hypernode.toml in this directory
     #[argh(option)]
     pub config: Option<PathBuf>,
 
-    /// how much to log: error, warn, info, debug or trace
+    /// how much to log: error, warn, info, debug or trace; for one part as in info,mempool=debug
     #[argh(option)]
     pub log: Option<String>,
+
+    /// keep all that the node is given in this directory, for `replay`
+    #[argh(option)]
+    pub record: Option<PathBuf>,
+
+    /// the most that this directory holds; 256MiB otherwise
+    #[argh(option, from_str_fn(record_limit))]
+    pub record_limit: Option<u64>,
 }
 
 impl Run {
@@ -39,10 +53,12 @@ impl Run {
         parent::be_a_child(&layers)?;
         let config = checked(&layers)?;
         start_log(config.log)?;
+        layers.levels()?.apply();
         let (port, keep, etcd) = (layers.http()?, layers.keep()?, layers.etcd()?);
         let store = Some((store(&layers, etcd, config.log), etcd.is_some()));
+        let extras = Extras { port: port.clone(), keep, store, recorder: self.recorder()? };
         driver::run_with(
-            (options(config.clone()), port.clone(), keep, store),
+            (options(config.clone()), extras),
             self.reload(config, (port, keep, etcd)),
         )
         .map_err(|error| {
@@ -52,6 +68,21 @@ impl Run {
                 .action(error.action())
         })?;
         Ok(Exit::Done)
+    }
+
+    fn recorder(&self) -> Result<Option<Recorder>, Failure> {
+        let Some(dir) = &self.record else {
+            let alone = |_| Err(Failure::usage("--record-limit needs --record DIRECTORY"));
+            return self.record_limit.map_or(Ok(None), alone);
+        };
+        Recorder::create(dir, self.record_limit.unwrap_or(RECORD_BYTES)).map(Some).map_err(
+            |error| {
+                let exit = Exit::from_code(file_permissions::exit_code(&error));
+                Failure::new(exit, "recording", format!("cannot record in {}", shown(dir)))
+                    .because(&error)
+                    .action("name a directory that the node's user can write")
+            },
+        )
     }
 
     fn layers(&self) -> Result<Layers, Failure> {
@@ -68,10 +99,20 @@ impl Run {
     ) -> Reload {
         Box::new(move || {
             let read = self.layers().and_then(|layers| {
-                Ok((checked(&layers)?, layers.http()?, layers.keep()?, layers.etcd()?))
+                Ok((
+                    checked(&layers)?,
+                    layers.levels()?,
+                    layers.http()?,
+                    layers.keep()?,
+                    layers.etcd()?,
+                ))
             });
-            let (fresh, fresh_port, fresh_keep, fresh_etcd) =
+            let (fresh, levels, fresh_port, fresh_keep, fresh_etcd) =
                 read.map_err(|failure| failure.line())?;
+            // The driver refuses another network, and then nothing may change.
+            if fresh.network.id() == config.network.id() {
+                levels.apply();
+            }
             let mut later = config.changed(&fresh);
             later.extend((fresh_port != port).then(|| Key::Http.name()));
             later.extend((fresh_keep != keep).then(|| Key::Keep.name()));
@@ -79,6 +120,10 @@ impl Run {
             Ok(Fresh { network: fresh.network, log: fresh.log, later })
         })
     }
+}
+
+fn record_limit(text: &str) -> Result<u64, String> {
+    size(text).filter(|it| *it > 0).ok_or_else(|| format!("{text:?} is not a size such as 64MiB"))
 }
 
 /// The configuration of a node that can run.

@@ -10,6 +10,11 @@ pub fn to_second(at: Timestamp) -> String {
     moment(at).format(form).unwrap_or_default()
 }
 
+/// As in the log: `2026-12-17T14:02:09.250Z`.
+pub(crate) fn to_millisecond(at: Timestamp) -> String {
+    format!("{}.{:03}Z", to_second(at).trim_end_matches('Z').replace(' ', "T"), at.0 % 1000)
+}
+
 /// As in `17 December 2026 at 14:02 UTC`.
 pub fn in_words(at: Timestamp) -> String {
     let form =

@@ -30,6 +30,7 @@ pub const GROUPS: [Group; 7] = [
             ("duties", "show the node's slots: next, forged, missed"),
             ("peers", "list the node's connections"),
             ("watch", "tell the owner when something is wrong"),
+            ("replay", "run a recording of a node again"),
         ],
     },
     Group {
@@ -111,8 +112,7 @@ pub fn overview() -> String {
 pub fn text() -> String {
     format!(
         "Usage: hypernode <command> [<args>] [--config FILE | --api SOCKET] [--json]\n\
-         A proof-of-stake masternode for small boards. To try it: hypernode devnet\n\
-         More about a command: hypernode <command> --help\n\
+         A masternode for small boards. Try `hypernode devnet`, or `<command> --help`.\n\
          {}",
         overview().trim_end()
     )

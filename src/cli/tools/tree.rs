@@ -115,6 +115,7 @@ fn value_of(name: &str) -> Value {
         "config" | "api" | "dir" | "data-dir" | "ledger" | "file" | "remember" | "on-change" => {
             Value::Path
         }
+        "record" | "recording" => Value::Path,
         "network" => Value::WordOrPath(&["main", "test"]),
         "log" => Value::Word(&["error", "warn", "info", "debug", "trace"]),
         "shell" => Value::Word(&["bash", "zsh", "fish"]),

@@ -70,7 +70,8 @@ impl Driver {
         for reason in verdict.reasons {
             log::info!("status: {}: {}", reason.code, reason.text);
         }
-        for line in status.iter().flat_map(lines) {
+        let tasks = self.tasks.reports().into_iter().filter_map(|it| it.sentence());
+        for line in status.iter().flat_map(lines).chain(tasks) {
             log::info!("status: {line}");
         }
     }

@@ -74,11 +74,11 @@ fn run(options: Vec<RunOptions>, mut is_done: impl FnMut(&[Status]) -> bool) -> 
         for options in options {
             let (stop, control) = smol::channel::bounded(1);
             let mut driver =
-                Driver::start(options, unread(), &executor, control).expect("it starts");
+                Driver::start((options, None), unread(), &executor, control).expect("it starts");
             engines.push((Rc::clone(&driver.engine), Rc::clone(&driver.clock)));
             stops.push(stop);
             ends.push(executor.spawn(async move {
-                driver.turn_until_stopped().await;
+                driver.turn_until_stopped().await.expect("it is asked to stop");
                 driver.stop().await
             }));
         }

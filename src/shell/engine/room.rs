@@ -33,19 +33,26 @@ impl RoomWatch {
         self.next_look = Monotonic(0);
     }
 
-    /// Measures, if it is time.
-    pub fn look(&mut self, now: Now, store: &mut Store, node: &mut Node, round_ms: u64) {
+    /// Measures, if it is time. Returns what it has then told the core.
+    pub fn look(
+        &mut self,
+        now: Now,
+        store: &mut Store,
+        node: &mut Node,
+        round_ms: u64,
+    ) -> Option<(Retention, bool)> {
         if now.mono < self.next_look {
-            return;
+            return None;
         }
         self.next_look = now.mono.plus(LOOK_MS);
         // A disk that fails shows in the next read or write.
         self.usage = store.usage().ok();
         let retention = self.retention();
         store.allow_headroom(retention.keep_ms().is_some());
-        node.set_retention(retention, store.has_snapshot());
+        let is_paused = store.has_snapshot();
+        node.set_retention(retention, is_paused);
         let Some(usage) = self.usage.filter(|_| self.growth.is_due(now.mono, round_ms)) else {
-            return;
+            return Some((retention, is_paused));
         };
         if node.is_fetching_past() {
             self.growth = Growth::default();
@@ -53,6 +60,7 @@ impl RoomWatch {
         let sample =
             Sample { at: now.mono, bytes: usage.used_bytes, sealed: node.sealed_state().round };
         self.growth.add(sample, round_ms);
+        Some((retention, is_paused))
     }
 
     /// What `status` shows.

@@ -9,11 +9,6 @@ use std::time::Duration;
 use smol::io::AsyncReadExt;
 use smol::{Async, Timer};
 
-use super::clock::SystemClock;
-
-/// The pause before it is started again doubles from the first to the last. After a run of the last it begins anew.
-const PAUSE_FIRST_MS: u64 = 1_000;
-const PAUSE_LAST_MS: u64 = 64_000;
 /// A signal to our whole group ends it a moment before us, which is no news.
 const QUIET: Duration = Duration::from_millis(200);
 
@@ -27,23 +22,12 @@ impl Drop for Running {
     }
 }
 
-/// Runs a command again and again, until the future is dropped.
-pub async fn keep_running(name: &str, mut command: Command) {
-    let (clock, mut pause_ms) = (SystemClock::start(), PAUSE_FIRST_MS);
-    loop {
-        let begun = clock.now().mono;
-        let how = match run(&mut command).await {
-            Ok(status) => status.to_string(),
-            Err(error) => error.to_string(),
-        };
-        if clock.now().mono.since(begun) > PAUSE_LAST_MS {
-            pause_ms = PAUSE_FIRST_MS;
-        }
-        Timer::after(QUIET).await;
-        log::error!("{name} has ended ({how}), and is started again in {} s", pause_ms / 1000);
-        Timer::after(Duration::from_millis(pause_ms)).await;
-        pause_ms = PAUSE_LAST_MS.min(2 * pause_ms);
-    }
+/// Runs a command until it ends or the future is dropped, and returns how it has ended.
+pub async fn run_once(command: &mut Command) -> String {
+    let how =
+        run(command).await.map_or_else(|error| error.to_string(), |status| status.to_string());
+    Timer::after(QUIET).await;
+    format!("its process has ended ({how})")
 }
 
 /// Its standard input is a socket, whose end tells us of its own without a thread or a signal.

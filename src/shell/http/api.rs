@@ -3,12 +3,12 @@
 //! Reads go straight to the core's values and the database; what changes something is an event for the driver. One
 //! request for each connection. Connections, the bytes of requests and of unread answers, and time are bounded.
 
+use std::cell::Cell;
 use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 use std::rc::{Rc, Weak};
-use std::time::Duration;
 
 use async_net::TcpListener;
 use async_net::unix::UnixListener;
@@ -19,7 +19,11 @@ use hypernode_core::types::message::Message;
 use rustix::net::sockopt;
 use smol::future::yield_now;
 use smol::io::{AsyncRead, AsyncWrite};
-use smol::{Async, LocalExecutor, Task, Timer};
+use smol::lock::OnceCell;
+use smol::{LocalExecutor, Task};
+
+use crate::shell::host::tasks::{Job, Tasks};
+use crate::shell::net::tcp;
 
 mod access;
 mod answer;
@@ -99,21 +103,23 @@ impl Api {
         path: &Path,
         context: ApiContext,
     ) -> Api {
-        Api::start_in(executor, (listener, path), context, None)
+        Api::start_in(executor, (listener, path), context, (None, Tasks::default()))
     }
 
-    /// The same for a node with a data directory, in which its tokens and its history are.
+    /// The same for a node with a supervisor, and a data directory for its tokens and its history.
     pub(crate) fn start_in(
         executor: &Rc<LocalExecutor<'static>>,
         (listener, path): (UnixListener, &Path),
         context: ApiContext,
-        data_dir: Option<&Path>,
+        (data_dir, tasks): (Option<&Path>, Tasks),
     ) -> Api {
+        let mut service = Service::new(context.clone(), data_dir);
+        service.tasks = tasks;
         let mut api = Api {
             path: path.to_owned(),
             executor: Rc::clone(executor),
             looked: context.clock.now().mono,
-            service: Rc::new(Service::new(context, data_dir)),
+            service: Rc::new(service),
             socket: Listening::default(),
             port: Listening::default(),
             store: None,
@@ -129,19 +135,22 @@ impl Api {
             let user = sockopt::socket_peercred(&stream).map_or(0, |it| it.uid.as_raw());
             Ok(((stream, user), Door::Socket))
         };
-        self.socket.accepting = Some(self.accept(&self.socket.connections, next));
+        self.socket.accepting = Some(self.accept(Job::Api, &self.socket.connections, next));
     }
 
-    /// Answers on a TCP port, too.
-    pub(crate) fn open_port(
-        &mut self,
-        port: HttpPort,
-        listener: std::net::TcpListener,
-    ) -> io::Result<()> {
-        let (listener, port) = (TcpListener::from(Async::new(listener)?), Rc::new(port));
+    /// Answers on a TCP port, too. Without a listener it tries to get one.
+    pub(crate) fn open_port(&mut self, port: HttpPort, bound: Option<std::net::TcpListener>) {
+        let (bound, listener, port) = (Cell::new(bound), OnceCell::new(), Rc::new(port));
         self.service.port.replace(Some(Rc::clone(&port)));
         let next = async move || {
-            let (stream, client) = listener.accept().await?;
+            let listen = async || {
+                let bound = bound.take().map_or_else(|| tcp::bind(port.at), Ok);
+                let at = port.at;
+                bound
+                    .and_then(TcpListener::try_from)
+                    .map_err(|error| io::Error::other(format!("cannot listen on {at}: {error}")))
+            };
+            let (stream, client) = listener.get_or_try_init(listen).await?.accept().await?;
             // A stream sends small pieces, and a client that does not read shall not cost the kernel megabytes.
             let _ = stream.set_nodelay(true);
             let _ = sockopt::set_socket_send_buffer_size(&stream, SEND_BUFFER_BYTES);
@@ -149,8 +158,7 @@ impl Api {
                 stream.local_addr().is_ok_and(|own| port.serves(client.ip(), own.ip()));
             Ok(((stream, user_of(client.ip())), Door::Port { port: Rc::clone(&port), is_welcome }))
         };
-        self.port.accepting = Some(self.accept(&self.port.connections, next));
-        Ok(())
+        self.port.accepting = Some(self.accept(Job::Page, &self.port.connections, next));
     }
 
     /// Runs the key-value store with this command: at once, or from when it is needed.
@@ -164,6 +172,7 @@ impl Api {
 
     fn accept<S>(
         &self,
+        job: Job,
         connections: &Connections,
         next: impl AsyncFn() -> io::Result<((S, u32), Door)> + 'static,
     ) -> Task<()>
@@ -172,18 +181,15 @@ impl Api {
     {
         let executor: Weak<LocalExecutor<'static>> = Rc::downgrade(&self.executor);
         let (service, connections) = (Rc::clone(&self.service), connections.clone());
-        self.executor.spawn(async move {
+        self.service.tasks.spawn(&self.executor, job, async move || {
             loop {
-                match next().await {
-                    Ok((client, door)) => {
-                        connections.make_place(&service).await;
-                        let Some(executor) = executor.upgrade() else { return };
-                        connections.serve(&executor, &service, client, door);
-                    }
-                    Err(error) => {
-                        log::warn!("the API accepts no connection: {error}");
-                        Timer::after(Duration::from_secs(1)).await;
-                    }
+                let (client, door) = match next().await {
+                    Ok(accepted) => accepted,
+                    Err(error) => return error.to_string(),
+                };
+                connections.make_place(&service).await;
+                if let Some(executor) = executor.upgrade() {
+                    connections.serve(&executor, &service, client, door);
                 }
                 yield_now().await;
             }

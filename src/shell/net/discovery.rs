@@ -22,6 +22,7 @@ use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
 use smol::{LocalExecutor, Task, Timer};
 
+use crate::shell::host::tasks::{Job, Tasks};
 use port_mapping::PortMapper;
 use resolver::Resolver;
 
@@ -56,20 +57,31 @@ impl Discoverer {
         listen: Endpoint,
         (network_id, key): (Hash, PublicKey),
     ) -> Discoverer {
+        Discoverer::start_with(executor, &Tasks::default(), options, (listen, network_id, key))
+    }
+
+    /// The same under a node's supervisor.
+    pub(crate) fn start_with(
+        executor: &Rc<LocalExecutor<'static>>,
+        supervisor: &Tasks,
+        options: DiscoveryOptions,
+        (listen, network_id, key): (Endpoint, Hash, PublicKey),
+    ) -> Discoverer {
         let (sender, results) = smol::channel::bounded(RESULTS_MAX);
         let mut tasks = Vec::new();
         for family in listen.listening_families().filter(|_| !listen.ip.is_loopback()) {
-            let mapper = options.port_mapping.then(|| PortMapper::new(&key, listen.port));
-            tasks.push(executor.spawn(watch_uplink(listen, family, mapper, sender.clone())));
-            if options.local_discovery {
-                tasks.push(executor.spawn(neighbours::announce(listen, family, network_id)));
-                tasks.push(executor.spawn(neighbours::listen(
-                    listen,
-                    family,
-                    network_id,
-                    sender.clone(),
-                )));
-            }
+            let (uplinks, neighbours) = (sender.clone(), sender.clone());
+            tasks.push(supervisor.spawn(executor, Job::Uplink, async move || {
+                let mapper = options.port_mapping.then(|| PortMapper::new(&key, listen.port));
+                watch_uplink(listen, family, mapper, uplinks.clone()).await;
+                "nobody takes its results".to_owned()
+            }));
+            let job = if family == Family::V4 { Job::NeighboursV4 } else { Job::NeighboursV6 };
+            let both = async move || {
+                let heard = neighbours::listen(listen, family, network_id, &neighbours);
+                neighbours::announce(listen, family, network_id).or(heard).await
+            };
+            tasks.extend(options.local_discovery.then(|| supervisor.spawn(executor, job, both)));
         }
         Discoverer { resolver: Resolver::new(Rc::clone(executor), sender), results, _tasks: tasks }
     }

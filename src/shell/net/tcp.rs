@@ -27,6 +27,7 @@ use super::connection_limits::{ConnectionLimits, DialSlot, PendingHandshake, Ref
 use super::noise::{Channel, Handshake, Preamble, RECORD_PLAIN_MAX, Role, StaticKey};
 use super::read_rate_limit::{PeerClass, ReadRateLimit, Strangers};
 use crate::shell::host::bounds::Bounds;
+use crate::shell::host::tasks::{Job, Tasks};
 
 mod setup_error;
 mod socket;
@@ -38,8 +39,6 @@ pub use socket::bind;
 
 /// A handshake is done within this time.
 const HANDSHAKE_TIME: Duration = Duration::from_secs(5);
-/// How long to wait when the system gives no more sockets.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Events of connections that wait for the driver: beyond them, reading stops.
 const CONNECTION_EVENTS_MAX: usize = 64;
 /// What these may hold: no answer that was not asked for, which is at most a quorum.
@@ -141,13 +140,28 @@ impl Tcp {
 
     /// Accepts connections from now on.
     pub fn listen(&mut self, listener: std::net::TcpListener) -> io::Result<()> {
+        self.listen_with(&Tasks::default(), listener)
+    }
+
+    /// The same under a node's supervisor.
+    pub(crate) fn listen_with(
+        &mut self,
+        tasks: &Tasks,
+        listener: std::net::TcpListener,
+    ) -> io::Result<()> {
         rustix::net::listen(&listener, socket::BACKLOG)?;
         self.loopback = Some(listener.local_addr()?.ip()).filter(IpAddr::is_loopback);
         let listener = TcpListener::from(Async::new(listener)?);
-        let setup_events = self.context.setup_events.clone();
-        let turns = Rc::clone(&self.limits).give_turns();
-        self.listening =
-            Some([self.executor.spawn(accept(listener, setup_events)), self.executor.spawn(turns)]);
+        let (setup_events, limits) = (self.context.setup_events.clone(), Rc::clone(&self.limits));
+        let accepting = async move || accept(&listener, &setup_events).await;
+        let turns = async move || {
+            Rc::clone(&limits).give_turns().await;
+            "it gives no more turns".to_owned()
+        };
+        self.listening = Some([
+            tasks.spawn(&self.executor, Job::Listener, accepting),
+            tasks.spawn(&self.executor, Job::Handshakes, turns),
+        ]);
         Ok(())
     }
 
@@ -351,25 +365,15 @@ fn is_of(event: &Event, of: PeerId) -> bool {
     }
 }
 
-async fn accept(listener: TcpListener, setup_events: Sender<SetupEvent>) {
-    // In a row: without sockets this goes on until some are free.
-    let mut failures: u64 = 0;
+/// Returns why it cannot go on.
+async fn accept(listener: &TcpListener, setup_events: &Sender<SetupEvent>) -> String {
     loop {
-        match listener.accept().await {
-            Ok((stream, from)) => {
-                let from = from.into();
-                failures = 0;
-                if setup_events.send(SetupEvent::Accepted { from, stream }).await.is_err() {
-                    return;
-                }
-            }
-            Err(error) => {
-                failures += 1;
-                if failures.is_power_of_two() {
-                    log::warn!("no connection accepted: {error} ({failures} times in a row)");
-                }
-                Timer::after(ACCEPT_PAUSE).await;
-            }
+        let event = match listener.accept().await {
+            Ok((stream, from)) => SetupEvent::Accepted { from: from.into(), stream },
+            Err(error) => return error.to_string(),
+        };
+        if let Err(error) = setup_events.send(event).await {
+            return error.to_string();
         }
     }
 }

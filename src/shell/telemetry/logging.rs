@@ -2,6 +2,7 @@
 //! core become one line each; nobody parses them. A reader who stops reading does not stop the node (`nonblocking_writer`).
 
 use std::io::{self, Write};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use hypernode_core::contract::note::{Note, Ruling};
@@ -20,13 +21,16 @@ use simplelog::{ConfigBuilder, WriteLogger, format_description};
 
 use super::log_throttle::LogThrottle;
 use super::nonblocking_writer::{LineWriter, NonblockingWriter};
+use super::parts::{self, Levels};
+
+static IS_LOSING_LINES: AtomicBool = AtomicBool::new(false);
 
 /// Logs from now on, once in a process.
 pub fn start(level: LevelFilter) -> io::Result<()> {
     let writer = NonblockingWriter::new(io::stderr())?;
     let logger: Box<dyn Log> = match is_journal() {
-        true => Box::new(JournalLog(Mutex::new(LineWriter::new(writer, "<4>")))),
-        false => with_time(LineWriter::new(writer, "")),
+        true => Box::new(JournalLog(Mutex::new(Lines(LineWriter::new(writer, "<4>"))))),
+        false => with_time(Lines(LineWriter::new(writer, ""))),
     };
     log::set_boxed_logger(Box::new(PlainLog(logger))).map_err(io::Error::other)?;
     set_level(level);
@@ -38,12 +42,32 @@ pub fn catch_up() {
     log::logger().flush();
 }
 
-/// Logs this much from now on.
+/// Logs this much from now on, but for the parts that have their own level.
 pub fn set_level(level: LevelFilter) {
-    log::set_max_level(level);
+    let mut levels = Levels::current();
+    levels.general = level;
+    levels.apply();
 }
 
-fn with_time(lines: LineWriter) -> Box<dyn Log> {
+/// Whether the newest lines could not be written.
+pub(crate) fn is_losing_lines() -> bool {
+    IS_LOSING_LINES.load(Ordering::Relaxed)
+}
+
+/// The log's own writer, whose losses others ask about.
+struct Lines(LineWriter);
+
+impl Write for Lines {
+    fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
+        self.0.write(bytes)
+    }
+
+    fn flush(&mut self) -> io::Result<()> {
+        self.0.flush().inspect(|()| IS_LOSING_LINES.store(self.0.has_lost(), Ordering::Relaxed))
+    }
+}
+
+fn with_time(lines: Lines) -> Box<dyn Log> {
     let config = ConfigBuilder::new()
         .set_time_format_custom(format_description!(
             "[year]-[month]-[day]T[hour]:[minute]:[second].[subsecond digits:3]Z"
@@ -72,10 +96,13 @@ struct PlainLog(Box<dyn Log>);
 
 impl Log for PlainLog {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        self.0.enabled(metadata)
+        metadata.level() <= Levels::current().of(metadata.target()) && self.0.enabled(metadata)
     }
 
     fn log(&self, record: &Record<'_>) {
+        if !self.enabled(record.metadata()) {
+            return;
+        }
         let (line, metadata) = (record.args().to_string(), record.metadata().clone());
         self.0.log(
             &Record::builder().metadata(metadata).args(format_args!("{}", plain(&line))).build(),
@@ -88,7 +115,7 @@ impl Log for PlainLog {
 }
 
 /// Writes the `<N>` in front of a line by which the journal knows its priority; the time it knows itself.
-struct JournalLog(Mutex<LineWriter>);
+struct JournalLog(Mutex<Lines>);
 
 impl Log for JournalLog {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
@@ -109,7 +136,7 @@ impl Log for JournalLog {
 }
 
 impl JournalLog {
-    fn lines(&self) -> MutexGuard<'_, LineWriter> {
+    fn lines(&self) -> MutexGuard<'_, Lines> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
@@ -127,11 +154,11 @@ fn journal_line(record: &Record<'_>) -> String {
 
 /// Logs a fact. Of what others can make happen without end, some are left out, which `log_throttle` counts.
 pub fn note(note: &Note, names: Names<'_>, log_throttle: &mut LogThrottle, now: Monotonic) {
-    let (level, line) = note_line(note, names);
+    let ((level, line), target) = (note_line(note, names), parts::target(note));
     match others_kind(note).map(|kind| log_throttle.count(kind, now)) {
-        None | Some(Some(1)) => log::log!(level, "{line}"),
-        Some(Some(count)) => log::log!(level, "{line} ({count} of these lately)"),
-        Some(None) => log::debug!("{line}"),
+        None | Some(Some(1)) => log::log!(target: target, level, "{line}"),
+        Some(Some(count)) => log::log!(target: target, level, "{line} ({count} of these lately)"),
+        Some(None) => log::debug!(target: target, "{line}"),
     }
 }
 
@@ -158,6 +185,7 @@ fn others_kind(note: &Note) -> Option<&'static str> {
         | Note::KeyElsewhere { .. }
         | Note::Halted { .. }
         | Note::MessageAccepted { .. }
+        | Note::MessagesMoved { .. }
         | Note::MemberAway { .. }
         | Note::MemberBack { .. }
         | Note::PeerReady { .. }
@@ -237,13 +265,23 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         Note::LedgerRolledBack { height, blocks } => rolled_back_line(*height, *blocks),
         Note::Jumped { from, seal, point } => jumped_line(*from, seal.index, point),
         Note::JumpDisputed { seal } => disputed_line(seal.index),
-        Note::RecordsFetched { count } => {
-            (Level::Info, format!("all {count} older records are here"))
-        }
-        Note::Pruned { below } => {
-            (Level::Info, format!("pruned the blocks without records below height {below}"))
-        }
+        Note::RecordsFetched { count } => fetched_line(*count),
+        Note::Pruned { below } => pruned_line(below.0),
+        Note::MessagesMoved { point, ids, is_undone } => moved_line(point, ids.len(), *is_undone),
     }
+}
+
+fn fetched_line(count: u64) -> (Level, String) {
+    (Level::Info, format!("all {count} older records are here"))
+}
+
+fn pruned_line(below: u64) -> (Level, String) {
+    (Level::Info, format!("pruned the blocks without records below height {below}"))
+}
+
+fn moved_line(point: &Point, count: usize, is_undone: bool) -> (Level, String) {
+    let what = if is_undone { "are taken back with" } else { "are in" };
+    (Level::Debug, format!("{count} messages {what} block {}", name(point)))
 }
 
 fn sealed_line(

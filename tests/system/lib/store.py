@@ -82,10 +82,11 @@ class LocalNet(Net):
         # Members switch once nearly all are known to run a version with rules 2.
         wait("rules 2", lambda: all((status := self.status(it)) and status["rules"]["pace_ms"] for it in self.children))
 
-    def start(self, node):
+    def start(self, node, *options, log=None):
         places = [f"HYPERNODE_LISTEN={address(node)}:{PORT}", f"HYPERNODE_HTTP={address(node)}:6970"]
-        with open(f"{self.directory}/{node}/log", "a") as log:
-            self.children[node] = start("env", *places, PROGRAM, "run", "--config", self.config(node), stderr=log)
+        words = ["env", *places, PROGRAM, "run", "--config", self.config(node), *options]
+        with open(f"{self.directory}/{node}/log", "a") as file:
+            self.children[node] = start(*words, stderr=log or file)
 
     def kill(self, node):
         child = self.children.pop(node)

@@ -13,6 +13,7 @@ use crate::cli::text::number::{size, whole};
 use crate::shell::disk::store::MAP_MAX_BYTES;
 use crate::shell::http::api::{HTTP_PORT, HttpPort};
 use crate::shell::memory::MemoryClass;
+use crate::shell::telemetry::parts::Levels;
 
 /// What the machine decides.
 pub const AUTO: &str = "auto";
@@ -209,8 +210,24 @@ pub(crate) fn keep(text: &str) -> Result<Keep, String> {
     }
 }
 
-/// How much is logged.
+/// How much is logged by the parts that have no level of their own.
 pub fn level(text: &str) -> Result<LevelFilter, String> {
+    levels(text).map(|it| it.general)
+}
+
+/// How much is logged, such as `info,mempool=debug`.
+pub(super) fn levels(text: &str) -> Result<Levels, String> {
+    let mut levels = Levels::new(LevelFilter::Info);
+    for word in text.trim().trim_end_matches(',').split(',') {
+        match word.split_once('=') {
+            Some((part, level)) => levels.set(part.trim(), one_level(level.trim())?)?,
+            None => levels.general = one_level(word.trim())?,
+        }
+    }
+    Ok(levels)
+}
+
+fn one_level(text: &str) -> Result<LevelFilter, String> {
     match text.to_ascii_lowercase().as_str() {
         "error" | "errors" | "err" => Ok(LevelFilter::Error),
         "warn" | "warning" | "warnings" => Ok(LevelFilter::Warn),

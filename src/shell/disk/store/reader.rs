@@ -42,6 +42,11 @@ impl<'a> StoreReader<'a> {
         self.failure.into_inner().map_or(Ok(()), Err)
     }
 
+    /// Whether `finish` would fail.
+    pub(crate) fn has_failed(&self) -> bool {
+        self.failure.borrow().is_some()
+    }
+
     fn read<T>(&self, ask: impl FnOnce(&Read<'_>) -> Result<Option<T>, ReadError>) -> Option<T> {
         let (tree, txn) = self.open.as_ref()?;
         ask(&Read { tree: *tree, txn }).unwrap_or_else(|error| {

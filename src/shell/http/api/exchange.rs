@@ -224,8 +224,9 @@ fn get(service: &Service, client: Client, path: &str, query: &str) -> Result<Rep
                 .and_then(|_| whole(stream::TYPE, Bytes::new()));
         }
         "/health" if client.access == Access::None => overview::health(service, query),
-        "/v1/status" => query::no_query(query)
-            .and_then(|()| route::status(&service.context, spaces::list(service))),
+        "/v1/status" => query::no_query(query).and_then(|()| {
+            route::status(&service.context, spaces::list(service), service.tasks.reports())
+        }),
         "/v1/spaces" => query::no_query(query).and_then(|()| spaces::read(service, client.access)),
         "/overview" => overview::read(service, client.access, query),
         "/overview/days" => overview::days(service, query),

@@ -55,6 +55,11 @@ pub fn text(service: &Service) -> String {
         });
         metrics.family("space_running", "Whether a key space runs, and has caught up.", running);
     }
+    let tasks = service.tasks.reports();
+    let up = tasks.iter().map(|it| (label("task", &it.name), u8::from(it.down.is_none())));
+    metrics.family("task_up", "Whether a task beside the core works.", up);
+    let restarts = tasks.iter().map(|it| (label("task", &it.name), it.restarts));
+    metrics.family("task_restarts_total", "How often it was started again.", restarts);
     metrics.delays(service);
     metrics.process(service);
     metrics.0

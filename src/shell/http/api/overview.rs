@@ -8,6 +8,7 @@ use super::answer::{Answered, failed, ok, status_code, unreadable};
 use super::error::ApiError;
 use super::query::{no_query, numbers};
 use super::service::Service;
+use crate::shell::host::tasks::TaskReport;
 use crate::shell::http::document::{DaysDocument, OverviewDocument, verdict, without_places};
 
 #[derive(Serialize)]
@@ -18,6 +19,8 @@ struct Overview {
     verdict: Verdict,
     #[serde(flatten)]
     known: OverviewDocument,
+    /// Those that are down, or were.
+    tasks: Vec<TaskReport>,
     /// Of the newest traffic.
     last_id: u64,
 }
@@ -43,9 +46,17 @@ pub fn read(service: &Service, access: Access, query: &str) -> Answered {
         engine.node().ok().map(read).transpose().map_err(|error| hidden(unreadable(error)))?;
     let known = known.unwrap_or_else(|| OverviewDocument::bare(network, now));
     let (version, verdict) = (env!("CARGO_PKG_VERSION"), judge(service, access));
+    let mut tasks = service.tasks.reports();
+    tasks.retain(|it| it.sentence().is_some());
+    for cause in
+        tasks.iter_mut().filter_map(|it| it.down.as_mut()).filter(|_| access == Access::None)
+    {
+        // It may name a path.
+        "`hypernode status` says why".clone_into(cause);
+    }
     ok(
         "hypernode.overview/1",
-        Overview { version, access, verdict, known, last_id: traffic.last_id() },
+        Overview { version, access, verdict, known, tasks, last_id: traffic.last_id() },
     )
 }
 

@@ -23,6 +23,8 @@ use super::super::document::{
 use super::answer::{Answered, ask, failed, no_storage, ok, status_code, unreadable};
 use super::query::{count, no_query, number, numbers};
 use super::{ApiContext, ApiError, figures, invitations, members, past, records, watch};
+use crate::shell::engine::trace::TraceStep;
+use crate::shell::host::tasks::TaskReport;
 
 /// Headers in one answer, 300 KiB of them.
 const HEADERS_MAX: u64 = 512;
@@ -157,19 +159,20 @@ fn health(context: &ApiContext) -> Answered {
 }
 
 /// `/v1/status`.
-pub fn status(context: &ApiContext, spaces: SpacesDocument) -> Answered {
+pub fn status(context: &ApiContext, spaces: SpacesDocument, tasks: Vec<TaskReport>) -> Answered {
     #[derive(Serialize)]
     struct Status {
         #[serde(flatten)]
         node: StatusDocument,
         #[serde(flatten)]
         spaces: SpacesDocument,
+        tasks: Vec<TaskReport>,
     }
     let engine = context.engine.borrow();
     let now = context.clock.now();
     let status = engine.status(now);
     let node = StatusDocument::new(status, &context.refused.counts(), now.mono.0);
-    ok("hypernode.status/1", Status { node, spaces })
+    ok("hypernode.status/1", Status { node, spaces, tasks })
 }
 
 fn halt(context: &ApiContext) -> Answered {
@@ -265,13 +268,20 @@ fn account(context: &ApiContext, address: &str, query: &str) -> Answered {
 }
 
 fn message(context: &ApiContext, id: &str, query: &str) -> Answered {
+    #[derive(Serialize)]
+    struct Traced {
+        #[serde(flatten)]
+        found: FoundDocument,
+        trace: Vec<TraceStep>,
+    }
     let from = numbers(query, &["from"])?.get("from").copied().map(Height);
     let id = message_id(id)?;
     let engine = context.engine.borrow();
     let node = engine.node().map_err(failed)?;
     let waiting = node.waiting(&id).cloned();
     let found = engine.read(|db| FoundDocument::search(db, node.names(), waiting, id, from));
-    ok("hypernode.message/1", found.map_err(unreadable)?)
+    let (found, trace) = (found.map_err(unreadable)?, engine.trace().steps(&id));
+    ok("hypernode.message/1", Traced { found, trace })
 }
 
 fn seal(context: &ApiContext, name: &str) -> Answered {

@@ -1,6 +1,7 @@
 //! What all connections of the API share.
 
 use std::cell::{Cell, RefCell};
+use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
@@ -8,6 +9,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Monotonic};
+use hypernode_runner::Report;
 use smol::Timer;
 use smol::channel::{Receiver, Sender};
 use smol::lock::Mutex;
@@ -17,13 +19,14 @@ use super::context::ApiContext;
 use super::error::ApiError;
 use super::history::History;
 use super::port::HttpPort;
-use super::spaces::Reports;
-use super::store::StoreLink;
 use crate::shell::disk::tokens::Tokens;
+use crate::shell::host::tasks::Tasks;
 use block_cache::BlockCache;
+use store_link::StoreLink;
 use traffic::Traffic;
 
 pub mod block_cache;
+pub mod store_link;
 mod traffic;
 
 /// Streams, and writers that wait for a seal.
@@ -42,8 +45,10 @@ pub struct Service {
     pub blocks: RefCell<BlockCache>,
     pub long_bodies: Semaphore,
     pub data_dir: Option<PathBuf>,
-    pub spaces: RefCell<Reports>,
+    /// The last report of each key space, and when it came.
+    pub spaces: RefCell<BTreeMap<String, (Report, Monotonic)>>,
     pub store: StoreLink,
+    pub tasks: Tasks,
     tokens: Option<Tokens>,
     /// Each long connection holds a copy.
     long: Rc<()>,
@@ -67,6 +72,7 @@ impl Service {
             data_dir: data_dir.map(Path::to_owned),
             spaces: RefCell::default(),
             store: StoreLink::default(),
+            tasks: Tasks::default(),
             tokens: data_dir.map(Tokens::of),
             long: Rc::new(()),
             sealed: Cell::default(),

@@ -1,6 +1,5 @@
 //! The part of the API for programs beside the node: fresh reads, how their key spaces are, and snapshots.
 
-use std::collections::BTreeMap;
 use std::path::Path;
 
 use hyper::StatusCode;
@@ -31,9 +30,6 @@ const SILENT_MS: u64 = 15_000;
 const FORGOTTEN_MS: u64 = 24 * 3_600_000;
 /// A program is told of so many snapshots.
 const SNAPSHOTS_MAX: usize = 3;
-
-/// The last report of each key space, and when it came.
-pub type Reports = BTreeMap<String, (Report, Monotonic)>;
 
 /// `GET /v1/fresh`.
 pub async fn fresh(context: &ApiContext) -> Answered {

@@ -13,19 +13,18 @@ use hypernode_kv::Store;
 use hypernode_runner::Program;
 use hypernode_runner::http::{self, Server};
 use smol::Timer;
-use smol::channel::{Receiver, Sender};
-use smol::lock::{Mutex, Semaphore};
 
 use super::service::Service;
+use super::service::store_link::LONG_BODIES_MAX;
 use super::spaces::{need_rules_2, unavailable};
 use super::{ApiError, query};
 use crate::shell::host::child;
+use crate::shell::host::tasks::Job;
 
 /// The key space that the node runs itself.
 pub const DEFAULT_SPACE: &str = "default";
-/// The longest request, and how many long ones are under way at once. Others wait.
+/// The longest request.
 pub const BODY_BYTES_MAX: usize = 128 * 1024;
-const LONG_BODIES_MAX: usize = 16;
 pub const MEMORY_BYTES: usize = LONG_BODIES_MAX * BODY_BYTES_MAX + http::ANSWER_BYTES_MAX;
 /// The store gives up a request after 30 seconds.
 pub const ANSWER_MS: u64 = 40_000;
@@ -34,32 +33,6 @@ const TRIES: u32 = 60;
 const PAUSE: Duration = Duration::from_millis(50);
 /// Between two looks whether a store that somebody else has started still runs.
 const LOOK_EVERY: Duration = Duration::from_secs(5);
-
-/// What the node holds for the store.
-pub struct StoreLink {
-    /// Nothing is sent. It is closed when the store is first needed.
-    unneeded: (Sender<()>, Receiver<()>),
-    pub long_bodies: Semaphore,
-    /// Answers are read one at a time, since they can be long.
-    reading: Mutex<()>,
-}
-
-impl Default for StoreLink {
-    fn default() -> StoreLink {
-        StoreLink {
-            unneeded: smol::channel::bounded(1),
-            long_bodies: Semaphore::new(LONG_BODIES_MAX),
-            reading: Mutex::new(()),
-        }
-    }
-}
-
-impl StoreLink {
-    /// The store runs from now on.
-    pub fn need(&self) {
-        self.unneeded.0.close();
-    }
-}
 
 /// Whether a path is one of the store's.
 pub fn has(path: &str) -> bool {
@@ -79,13 +52,13 @@ pub fn look_for_calls(service: &Service) {
 }
 
 /// Runs the store from when it is needed, until the future is dropped.
-pub async fn run(service: &Service, command: Command) {
+pub async fn run(service: &Service, mut command: Command) {
     service.store.unneeded.1.recv().await.unwrap_or_default();
     let Ok(dir) = directory(service.data_dir.as_deref(), DEFAULT_SPACE) else { return };
     while Server::Space(dir.clone()).answers().await {
         Timer::after(LOOK_EVERY).await;
     }
-    child::keep_running("the key-value store", command).await;
+    service.tasks.run(Job::Store, async || child::run_once(&mut command).await).await;
 }
 
 /// Has the store answer a request. Returns the status, the media type and the body.

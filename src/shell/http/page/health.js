@@ -28,11 +28,15 @@ function summary({ overview, receivedAt, isFresh, error }) {
   }
   if (!overview || !isFresh) return { tone: "idle", title: "Asking the node…", lines: ["Waiting for its answer."] };
 
-  const lines = overview.reasons.map((reason) => reason.text);
+  const tasks = overview.tasks.map(({ name, restarts, down }) =>
+    down === null ? `The task ${name} runs; restarts: ${restarts}` : `The task ${name} is down: ${down}`,
+  );
+  const lines = [...overview.reasons.map((reason) => reason.text), ...tasks];
   if (overview.health !== "healthy") {
     const [tone, title] = UNWELL[overview.health] ?? UNWELL.degraded;
     return { tone, title, lines };
   }
+  if (overview.tasks.some((task) => task.down !== null)) return { tone: "warn", title: "A part of this node is down", lines };
   const away = overview.members.filter((member) => member.state === "away").map((member) => member.name);
   if (away.length > 0) {
     const title = `This node is well, but ${list(away)} ${away.length === 1 ? "is" : "are"} away`;

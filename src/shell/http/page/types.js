@@ -10,6 +10,7 @@
  * @property {"none" | "read" | "write"} access
  * @property {string} health
  * @property {{health: string, code: string, text: string}[]} reasons
+ * @property {{name: string, restarts: number, down: string | null}[]} tasks
  * @property {number} slot_ms
  * @property {number} text_max
  * @property {number} height

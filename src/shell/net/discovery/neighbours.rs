@@ -10,6 +10,7 @@ use std::time::Duration;
 use hypernode_core::contract::discovery::Discovery;
 use hypernode_core::types::endpoint::{Endpoint, Family, subnet};
 use hypernode_core::types::hash::{Hash, hash};
+use rustix::io::Errno;
 use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
 use smol::channel::Sender;
 use smol::{Async, Timer};
@@ -25,7 +26,7 @@ const ANNOUNCE_PAUSE: Duration = Duration::from_secs(15);
 const READ_PAUSE: Duration = Duration::from_millis(50);
 
 /// Announces our port in one family, for ever.
-pub async fn announce(listen: Endpoint, family: Family, network_id: Hash) {
+pub async fn announce(listen: Endpoint, family: Family, network_id: Hash) -> String {
     let announcement = [&tag(&network_id).0[..], &listen.port.to_be_bytes()].concat();
     loop {
         if let Some(Err(error)) = local_ip(listen, family).map(|ip| broadcast(ip, &announcement)) {
@@ -35,18 +36,20 @@ pub async fn announce(listen: Endpoint, family: Family, network_id: Hash) {
     }
 }
 
-/// Reports the nodes of our network that announce themselves in one family, for ever.
+/// Reports the nodes of our network that announce themselves in one family. Returns why it cannot.
 pub async fn listen(
     listen: Endpoint,
     family: Family,
     network_id: Hash,
-    results: Sender<Discovery>,
-) {
+    results: &Sender<Discovery>,
+) -> String {
     let socket = match bind(family) {
         Ok(socket) => socket,
-        Err(error) => {
-            return log::info!("nodes in the local network are not heard over {family}: {error}");
+        // This machine has no IPv6 at all.
+        Err(error) if Errno::from_io_error(&error) == Some(Errno::AFNOSUPPORT) => {
+            return smol::future::pending().await;
         }
+        Err(error) => return format!("cannot listen on UDP port {PORT}: {error}"),
     };
     let (tag, mut bytes) = (tag(&network_id), [0; 64]);
     loop {
@@ -65,7 +68,7 @@ pub async fn listen(
         };
         let is_own = neighbour == Endpoint { ip: local, ..listen };
         if is_local && !is_own && results.send(Discovery::Neighbour(neighbour)).await.is_err() {
-            return;
+            return "nobody takes its results".to_owned();
         }
     }
 }

@@ -32,6 +32,11 @@ impl LineWriter {
         written
     }
 
+    /// Whether lines were left out, and nobody has been told yet.
+    pub(crate) fn has_lost(&self) -> bool {
+        self.lost > 0
+    }
+
     /// Whether it is said that lines are missing, if there are any.
     fn tell_lost(&mut self) -> io::Result<bool> {
         if self.lost > 0 {

@@ -1,13 +1,49 @@
-//! What `status` says of the key spaces beside a node.
+//! What `status` says of all that is beside the core: key spaces, tasks and the operating system.
 
 use hypernode_core::types::text::plain;
 use hypernode_runner::Phase;
+use serde::Deserialize;
 
+use super::wrapped;
+use crate::cli::failure::Failure;
+use crate::cli::health::system_support::{ACTION, Support};
+use crate::cli::input::api;
 use crate::cli::text::number::bytes;
+use crate::cli::text::style::Style;
+use crate::shell::host::clock::SystemClock;
+use crate::shell::host::tasks::TaskReport;
 use crate::shell::http::document::SpaceDocument;
 
+/// The parts of a status that older nodes do not have.
+#[derive(Default, Deserialize)]
+#[serde(default)]
+struct Beside {
+    spaces: Vec<SpaceDocument>,
+    tasks: Vec<TaskReport>,
+}
+
+/// The lines for the JSON of a status, each after a line end.
+pub fn lines(json: &str, style: Style) -> Result<String, Failure> {
+    let (Beside { spaces, tasks }, mut lines) = (api::parse(json)?, String::new());
+    let mut add = |mut name: &str, (text, is_well): (String, bool)| {
+        for line in wrapped(&plain(&text)) {
+            let line = if is_well { line } else { style.warn(line) };
+            lines += &format!("\n{:<9} {line}", std::mem::take(&mut name));
+        }
+    };
+    spaces.iter().for_each(|space| add("space", sentence(space)));
+    for task in tasks {
+        task.sentence().into_iter().for_each(|it| add("task", (it, task.down.is_none())));
+    }
+    let now = SystemClock::start().now().wall;
+    if let Some(support) = Support::of_machine().filter(|support| support.ends_soon(now)) {
+        add("system", (format!("{}: {ACTION}", support.sentence()), false));
+    }
+    Ok(lines)
+}
+
 /// A sentence about a key space, and whether all is well with it.
-pub fn sentence(space: &SpaceDocument) -> (String, bool) {
+fn sentence(space: &SpaceDocument) -> (String, bool) {
     let SpaceDocument { topic, height, .. } = space;
     let mut parts = vec![match (space.phase, space.reason.as_deref().map(plain)) {
         (Phase::Stopped, why) => format!("{topic} has stopped: {}", why.unwrap_or_default()),

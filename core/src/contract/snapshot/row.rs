@@ -1,0 +1,26 @@
+//! What the database has of a snapshot.
+
+use serde::{Deserialize, Serialize};
+
+use crate::types::clock::{Height, Round};
+use crate::types::hash::Hash;
+
+/// A file that stands for all records of a topic below a height.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Snapshot {
+    pub topic: String,
+    pub height: Height,
+    /// How many such records there are.
+    pub records: u64,
+    /// The length and the hash of the file.
+    pub bytes: u64,
+    pub root: Hash,
+}
+
+/// A snapshot that members of more than two thirds of the weight hold, and the round since which they do.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Agreed {
+    pub snapshot: Snapshot,
+    pub since: Round,
+}

@@ -1,0 +1,126 @@
+//! `replay`: runs what `run --record` has kept through the core again.
+
+use std::collections::BTreeMap;
+use std::io::ErrorKind;
+use std::path::PathBuf;
+use std::time::UNIX_EPOCH;
+
+use argh::{ArgsInfo, FromArgs};
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::text::plain;
+use serde_json::json;
+
+use super::status::screen;
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::text::date::to_millisecond;
+use crate::cli::text::duration::precise;
+use crate::cli::text::number::{count, positive};
+use crate::cli::text::output::{Output, shown};
+use crate::cli::text::progress::Progress;
+use crate::shell::engine::recording::{self, Difference, ReplayError};
+use crate::shell::http::document::StatusDocument;
+
+/// Run a recording through the core again, check its effects, and show the status at its end.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "replay")]
+pub struct Replay {
+    /// stop after the event with this number
+    #[argh(option, from_str_fn(positive))]
+    pub until_event: Option<u64>,
+
+    /// stop at this time in UTC, as the log writes it
+    #[argh(option, from_str_fn(time))]
+    pub until: Option<Timestamp>,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+
+    /// the directory that `run --record` was given, or one file of it
+    #[argh(positional)]
+    pub recording: PathBuf,
+}
+
+impl Replay {
+    /// Fails at the first event whose effects differ.
+    pub fn run(self, out: &mut Output) -> Outcome {
+        let (mut replay, mut progress) = (recording::Replay::default(), Progress::new());
+        let ran = replay.run(&self.recording, |number, at| {
+            if number % 1_000 == 0 {
+                progress.show(format_args!("event {number}, of {}", to_millisecond(at)));
+            }
+            self.until_event.is_none_or(|it| number <= it) && self.until.is_none_or(|it| at <= it)
+        });
+        drop(progress);
+        ran.map_err(|error| unreadable(&error, replay.events))?;
+        let (status, at) = replay.status().ok_or_else(|| {
+            let message = format!("{} holds no start of a node", shown(&self.recording));
+            Failure::new(Exit::Missing, "recording", message)
+                .action("make a recording with `hypernode run --record DIRECTORY`")
+        })?;
+        let status = StatusDocument {
+            // They would be of this process.
+            open_files_max: None,
+            bytes_written: None,
+            ..StatusDocument::new(Ok(status), &BTreeMap::new(), 0)
+        };
+        let recording::Replay { events, unchecked, starts, recorded_ms, difference, .. } = replay;
+        if self.json {
+            let answer = json!({
+                "events": events, "unchecked": unchecked, "starts": starts, "recorded_ms": recorded_ms,
+                "at": at, "difference": difference, "status": status,
+            });
+            out.json("replay", &answer)?;
+        } else {
+            out.line(screen(&status, out.style()))?;
+            let (all, time) = (count(events, "event"), precise(recorded_ms));
+            let (starts, end) = (count(starts, "start"), to_millisecond(at));
+            out.line(format_args!("\nreplayed {all} of {starts} and {time}, up to {end}"))?;
+            out.line(difference.as_ref().map_or_else(|| same(unchecked), differs))?;
+        }
+        Ok(if difference.is_some() { Exit::Failed } else { Exit::Done })
+    }
+}
+
+fn same(unchecked: u64) -> String {
+    match unchecked {
+        0 => "all effects are the same".to_owned(),
+        _ => format!(
+            "all effects are the same; those of {} were not recorded",
+            count(unchecked, "event")
+        ),
+    }
+}
+
+fn differs(Difference { event, input, recorded, replayed, effect, .. }: &Difference) -> String {
+    let (recorded, replayed) = (recorded.join(", "), replayed.join(", "));
+    format!(
+        "event {event} differs, first in effect {effect}\n  event:    {}\n  recorded: {}\n  now:      {replayed}",
+        plain(input),
+        plain(&recorded)
+    )
+}
+
+fn unreadable(ReplayError(path, error): &ReplayError, events: u64) -> Failure {
+    let (exit, action) = match error.kind() {
+        ErrorKind::NotFound => (Exit::Missing, "name the directory of `run --record`".to_owned()),
+        ErrorKind::PermissionDenied => {
+            (Exit::Permission, "only the node's user may read it".to_owned())
+        }
+        _ if events > 1 => {
+            (Exit::Damaged, format!("--until-event {} stops before that", events - 1))
+        }
+        _ => (Exit::Damaged, "copy it again, or use the version that has made it".to_owned()),
+    };
+    Failure::new(exit, "recording", format!("cannot replay {}", shown(path)))
+        .because(error)
+        .action(action)
+}
+
+fn time(text: &str) -> Result<Timestamp, String> {
+    let time = humantime::parse_rfc3339_weak(text.trim()).ok();
+    let ms = time.and_then(|it| it.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok());
+    ms.map(Timestamp)
+        .ok_or_else(|| format!("{text:?} is not a time such as 2026-12-17T14:02:09.250Z"))
+}

@@ -1,0 +1,56 @@
+//! Tells the supervisor how the jobs are that have no task of their own.
+
+use hypernode_core::contract::discovery::DialFailure;
+use hypernode_core::contract::event::Event;
+use hypernode_core::contract::ledger_news::{LedgerFault, LedgerNews};
+
+use super::Driver;
+use crate::shell::host::tasks::Job;
+use crate::shell::telemetry::logging;
+
+impl Driver {
+    /// Called on each turn.
+    pub(super) fn watch_jobs(&self) {
+        let engine = self.engine.borrow();
+        self.tasks.set(Job::Database, engine.node().err().map(|it| it.cause.as_str()));
+        let lost = logging::is_losing_lines().then_some("nobody reads it, or its disk is full");
+        self.tasks.set(Job::Log, lost);
+        if let Some(recorder) = engine.recorder() {
+            self.tasks.set(Job::Recorder, recorder.ended());
+        }
+    }
+
+    /// Called with each event, before the core gets it.
+    pub(super) fn watch_event(&self, event: &Event) {
+        match event {
+            Event::DialFailed { why: why @ DialFailure::Busy, .. } => {
+                self.tasks.set(Job::Dialler, Some(&why.to_string()));
+            }
+            Event::DialFailed { .. } | Event::Connected { .. } => {
+                self.tasks.set(Job::Dialler, None)
+            }
+            Event::Ledger(LedgerNews::Fault(fault)) if *fault != LedgerFault::Locked => {
+                self.tasks.set(Job::Ledger, Some(&fault.to_string()));
+            }
+            Event::Ledger(LedgerNews::Blocks { .. }) => self.tasks.set(Job::Ledger, None),
+            Event::Wake
+            | Event::Received { .. }
+            | Event::Disconnected { .. }
+            | Event::Ledger(_)
+            | Event::LedgerSummary(_)
+            | Event::Discovery(_)
+            | Event::Request { .. } => {}
+        }
+    }
+
+    /// Reads a piece of the PoW ledger.
+    pub(super) fn look_at_ledger(&mut self) {
+        let engine = self.engine.borrow();
+        let Some(watch) = &mut self.ledger else { return };
+        // While the database fails there is nobody to tell.
+        let Ok(node) = engine.node() else { return watch.rest() };
+        let event = watch.look(node.ledger());
+        drop(engine);
+        self.give(event);
+    }
+}

@@ -1,0 +1,124 @@
+//! The files of a recording: all that the core is given, and a digest of each effect (`docs/operate/replay.md`).
+//!
+//! Each start of the process has a file. After its first line come entries: a length, a checksum, and postcard. Rare values are
+//! JSON within that, whose names let a newer program read them.
+
+mod recorder;
+mod replay;
+
+use std::io;
+use std::path::{Path, PathBuf};
+
+use hypernode_core::contract::event::{Effect, PeerId};
+use hypernode_core::contract::limits::Limits;
+use hypernode_core::retention::policy::Retention;
+use hypernode_core::types::clock::{Now, Timestamp};
+use hypernode_core::types::contact::Contact;
+use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::hash::{Hash, Hasher, hash};
+use hypernode_core::types::host_port::HostPort;
+use hypernode_core::types::key::{KeyResult, PublicKey};
+use hypernode_core::types::sign::SignState;
+use serde::{Deserialize, Serialize};
+
+pub use recorder::{Noting, Recorder};
+pub use replay::{Difference, Replay, ReplayError};
+
+const FIRST_LINE: &[u8] = b"hypernode recording 1\n";
+const EXTENSION: &str = "recording";
+
+#[derive(Serialize, Deserialize)]
+enum Entry {
+    /// The core is about to be opened. The rows of its database follow, by the names of their tables.
+    Begin,
+    Row(String, Vec<u8>, Vec<u8>),
+    /// With a `Start`.
+    Open(Now, String),
+    Retention(Retention, bool),
+    /// With its requests. It is written before the core gets it, so that an event that ends the process is there.
+    Event(Now, Input, String),
+    /// What the key and the files of snapshots have answered during that event, and its effects.
+    Outcome(Vec<KeyResult>, Vec<Option<Vec<u8>>>, Vec<Digest>),
+}
+
+#[derive(Serialize, Deserialize)]
+enum Input {
+    Wake,
+    /// The length that the core was told, and the frame.
+    Received(PeerId, u32, Vec<u8>),
+    Other(String),
+}
+
+/// The core's `Setup`, without the secret key.
+#[derive(Serialize, Deserialize)]
+struct Start {
+    network: String,
+    key: PublicKey,
+    seed: Hash,
+    built: Timestamp,
+    signed: SignState,
+    seen: SignState,
+    limits: Limits,
+    listen: Endpoint,
+    public: Option<HostPort>,
+    entry_points: Vec<HostPort>,
+    contact: Option<Contact>,
+    is_metered: bool,
+}
+
+/// What an effect is in a word or two, and the start of its hash.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Digest(String, u64);
+
+/// Notes have none: they change nothing, and differ between versions.
+fn digest(effect: &Effect) -> Option<Digest> {
+    let mut hasher = Hasher::new("effect");
+    let mut add = |bytes: &[u8]| {
+        hasher.update(&(bytes.len() as u64).to_be_bytes());
+        hasher.update(bytes);
+    };
+    let (name, rest) = match effect {
+        Effect::Note(_) => return None,
+        Effect::Persist(batch) => {
+            for ((table, key), value) in &batch.0 {
+                let parts = [table.name().as_bytes(), key].into_iter();
+                parts.chain(value.as_deref()).for_each(&mut add);
+            }
+            ("store".to_owned(), String::new())
+        }
+        Effect::Send { peers, message } => {
+            add(&message.to_frame());
+            (format!("send {}", message.kind()), json(peers))
+        }
+        Effect::Guard(record) => ("sign".to_owned(), json(record)),
+        Effect::Dial { endpoint } => ("dial".to_owned(), json(endpoint)),
+        Effect::Resolve { name, member } => ("resolve".to_owned(), json(&(name, member))),
+        Effect::Close { peer, reason } => ("close".to_owned(), json(&(peer, reason))),
+        Effect::Reply { id, answer } => ("reply".to_owned(), json(&(id, answer))),
+        Effect::Stop(reason) => ("stop".to_owned(), json(reason)),
+    };
+    add(rest.as_bytes());
+    Some(Digest(name, hasher.finish().leading_u64()))
+}
+
+fn json(value: &impl Serialize) -> String {
+    serde_json::to_string(value).expect("it is plain data")
+}
+
+/// Of the bytes of a length or of an entry.
+fn checksum(bytes: &[u8]) -> [u8; 4] {
+    *hash("entry", &[bytes]).0.first_chunk().expect("a hash is longer")
+}
+
+/// The files of a recording by their numbers, oldest first.
+fn files(dir: &Path) -> io::Result<Vec<(u64, PathBuf)>> {
+    let mut found = Vec::new();
+    for entry in std::fs::read_dir(dir)? {
+        let path = entry?.path();
+        let stem = path.file_stem().filter(|_| path.extension().is_some_and(|it| it == EXTENSION));
+        let number = stem.and_then(|it| it.to_str()?.parse::<u32>().ok());
+        found.extend(number.map(|it| (it.into(), path)));
+    }
+    found.sort();
+    Ok(found)
+}

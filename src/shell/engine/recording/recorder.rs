@@ -1,0 +1,155 @@
+//! Writes a recording. Whatever goes wrong ends the recording, and never the node.
+
+use std::cell::RefCell;
+use std::collections::VecDeque;
+use std::fs::{self, File};
+use std::io::{self, BufWriter, Write};
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use hypernode_core::contract::event::{Effect, Event, Request, RequestId};
+use hypernode_core::contract::tables::{self, Reader, Table};
+use hypernode_core::node::Setup;
+use hypernode_core::retention::policy::Retention;
+use hypernode_core::types::clock::Now;
+use hypernode_core::types::codec;
+use hypernode_core::types::key::KeyResult;
+use hypernode_core::types::message::space::SnapshotPart;
+
+use super::{EXTENSION, Entry, FIRST_LINE, Input, Start, checksum, digest, files, json};
+
+const FULL: &str = "it has reached --record-limit";
+
+/// The file of this start, and the room that is left in its directory.
+pub struct Recorder {
+    /// Or why nothing more is written.
+    file: Result<BufWriter<File>, String>,
+    /// Those of earlier starts with their sizes, oldest first. They are deleted to make room.
+    older: VecDeque<(PathBuf, u64)>,
+    bytes: u64,
+    bytes_max: u64,
+}
+
+/// A database that remembers the parts of snapshots that it has handed out. They are not among its rows.
+pub struct Noting<'a>(pub &'a dyn Reader, pub RefCell<Vec<Option<Vec<u8>>>>);
+
+impl Recorder {
+    /// Begins a file in a directory, which is made if need be.
+    pub fn create(dir: &Path, bytes_max: u64) -> io::Result<Recorder> {
+        fs::create_dir_all(dir)?;
+        let older = files(dir)?;
+        let number = older.last().map_or(1, |it| it.0 + 1);
+        let older = older.into_iter().map(|(_, path)| Ok((path.clone(), path.metadata()?.len())));
+        let older = older.collect::<io::Result<VecDeque<_>>>()?;
+        let path = dir.join(format!("{number:06}.{EXTENSION}"));
+        let mut file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
+        file.write_all(FIRST_LINE)?;
+        let bytes = older.iter().map(|it| it.1).sum::<u64>() + FIRST_LINE.len() as u64;
+        Ok(Recorder { file: Ok(BufWriter::new(file)), older, bytes, bytes_max })
+    }
+
+    /// Why it records no more.
+    pub fn ended(&self) -> Option<&str> {
+        self.file.as_ref().err().map(String::as_str)
+    }
+
+    /// The core is about to be opened, on a database of about so many bytes.
+    pub fn open(&mut self, now: Now, setup: &Setup, db: &dyn Reader, bytes: u64) {
+        if bytes > self.bytes_max {
+            return self.end("the database alone is larger than --record-limit");
+        }
+        self.write(&Entry::Begin);
+        for table in Table::ALL {
+            for (key, value) in tables::entries(db, table, Vec::new()) {
+                self.write(&Entry::Row(table.name().to_owned(), key, value));
+            }
+        }
+        let start = Start {
+            network: setup.network.to_toml(),
+            key: setup.key.public(),
+            seed: setup.seed,
+            built: setup.built,
+            signed: setup.signed,
+            seen: setup.seen,
+            limits: setup.limits,
+            listen: setup.listen,
+            public: setup.public.clone(),
+            entry_points: setup.entry_points.clone(),
+            contact: setup.contact.clone(),
+            is_metered: setup.is_metered,
+        };
+        self.write(&Entry::Open(now, json(&start)));
+    }
+
+    /// The core was told this.
+    pub fn retention(&mut self, (retention, is_paused): (Retention, bool)) {
+        self.write(&Entry::Retention(retention, is_paused));
+    }
+
+    /// The core is about to get this.
+    pub fn event(&mut self, now: Now, event: &Event, requests: &[(RequestId, Request)]) {
+        let input = if let Event::Received { peer, message, bytes } = event {
+            Input::Received(*peer, *bytes, message.to_frame())
+        } else if matches!(event, Event::Wake) {
+            Input::Wake
+        } else {
+            Input::Other(json(event))
+        };
+        self.write(&Entry::Event(now, input, json(&requests)));
+    }
+
+    /// What has come of the last event.
+    pub fn outcome(&mut self, results: Vec<KeyResult>, db: Noting<'_>, effects: &[Effect]) {
+        let digests = effects.iter().filter_map(digest).collect();
+        self.write(&Entry::Outcome(results, db.1.into_inner(), digests));
+    }
+
+    fn write(&mut self, entry: &Entry) {
+        if let Err(error) = self.try_write(entry) {
+            self.end(&error.to_string());
+        }
+    }
+
+    fn try_write(&mut self, entry: &Entry) -> io::Result<()> {
+        let Ok(file) = &mut self.file else { return Ok(()) };
+        let body = codec::encode(entry);
+        let length = u32::try_from(body.len()).map_err(io::Error::other)?.to_be_bytes();
+        self.bytes += 12 + body.len() as u64;
+        while self.bytes > self.bytes_max {
+            let (oldest, bytes) = self.older.pop_front().ok_or_else(|| io::Error::other(FULL))?;
+            // The owner may have moved it away.
+            let _ = fs::remove_file(oldest);
+            self.bytes -= bytes;
+        }
+        [&length[..], &checksum(&length), &checksum(&body), &body]
+            .into_iter()
+            .try_for_each(|part| file.write_all(part))?;
+        // An event may end the process. Its outcome waits for the next one, which saves a system call.
+        if matches!(entry, Entry::Event(..)) { file.flush() } else { Ok(()) }
+    }
+
+    fn end(&mut self, why: &str) {
+        log::error!("the recording has ended: {why}");
+        self.file = Err(why.to_owned());
+    }
+}
+
+impl Reader for Noting<'_> {
+    fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
+        self.0.get(table, key)
+    }
+
+    fn next(&self, table: Table, from: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+        self.0.next(table, from)
+    }
+
+    fn last(&self, table: Table) -> Option<(Vec<u8>, Vec<u8>)> {
+        self.0.last(table)
+    }
+
+    fn snapshot_part(&self, part: &SnapshotPart) -> Option<Vec<u8>> {
+        let bytes = self.0.snapshot_part(part);
+        self.1.borrow_mut().push(bytes.clone());
+        bytes
+    }
+}

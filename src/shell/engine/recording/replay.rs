@@ -1,0 +1,263 @@
+//! Runs a recording through the core, with its database in memory. It writes nothing, and has no network.
+
+use std::cell::RefCell;
+use std::collections::{BTreeMap, VecDeque};
+use std::fs::File;
+use std::io::{self, BufReader, Read};
+use std::path::{Path, PathBuf};
+use std::rc::Rc;
+
+use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::status::Status;
+use hypernode_core::contract::tables::{Reader, Table};
+use hypernode_core::node::{Node, Setup};
+use hypernode_core::types::clock::{Now, Timestamp};
+use hypernode_core::types::codec;
+use hypernode_core::types::key::{SecretKey, Verifier};
+use hypernode_core::types::message::space::SnapshotPart;
+use hypernode_core::types::message::{FRAME_HEAD, Message, parse_head};
+use hypernode_core::types::network::Network;
+use serde::Serialize;
+
+use super::{Digest, Entry, FIRST_LINE, Input, Start, checksum, digest, files};
+
+/// The characters of an event that are shown.
+const SHOWN_MAX: usize = 400;
+
+/// How far a recording has been run.
+#[derive(Default)]
+pub struct Replay {
+    /// Events are counted from 1, through all files.
+    pub events: u64,
+    /// Of them, those without an outcome, since the process ended during them or could not read its database.
+    pub unchecked: u64,
+    /// How often the core was opened, and for how long it ran.
+    pub starts: u64,
+    pub recorded_ms: u64,
+    pub difference: Option<Difference>,
+    node: Option<(Node, Now)>,
+    disk: Disk,
+    /// One for each process, as in the node: what it remembers decides how much an event may check.
+    verifier: Option<Verifier>,
+}
+
+/// The first event whose effects are not the recorded ones.
+#[derive(Debug, Serialize)]
+pub struct Difference {
+    pub event: u64,
+    pub at: Timestamp,
+    pub input: String,
+    pub recorded: Vec<String>,
+    pub replayed: Vec<String>,
+    /// The place of the first effect that differs, from 1.
+    pub effect: usize,
+}
+
+/// A file that cannot be read, and why. What is damaged has the kind `InvalidData`.
+pub struct ReplayError(pub PathBuf, pub io::Error);
+
+#[derive(Default)]
+struct Disk {
+    tables: BTreeMap<Table, BTreeMap<Vec<u8>, Vec<u8>>>,
+    parts: RefCell<VecDeque<Option<Vec<u8>>>>,
+}
+
+impl Replay {
+    /// Runs a file or all of a directory, up to the first difference. `goes_on` is asked before each event, with its number and time.
+    pub fn run(
+        &mut self,
+        path: &Path,
+        mut goes_on: impl FnMut(u64, Timestamp) -> bool,
+    ) -> Result<(), ReplayError> {
+        let all = if path.is_dir() { files(path) } else { Ok(vec![(0, path.to_owned())]) };
+        for (_, file) in all.map_err(|error| ReplayError(path.to_owned(), error))? {
+            if !self.run_file(&file, &mut goes_on).map_err(|error| ReplayError(file, error))? {
+                break;
+            }
+        }
+        Ok(())
+    }
+
+    /// How the core is after the last event that has run, and when that was.
+    pub fn status(&self) -> Option<(Status, Timestamp)> {
+        self.node.as_ref().map(|(node, now)| (node.status(*now), now.wall))
+    }
+
+    /// Returns whether the next file is to run, too.
+    fn run_file(
+        &mut self,
+        path: &Path,
+        goes_on: &mut impl FnMut(u64, Timestamp) -> bool,
+    ) -> io::Result<bool> {
+        let mut file = BufReader::new(File::open(path)?);
+        if !FIRST_LINE.starts_with(&some(&mut file, FIRST_LINE.len() as u64)?) {
+            return Err(damaged("it is not a recording, or one of a newer format"));
+        }
+        self.verifier = None;
+        let mut next = read(&mut file)?;
+        while let Some(entry) = std::mem::replace(&mut next, read(&mut file)?) {
+            match entry {
+                Entry::Begin => self.disk = Disk::default(),
+                Entry::Row(name, key, value) => {
+                    let table = Table::ALL.into_iter().find(|it| it.name() == name);
+                    let table =
+                        table.ok_or_else(|| damaged("it has a table of a newer program"))?;
+                    self.disk.tables.entry(table).or_default().insert(key, value);
+                }
+                Entry::Open(now, _) if self.starts > 0 && !goes_on(self.events + 1, now.wall) => {
+                    return Ok(false);
+                }
+                Entry::Open(now, start) => self.open(now, serde_json::from_str(&start)?)?,
+                Entry::Retention(retention, is_paused) => {
+                    self.node.iter_mut().for_each(|it| it.0.set_retention(retention, is_paused));
+                }
+                Entry::Event(now, ..) if !goes_on(self.events + 1, now.wall) => return Ok(false),
+                Entry::Event(now, input, requests) => {
+                    self.handle(now, (&input, &requests), next.as_mut())?;
+                }
+                Entry::Outcome(..) => {}
+            }
+            if self.difference.is_some() {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    fn open(&mut self, now: Now, start: Start) -> io::Result<()> {
+        let verifier =
+            self.verifier.get_or_insert_with(|| Verifier::remembering(start.limits.verified));
+        let setup = Setup {
+            network: Rc::new(Network::parse(&start.network).map_err(damaged)?),
+            key: SecretKey::stand_in(start.key),
+            seed: start.seed,
+            built: start.built,
+            signed: start.signed,
+            seen: start.seen,
+            verifier: verifier.clone(),
+            limits: start.limits,
+            listen: start.listen,
+            public: start.public,
+            entry_points: start.entry_points,
+            contact: start.contact,
+            is_metered: start.is_metered,
+        };
+        // Where this fails, it has failed for the node, too. That went on with the core that it had, or with none.
+        if let Ok(node) = Node::open(setup, now, &self.disk) {
+            (self.node, self.starts) = (Some((node, now)), self.starts + 1);
+        }
+        Ok(())
+    }
+
+    fn handle(
+        &mut self,
+        now: Now,
+        (input, requests): (&Input, &str),
+        next: Option<&mut Entry>,
+    ) -> io::Result<()> {
+        let (Some((node, before)), Some(verifier)) = (&mut self.node, &self.verifier) else {
+            return Err(damaged("this program cannot open its database"));
+        };
+        let recorded = if let Some(Entry::Outcome(results, parts, digests)) = next {
+            verifier.play_key_results(results);
+            self.disk.parts.replace(std::mem::take(parts).into());
+            Some(digests)
+        } else {
+            self.unchecked += 1;
+            None
+        };
+        self.events += 1;
+        self.recorded_ms += now.mono.since(std::mem::replace(before, now).mono);
+        let effects =
+            node.handle_with(now, event(input)?, serde_json::from_str(requests)?, &self.disk);
+        let replayed: Vec<Digest> = effects.iter().filter_map(digest).collect();
+        if let Some(recorded) = recorded.filter(|it| **it != replayed) {
+            let names = |all: &[Digest]| all.iter().map(|it| it.0.clone()).collect();
+            let input = format!("{:?} {requests}", event(input)?);
+            self.difference = Some(Difference {
+                event: self.events,
+                at: now.wall,
+                input: input.trim_end_matches(" []").chars().take(SHOWN_MAX).collect(),
+                effect: 1 + recorded.iter().zip(&replayed).take_while(|(a, b)| a == b).count(),
+                recorded: names(recorded),
+                replayed: names(&replayed),
+            });
+        }
+        effects.into_iter().for_each(|it| self.disk.perform(it));
+        Ok(())
+    }
+}
+
+fn event(input: &Input) -> io::Result<Event> {
+    Ok(match input {
+        Input::Wake => Event::Wake,
+        Input::Other(json) => serde_json::from_str(json)?,
+        Input::Received(peer, bytes, frame) => {
+            let message = frame.split_first_chunk::<FRAME_HEAD>().and_then(|(head, body)| {
+                Message::from_body(parse_head(*head).ok()?.0, body).ok()?
+            });
+            let message = message.ok_or_else(|| damaged("it has a message of a newer program"))?;
+            Event::Received { peer: *peer, message: Rc::new(message), bytes: *bytes }
+        }
+    })
+}
+
+/// Nothing at the end of the file, also where a kill or a power cut has left a part of an entry, or zeros.
+fn read(file: &mut impl Read) -> io::Result<Option<Entry>> {
+    let head = some(file, 12)?;
+    let Some((length, sums)) = head.split_first_chunk::<4>().filter(|it| it.1.len() == 8) else {
+        return Ok(None);
+    };
+    if sums[..4] != checksum(length) {
+        return if head == [0; 12] { Ok(None) } else { Err(damaged("a checksum is wrong")) };
+    }
+    let length = u64::from(u32::from_be_bytes(*length));
+    match some(file, length)? {
+        body if (body.len() as u64) < length => Ok(None),
+        body if sums[4..] != checksum(&body) => Err(damaged("a checksum is wrong")),
+        body => codec::decode_start(&body).map(Some).map_err(damaged),
+    }
+}
+
+/// Fewer at the end of the file.
+fn some(file: &mut impl Read, count: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    file.take(count).read_to_end(&mut bytes).map(|_| bytes)
+}
+
+fn damaged(why: impl ToString) -> io::Error {
+    io::Error::new(io::ErrorKind::InvalidData, why.to_string())
+}
+
+impl Disk {
+    fn perform(&mut self, effect: Effect) {
+        let Effect::Persist(batch) = effect else { return };
+        for ((table, key), value) in batch.0 {
+            let rows = self.tables.entry(table).or_default();
+            match value {
+                Some(value) => rows.insert(key, value),
+                None => rows.remove(&key),
+            };
+        }
+    }
+}
+
+impl Reader for Disk {
+    fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
+        self.tables.get(&table)?.get(key).cloned()
+    }
+
+    fn next(&self, table: Table, from: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+        let (key, value) = self.tables.get(&table)?.range(from.to_vec()..).next()?;
+        Some((key.clone(), value.clone()))
+    }
+
+    fn last(&self, table: Table) -> Option<(Vec<u8>, Vec<u8>)> {
+        let (key, value) = self.tables.get(&table)?.last_key_value()?;
+        Some((key.clone(), value.clone()))
+    }
+
+    fn snapshot_part(&self, _: &SnapshotPart) -> Option<Vec<u8>> {
+        self.parts.borrow_mut().pop_front().flatten()
+    }
+}

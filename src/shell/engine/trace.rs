@@ -1,0 +1,136 @@
+//! What this node has lately done with each message, and when. It is kept in memory only.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use hypernode_core::contract::note::Note;
+use hypernode_core::types::clock::{Height, Timestamp};
+use hypernode_core::types::hash::TxId;
+use serde::{Deserialize, Serialize};
+
+/// So many of the newest messages and seals are remembered, and of each message so many of its newest steps. That is about a MiB.
+const MESSAGES_MAX: usize = 2_048;
+const STEPS_MAX: usize = 12;
+
+/// What can happen to a message.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Stage {
+    Accepted,
+    Announced,
+    InBlock,
+    LostInFork,
+    Sealed,
+}
+
+/// One thing that has happened to a message. The last three have the height of its block.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TraceStep {
+    pub at: Timestamp,
+    pub step: Stage,
+    pub height: Option<Height>,
+}
+
+/// The steps of the newest messages.
+#[derive(Default)]
+pub struct Trace {
+    steps: BTreeMap<TxId, Vec<TraceStep>>,
+    /// The same, oldest first.
+    order: VecDeque<TxId>,
+    /// When the sealed height has risen, from what, and to what.
+    seals: VecDeque<(Timestamp, Height, Height)>,
+    sealed: Option<Height>,
+}
+
+impl Trace {
+    /// Takes a fact of the core.
+    pub fn note(&mut self, at: Timestamp, note: &Note) {
+        if let Note::MessageAccepted { id } = note {
+            self.add(*id, TraceStep { at, step: Stage::Accepted, height: None });
+        }
+        if let Note::MessagesMoved { point, ids, is_undone } = note {
+            let step = if *is_undone { Stage::LostInFork } else { Stage::InBlock };
+            ids.iter()
+                .for_each(|id| self.add(*id, TraceStep { at, step, height: Some(point.height) }));
+        }
+    }
+
+    /// Peers are told of these.
+    pub fn announce(&mut self, at: Timestamp, ids: &[TxId]) {
+        ids.iter()
+            .for_each(|id| self.add(*id, TraceStep { at, step: Stage::Announced, height: None }));
+    }
+
+    /// Called after each event.
+    pub fn seal(&mut self, at: Timestamp, height: Height) {
+        if let Some(before) = self.sealed.replace(height).filter(|it| *it < height) {
+            if self.seals.len() == MESSAGES_MAX {
+                self.seals.pop_front();
+            }
+            self.seals.push_back((at, before, height));
+        }
+    }
+
+    /// Those of a message, oldest first.
+    pub fn steps(&self, id: &TxId) -> Vec<TraceStep> {
+        let mut steps = self.steps.get(id).cloned().unwrap_or_default();
+        let last_move = steps.iter().rfind(|it| it.height.is_some());
+        let height = last_move.filter(|it| it.step == Stage::InBlock).and_then(|it| it.height);
+        let seal = self
+            .seals
+            .iter()
+            .find(|(_, from, to)| height.is_some_and(|it| *from < it && it <= *to));
+        steps.extend(seal.map(|it| TraceStep { at: it.0, step: Stage::Sealed, height }));
+        steps
+    }
+
+    fn add(&mut self, id: TxId, step: TraceStep) {
+        let steps = self.steps.entry(id).or_default();
+        if steps.is_empty() {
+            self.order.push_back(id);
+        }
+        // Each peer is told by itself.
+        if steps.last().is_none_or(|last| (last.step, last.height) != (step.step, step.height)) {
+            steps.push(step);
+        }
+        if steps.len() > STEPS_MAX {
+            steps.remove(0);
+        }
+        if self.order.len() > MESSAGES_MAX {
+            self.order.pop_front().and_then(|oldest| self.steps.remove(&oldest));
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hypernode_core::types::hash::{BlockHash, Hash, hash};
+    use hypernode_core::types::point::Point;
+
+    use super::*;
+
+    #[test]
+    fn message_is_sealed_only_with_the_block_that_has_it_last_and_old_ones_are_forgotten() {
+        let (mut trace, id) = (Trace::default(), TxId(Hash::default()));
+        let moved = |height, is_undone| {
+            let point = Point { height: Height(height), hash: BlockHash(Hash::default()) };
+            Note::MessagesMoved { point, ids: vec![id], is_undone }
+        };
+        trace.seal(Timestamp(0), Height(4));
+        trace.note(Timestamp(1), &Note::MessageAccepted { id });
+        (2..4).for_each(|at| trace.announce(Timestamp(at), &[id]));
+        trace.note(Timestamp(4), &moved(5, false));
+        trace.note(Timestamp(5), &moved(5, true));
+        trace.seal(Timestamp(6), Height(5));
+        assert_eq!(trace.steps(&id).last().unwrap().step, Stage::LostInFork);
+        trace.note(Timestamp(7), &moved(6, false));
+        trace.seal(Timestamp(8), Height(7));
+        assert_eq!(
+            trace.steps(&id).iter().map(|it| it.at.0).collect::<Vec<_>>(),
+            [1, 2, 4, 5, 7, 8]
+        );
+        for number in 0..MESSAGES_MAX {
+            trace.announce(Timestamp(9), &[TxId(hash("other", &[&number.to_be_bytes()]))]);
+        }
+        assert_eq!((trace.steps(&id), trace.steps.len()), (Vec::new(), MESSAGES_MAX));
+    }
+}

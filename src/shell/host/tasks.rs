@@ -1,0 +1,205 @@
+//! Supervises what runs beside the core. Each job has one policy, and a row in `docs/internals/failures.md`.
+//!
+//! A task can only end by returning the cause, so none ends unnoticed. A panic ends the process.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::rc::Rc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use smol::{LocalExecutor, Task, Timer};
+
+use super::clock::SystemClock;
+
+/// What is supervised.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Job {
+    Listener,
+    Handshakes,
+    Dialler,
+    Api,
+    Page,
+    Uplink,
+    NeighboursV4,
+    NeighboursV6,
+    Ledger,
+    Log,
+    Store,
+    Database,
+    Recorder,
+}
+
+/// What happens when a job fails.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Policy {
+    /// The pause doubles, so many times. With that budget spent it stays at its longest: nobody sits beside a board to try again.
+    Restart { pause_ms: u64, budget: u32 },
+    /// The core's own supervisor opens it again.
+    Reopen,
+    /// The node goes on without it, and says so.
+    GoOn,
+    /// The node ends, and its service starts it again.
+    End,
+}
+
+/// How a job is.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct TaskReport {
+    pub name: String,
+    /// Since the process has started.
+    pub restarts: u64,
+    /// Why it does not work at present.
+    pub down: Option<String>,
+}
+
+/// The jobs of one node. Copies share them.
+#[derive(Clone, Default)]
+pub struct Tasks(Rc<RefCell<BTreeMap<Job, TaskReport>>>);
+
+impl Job {
+    /// Its name and its policy.
+    fn rule(self) -> (&'static str, Policy) {
+        let accepting = Policy::Restart { pause_ms: 100, budget: 4 };
+        let slowly = Policy::Restart { pause_ms: 1_000, budget: 6 };
+        match self {
+            Job::Listener => ("listener", accepting),
+            Job::Handshakes => ("handshakes", Policy::End),
+            Job::Dialler => ("dialler", Policy::GoOn),
+            Job::Api => ("api", accepting),
+            Job::Page => ("page", accepting),
+            Job::Uplink => ("uplink", Policy::End),
+            Job::NeighboursV4 => ("neighbours_ipv4", slowly),
+            Job::NeighboursV6 => ("neighbours_ipv6", slowly),
+            Job::Ledger => ("ledger", Policy::GoOn),
+            Job::Log => ("log", Policy::GoOn),
+            Job::Store => ("store", slowly),
+            Job::Database => ("database", Policy::Reopen),
+            Job::Recorder => ("recorder", Policy::GoOn),
+        }
+    }
+}
+
+impl Tasks {
+    /// Runs a job on an executor, until the task is dropped.
+    pub fn spawn(
+        &self,
+        executor: &LocalExecutor<'static>,
+        job: Job,
+        attempt: impl AsyncFnMut() -> String + 'static,
+    ) -> Task<()> {
+        let tasks = self.clone();
+        executor.spawn(async move { tasks.run(job, attempt).await })
+    }
+
+    /// Runs a job as its policy says. An attempt returns why it has ended.
+    pub async fn run(&self, job: Job, mut attempt: impl AsyncFnMut() -> String) {
+        let ((name, policy), clock, mut in_a_row) = (job.rule(), SystemClock::start(), 0);
+        loop {
+            self.set(job, None);
+            let begun = clock.now().mono;
+            let cause = attempt().await;
+            self.set(job, Some(&cause));
+            let Policy::Restart { pause_ms, budget } = policy else {
+                return log::error!("the task {name} has ended: {cause}");
+            };
+            if clock.now().mono.since(begun) > pause_ms << budget {
+                in_a_row = 0;
+            }
+            let pause = Duration::from_millis(pause_ms << in_a_row.min(budget));
+            if in_a_row <= budget {
+                let when = if in_a_row < budget { "in" } else { "from now on quietly, every" };
+                log::error!(
+                    "the task {name} has failed: {cause}; it starts again {when} {pause:?}"
+                );
+                in_a_row += 1;
+            }
+            Timer::after(pause).await;
+        }
+    }
+
+    /// Says why a job does not work, or that it does. This is all that a job without a task of its own needs.
+    pub fn set(&self, job: Job, down: Option<&str>) {
+        let ((name, policy), mut reports) = (job.rule(), self.0.borrow_mut());
+        let new = || TaskReport { name: name.to_owned(), restarts: 0, down: None };
+        let report = reports.entry(job).or_insert_with(new);
+        if report.down.as_deref() != down {
+            report.restarts += u64::from(down.is_none() && policy != Policy::GoOn);
+            report.down = down.map(str::to_owned);
+        }
+    }
+
+    /// Why the node has to end, if it has to.
+    pub fn fatal(&self) -> Option<String> {
+        let reports = self.0.borrow();
+        let mut needed = reports.iter().filter(|(job, _)| job.rule().1 == Policy::End);
+        needed.find_map(|(_, it)| it.down.as_ref().and(it.sentence()))
+    }
+
+    /// Of all jobs that this node has.
+    pub fn reports(&self) -> Vec<TaskReport> {
+        self.0.borrow().values().cloned().collect()
+    }
+}
+
+impl TaskReport {
+    /// Nothing if it has always worked.
+    pub fn sentence(&self) -> Option<String> {
+        let TaskReport { name, restarts, down } = self;
+        match down {
+            Some(cause) => Some(format!("{name} is down: {cause}")),
+            None => (*restarts > 0).then(|| format!("{name} runs; restarts: {restarts}")),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn task_that_the_node_needs_ends_it_and_others_start_again() {
+        let (tasks, mut attempts) = (Tasks::default(), 0);
+        let (third, has_begun) = smol::channel::bounded(1);
+        let fails_twice = async || {
+            attempts += 1;
+            if attempts > 2 {
+                third.close();
+                smol::future::pending::<()>().await;
+            }
+            "no socket".to_owned()
+        };
+        let begun = async { has_begun.recv().await.unwrap_or_default() };
+        smol::block_on(smol::future::or(tasks.run(Job::Listener, fails_twice), begun));
+        assert_eq!(tasks.reports()[0].sentence().unwrap(), "listener runs; restarts: 2");
+        assert_eq!(tasks.fatal(), None);
+        smol::block_on(tasks.run(Job::Uplink, async || "a bug".to_owned()));
+        assert_eq!(tasks.fatal().unwrap(), "uplink is down: a bug");
+    }
+
+    #[test]
+    fn each_job_has_a_row_in_the_analysis_and_each_row_a_test() {
+        let root = std::path::Path::new(env!("CARGO_MANIFEST_DIR"));
+        let read = |path: &str| std::fs::read_to_string(root.join(path)).expect(path);
+        let (page, source) = (read("docs/internals/failures.md"), include_str!("tasks.rs"));
+        let rows: Vec<Vec<&str>> = page
+            .lines()
+            .filter(|it| it.starts_with("| ") && !it.starts_with("| part "))
+            .map(|it| it.trim_matches(['|', ' ']).split(" | ").collect())
+            .collect();
+        // The match names each job, so its text is their list.
+        let rules = source.lines().filter(|it| it.trim_start().starts_with("Job::"));
+        let names: Vec<&str> = rules.filter_map(|it| it.split('"').nth(1)).collect();
+        assert!(names.contains(&Job::Recorder.rule().0));
+        for name in names {
+            assert!(rows.iter().any(|row| row[0].contains(&format!("`{name}`"))), "no row: {name}");
+        }
+        for row in rows {
+            assert_eq!(row.len(), 7, "{row:?}");
+            let (file, test) = row[6].trim_matches('`').split_once(' ').expect(row[0]);
+            let is_there =
+                ["fn", "def"].iter().any(|it| read(file).contains(&format!("{it} {test}(")));
+            assert!(is_there, "{file} has no test {test}");
+        }
+    }
+}

@@ -1,0 +1,99 @@
+//! The parts of a node whose levels in the log can be set one by one.
+
+use std::sync::{PoisonError, RwLock};
+
+use hypernode_core::contract::note::Note;
+use log::LevelFilter;
+
+/// Each part, and what the targets of its lines begin with. The first that fits counts.
+const PARTS: [(&str, &[&str]); 11] = [
+    ("mempool", &["hypernode/mempool"]),
+    ("chain", &["hypernode/chain"]),
+    ("seals", &["hypernode/seals"]),
+    ("sync", &["hypernode/sync"]),
+    ("signing", &["hypernode/signing"]),
+    ("members", &["hypernode/members"]),
+    ("discovery", &["hypernode::shell::net::discovery"]),
+    ("peers", &["hypernode/peers", "hypernode::shell::net"]),
+    ("ledger", &["hypernode/ledger", "hypernode::shell::disk::ledger"]),
+    ("disk", &["hypernode/disk", "hypernode::shell::disk", "hypernode::shell::engine"]),
+    ("api", &["hypernode::shell::http"]),
+];
+
+/// The level of all parts, and those that have their own.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Levels {
+    pub general: LevelFilter,
+    parts: [Option<LevelFilter>; PARTS.len()],
+}
+
+static LEVELS: RwLock<Levels> = RwLock::new(Levels::new(LevelFilter::Info));
+
+impl Levels {
+    /// One for all.
+    pub const fn new(general: LevelFilter) -> Levels {
+        Levels { general, parts: [None; PARTS.len()] }
+    }
+
+    /// Gives a part its own level.
+    pub fn set(&mut self, part: &str, level: LevelFilter) -> Result<(), String> {
+        let names = PARTS.map(|it| it.0);
+        let at = names.iter().position(|it| it.eq_ignore_ascii_case(part));
+        let at = at.ok_or_else(|| format!("{part:?} is none of the parts {}", names.join(", ")))?;
+        self.parts[at] = Some(level);
+        Ok(())
+    }
+
+    /// Those that count at present.
+    pub fn current() -> Levels {
+        *LEVELS.read().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// These count from now on.
+    pub fn apply(self) {
+        *LEVELS.write().unwrap_or_else(PoisonError::into_inner) = self;
+        log::set_max_level(self.parts.into_iter().flatten().fold(self.general, Ord::max));
+    }
+
+    /// The level for the lines of a target.
+    pub fn of(&self, target: &str) -> LevelFilter {
+        let part = PARTS.iter().position(|it| it.1.iter().any(|start| target.starts_with(start)));
+        part.and_then(|at| self.parts[at]).unwrap_or(self.general)
+    }
+}
+
+/// The target of the line for a fact.
+pub fn target(note: &Note) -> &'static str {
+    match note {
+        Note::MessageAccepted { .. } | Note::MessagesMoved { .. } => "hypernode/mempool",
+        Note::BlockStored { .. }
+        | Note::TipChanged { .. }
+        | Note::Forged { .. }
+        | Note::SlotMissed { .. }
+        | Note::BlockRefused { .. } => "hypernode/chain",
+        Note::ViewEntered { .. }
+        | Note::SealConflict { .. }
+        | Note::SealDiscarded { .. }
+        | Note::Sealed { .. }
+        | Note::Halted { .. } => "hypernode/seals",
+        Note::SyncStarted { .. }
+        | Note::SyncFinished
+        | Note::Jumped { .. }
+        | Note::JumpDisputed { .. }
+        | Note::RecordsFetched { .. } => "hypernode/sync",
+        Note::SignatureRefused { .. }
+        | Note::SignState { .. }
+        | Note::KeyElsewhere { .. }
+        | Note::ClockStepped { .. }
+        | Note::ClockTrust { .. } => "hypernode/signing",
+        Note::Equivocation(_)
+        | Note::JoinRequested { .. }
+        | Note::MemberAway { .. }
+        | Note::MemberBack { .. } => "hypernode/members",
+        Note::PeerReady { .. } | Note::PeerClosed { .. } | Note::PeerBanned { .. } => {
+            "hypernode/peers"
+        }
+        Note::LedgerState { .. } | Note::LedgerRolledBack { .. } => "hypernode/ledger",
+        Note::Pruned { .. } => "hypernode/disk",
+    }
+}
