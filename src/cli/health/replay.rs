@@ -16,7 +16,7 @@ use crate::cli::failure::{Failure, Outcome};
 use crate::cli::text::date::to_millisecond;
 use crate::cli::text::duration::precise;
 use crate::cli::text::number::{count, positive};
-use crate::cli::text::output::{Output, shown};
+use crate::cli::text::output::{Output, note, shown};
 use crate::cli::text::progress::Progress;
 use crate::shell::engine::recording::{self, Difference, ReplayError};
 use crate::shell::http::document::StatusDocument;
@@ -46,19 +46,37 @@ impl Replay {
     /// Fails at the first event whose effects differ.
     pub fn run(self, out: &mut Output) -> Outcome {
         let (mut replay, mut progress) = (recording::Replay::default(), Progress::new());
+        let mut has_stopped = false;
         let ran = replay.run(&self.recording, |number, at| {
             if number % 1_000 == 0 {
                 progress.show(format_args!("event {number}, of {}", to_millisecond(at)));
             }
-            self.until_event.is_none_or(|it| number <= it) && self.until.is_none_or(|it| at <= it)
+            has_stopped = self.until_event.is_some_and(|it| number > it)
+                || self.until.is_some_and(|it| at > it);
+            !has_stopped
         });
         drop(progress);
         ran.map_err(|error| unreadable(&error, replay.events))?;
+        for file in &replay.cut_off {
+            note(format_args!("{} is cut off; what came after is missing", shown(file)));
+        }
         let (status, at) = replay.status().ok_or_else(|| {
-            let message = format!("{} holds no start of a node", shown(&self.recording));
+            let message = format!("there is no whole recording in {}", shown(&self.recording));
             Failure::new(Exit::Missing, "recording", message)
-                .action("make a recording with `hypernode run --record DIRECTORY`")
+                .action("`hypernode run --record DIRECTORY` makes files such as 000001.recording")
         })?;
+        if self.until.is_some_and(|it| it < at) {
+            return Err(Failure::usage(format!(
+                "the recording begins later, at {}",
+                to_millisecond(at)
+            )));
+        }
+        if !has_stopped
+            && replay.difference.is_none()
+            && (self.until.is_some() || self.until_event.is_some())
+        {
+            note(format_args!("the recording ends before that, at {}", to_millisecond(at)));
+        }
         let status = StatusDocument {
             // They would be of this process.
             open_files_max: None,
@@ -76,7 +94,7 @@ impl Replay {
             out.line(screen(&status, out.style()))?;
             let (all, time) = (count(events, "event"), precise(recorded_ms));
             let (starts, end) = (count(starts, "start"), to_millisecond(at));
-            out.line(format_args!("\nreplayed {all} of {starts} and {time}, up to {end}"))?;
+            out.line(format_args!("\nreplayed {all} ({time}, {starts}), up to {end}"))?;
             out.line(difference.as_ref().map_or_else(|| same(unchecked), differs))?;
         }
         Ok(if difference.is_some() { Exit::Failed } else { Exit::Done })
@@ -122,5 +140,5 @@ fn time(text: &str) -> Result<Timestamp, String> {
     let time = humantime::parse_rfc3339_weak(text.trim()).ok();
     let ms = time.and_then(|it| it.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok());
     ms.map(Timestamp)
-        .ok_or_else(|| format!("{text:?} is not a time such as 2026-12-17T14:02:09.250Z"))
+        .ok_or_else(|| format!("{text:?} is not a time in UTC such as 2026-12-17T14:02:09.250Z"))
 }

@@ -75,6 +75,7 @@ impl Run {
             let alone = |_| Err(Failure::usage("--record-limit needs --record DIRECTORY"));
             return self.record_limit.map_or(Ok(None), alone);
         };
+        log::info!("recording into {}", dir.display());
         Recorder::create(dir, self.record_limit.unwrap_or(RECORD_BYTES)).map(Some).map_err(
             |error| {
                 let exit = Exit::from_code(file_permissions::exit_code(&error));
@@ -123,7 +124,9 @@ impl Run {
 }
 
 fn record_limit(text: &str) -> Result<u64, String> {
-    size(text).filter(|it| *it > 0).ok_or_else(|| format!("{text:?} is not a size such as 64MiB"))
+    size(text)
+        .filter(|it| *it > 0)
+        .ok_or_else(|| format!("{text:?} is not a size in MiB or GiB, such as 64MiB"))
 }
 
 /// The configuration of a node that can run.

@@ -7,6 +7,7 @@ use log::LevelFilter;
 
 use super::Driver;
 use crate::shell::telemetry::logging;
+use crate::shell::telemetry::parts::Levels;
 
 /// Reads the configuration again. An error says what is wrong with it and what to do.
 pub type Reload = Box<dyn Fn() -> Result<Fresh, String>>;
@@ -38,6 +39,7 @@ impl Driver {
         let now = self.clock.now();
         let Fresh { network, log, later } = fresh;
         logging::set_level(log);
+        let log = Levels::current();
         for key in later {
             log::warn!("{key} has changed: it counts from the next start");
         }

@@ -240,7 +240,7 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
             (Level::Warn, format!("block {} refused: {why}", name(point)))
         }
         Note::Equivocation(offence) => equivocation_line(offence),
-        Note::MessageAccepted { id } => (Level::Debug, format!("message {}", id.0.short())),
+        Note::MessageAccepted { id } => (Level::Debug, format!("accepted message {id}")),
         Note::MemberAway { member, is_leaving, .. } => away_line(names, member, *is_leaving),
         Note::MemberBack { member, .. } => back_line(names, member),
         Note::PeerReady { peer, key, endpoint } => {
@@ -280,8 +280,8 @@ fn pruned_line(below: u64) -> (Level, String) {
 }
 
 fn moved_line(point: &Point, count: usize, is_undone: bool) -> (Level, String) {
-    let what = if is_undone { "are taken back with" } else { "are in" };
-    (Level::Debug, format!("{count} messages {what} block {}", name(point)))
+    let what = if is_undone { "left" } else { "joined" };
+    (Level::Debug, format!("block {} has {what} the best chain; messages: {count}", name(point)))
 }
 
 fn sealed_line(

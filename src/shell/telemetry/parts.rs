@@ -1,5 +1,6 @@
 //! The parts of a node whose levels in the log can be set one by one.
 
+use std::fmt;
 use std::sync::{PoisonError, RwLock};
 
 use hypernode_core::contract::note::Note;
@@ -59,6 +60,15 @@ impl Levels {
     pub fn of(&self, target: &str) -> LevelFilter {
         let part = PARTS.iter().position(|it| it.1.iter().any(|start| target.starts_with(start)));
         part.and_then(|at| self.parts[at]).unwrap_or(self.general)
+    }
+}
+
+/// As in `INFO,mempool=DEBUG`.
+impl fmt::Display for Levels {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}", self.general)?;
+        let mut own = PARTS.iter().zip(self.parts).filter_map(|(part, it)| Some((part.0, it?)));
+        own.try_for_each(|(name, level)| write!(f, ",{name}={level}"))
     }
 }
 

@@ -9,7 +9,7 @@ use crate::cli::text::number::bytes;
 /// A sentence about each. A node of an older version tells neither.
 pub fn sentences(status: &Status) -> Vec<String> {
     let size = status.disk.map(|disk| size(&disk, status.time));
-    let will_prune = status.disk.is_some_and(|disk| disk.will_prune);
+    let will_prune = status.disk.map(|disk| disk.will_prune);
     size.into_iter().chain(status.kept.as_ref().map(|kept| blocks(kept, will_prune))).collect()
 }
 
@@ -32,7 +32,7 @@ fn size(disk: &DiskStatus, now: Timestamp) -> String {
     format!("{used}, {room} left {bound}; {growth}")
 }
 
-fn blocks(kept: &KeptStatus, will_prune: bool) -> String {
+fn blocks(kept: &KeptStatus, will_prune: Option<bool>) -> String {
     let here = match kept.first_height {
         Height(0 | 1) => "has all blocks".to_owned(),
         first => format!("has all blocks from {first} on, and all with records"),
@@ -41,7 +41,9 @@ fn blocks(kept: &KeptStatus, will_prune: bool) -> String {
         _ if kept.jump == Some(JumpState::Asking) => "asks peers for the newest seal".to_owned(),
         Some(ms) if kept.pruning => format!("is pruning to {}", words(ms)),
         Some(ms) => format!("keeps {}", words(ms)),
-        None if will_prune => "prunes when room gets short".to_owned(),
+        // The disk is not known, as in a replay.
+        None if will_prune.is_none() => return here,
+        None if will_prune == Some(true) => "prunes when room gets short".to_owned(),
         None => "never prunes".to_owned(),
     };
     format!("{here}; {plan}")

@@ -129,7 +129,7 @@ impl Recorder {
     }
 
     fn end(&mut self, why: &str) {
-        log::error!("the recording has ended: {why}");
+        log::error!("nothing more is recorded: {why}; make room or raise the limit, and restart");
         self.file = Err(why.to_owned());
     }
 }

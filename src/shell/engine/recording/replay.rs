@@ -35,6 +35,8 @@ pub struct Replay {
     pub starts: u64,
     pub recorded_ms: u64,
     pub difference: Option<Difference>,
+    /// The files that end in the middle of an entry.
+    pub cut_off: Vec<PathBuf>,
     node: Option<(Node, Now)>,
     disk: Disk,
     /// One for each process, as in the node: what it remembers decides how much an event may check.
@@ -94,8 +96,9 @@ impl Replay {
             return Err(damaged("it is not a recording, or one of a newer format"));
         }
         self.verifier = None;
-        let mut next = read(&mut file)?;
-        while let Some(entry) = std::mem::replace(&mut next, read(&mut file)?) {
+        let mut is_cut_off = false;
+        let mut next = read(&mut file, &mut is_cut_off)?;
+        while let Some(entry) = std::mem::replace(&mut next, read(&mut file, &mut is_cut_off)?) {
             match entry {
                 Entry::Begin => self.disk = Disk::default(),
                 Entry::Row(name, key, value) => {
@@ -121,6 +124,7 @@ impl Replay {
                 return Ok(false);
             }
         }
+        self.cut_off.extend(is_cut_off.then(|| path.to_owned()));
         Ok(true)
     }
 
@@ -203,8 +207,9 @@ fn event(input: &Input) -> io::Result<Event> {
 }
 
 /// Nothing at the end of the file, also where a kill or a power cut has left a part of an entry, or zeros.
-fn read(file: &mut impl Read) -> io::Result<Option<Entry>> {
-    let head = some(file, 12)?;
+fn read(file: &mut impl Read, is_cut_off: &mut bool) -> io::Result<Option<Entry>> {
+    let head = if *is_cut_off { Vec::new() } else { some(file, 12)? };
+    *is_cut_off |= !head.is_empty();
     let Some((length, sums)) = head.split_first_chunk::<4>().filter(|it| it.1.len() == 8) else {
         return Ok(None);
     };
@@ -215,7 +220,10 @@ fn read(file: &mut impl Read) -> io::Result<Option<Entry>> {
     match some(file, length)? {
         body if (body.len() as u64) < length => Ok(None),
         body if sums[4..] != checksum(&body) => Err(damaged("a checksum is wrong")),
-        body => codec::decode_start(&body).map(Some).map_err(damaged),
+        body => {
+            *is_cut_off = false;
+            codec::decode_start(&body).map(Some).map_err(damaged)
+        }
     }
 }
 

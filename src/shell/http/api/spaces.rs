@@ -16,7 +16,6 @@ use hypernode_core::types::network::Source;
 use hypernode_runner::{Outlook, Phase, Report};
 use serde_json::json;
 
-use super::access::Access;
 use super::answer::{Answered, ask, failed, ok, parse, unreadable};
 use super::service::Service;
 use super::{ApiContext, ApiError, query, writing};
@@ -114,12 +113,9 @@ fn of_runner(
 }
 
 /// `GET /v1/spaces`. Programs on this machine are told where their directories belong.
-pub fn read(service: &Service, access: Access) -> Answered {
-    let data_dir = service
-        .data_dir
-        .as_ref()
-        .filter(|_| access == Access::Owner)
-        .and_then(|it| it.canonicalize().ok());
+pub fn read(service: &Service, is_owner: bool) -> Answered {
+    let data_dir =
+        service.data_dir.as_ref().filter(|_| is_owner).and_then(|it| it.canonicalize().ok());
     let (spaces, data_dir) = (list(service).spaces, data_dir.as_deref().and_then(Path::to_str));
     let network_id = service.context.engine.borrow().network().id();
     ok(
