@@ -145,6 +145,8 @@ const STEPS = {
   },
 
   async "a key full of HTML is put and stays text, and its space is compared"(tab, net) {
+    // Roots are compared once in a beat.
+    for (const node of [1, 2, 3, 4]) await until("a vote", () => net.ask(node, "members", "parameter", "beat_rounds=2"));
     await until("the store", () => net.ask(1, "kv", "put", "first", "1"));
     await tab.press("nav a[href='#/keys']");
     await tab.fill("[name=key]", HOSTILE);

@@ -49,12 +49,10 @@ pub fn text(service: &Service) -> String {
         metrics.members(&MembersDocument::new(node, engine.network(), now));
     }
     let spaces = super::spaces::list(service).spaces;
-    if !spaces.is_empty() {
-        let running = spaces.iter().map(|it| {
-            (label("topic", &it.topic), u8::from(it.phase == hypernode_runner::Phase::Running))
-        });
-        metrics.family("space_running", "Whether a key space runs, and has caught up.", running);
-    }
+    let running = spaces.iter().map(|it| {
+        (label("topic", &it.topic), u8::from(it.phase == hypernode_runner::Phase::Running))
+    });
+    metrics.family("space_running", "Whether a key space runs, and has caught up.", running);
     let tasks = service.tasks.reports();
     let up = tasks.iter().map(|it| (label("task", &it.name), u8::from(it.down.is_none())));
     metrics.family("task_up", "Whether a task beside the core works.", up);
