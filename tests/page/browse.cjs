@@ -145,8 +145,6 @@ const STEPS = {
   },
 
   async "a key full of HTML is put and stays text, and its space is compared"(tab, net) {
-    // Roots are compared once in a beat.
-    for (const node of [1, 2, 3, 4]) await until("a vote", () => net.ask(node, "members", "parameter", "beat_rounds=2"));
     await until("the store", () => net.ask(1, "kv", "put", "first", "1"));
     await tab.press("nav a[href='#/keys']");
     await tab.fill("[name=key]", HOSTILE);
@@ -154,7 +152,7 @@ const STEPS = {
     await tab.press("#keys form button");
     await tab.sees("#keys form", "Written in revision 3");
     await tab.sees("#keys li", HOSTILE, "revision 3");
-    await tab.sees("#spaces li", "kv1:default runs", "the same at node-1");
+    await tab.sees("#spaces li", "kv1:default runs", "the same at", "node-1, node-2");
     await checkNoMarkup(tab);
     await tab.look("keys");
     await tab.fill("[name=prefix]", "fi");
