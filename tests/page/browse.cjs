@@ -147,6 +147,8 @@ const STEPS = {
   async "a key full of HTML is put and stays text, and its space is compared"(tab, net) {
     await until("the store", () => net.ask(1, "kv", "put", "first", "1"));
     await tab.press("nav a[href='#/keys']");
+    await tab.sees("#keys form");
+    await tab.sees("#keys li", "first");
     await tab.fill("[name=key]", HOSTILE);
     await tab.fill("[name=value]", HOSTILE);
     await tab.press("#keys form button");
