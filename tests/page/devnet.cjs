@@ -68,7 +68,7 @@ class Devnet {
       } catch {
         continue; // It has ended since the listing.
       }
-      if (command.includes(config)) return process.kill(Number(id), signal);
+      if (command.includes(config) && command.includes("\0run\0")) return process.kill(Number(id), signal);
     }
     throw new Error(`node ${node} does not run`);
   }
