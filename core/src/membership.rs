@@ -1,9 +1,10 @@
 //! Who is a member. It owns what the node has read in the PoW ledger, our operator's votes on
-//! decisions, requests to join, and who runs which version. What these do to the registry is in `rules`.
+//! decisions, requests to join, cold keys, and who runs which version. What these do to the registry is in `rules`.
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`.
 
 pub mod ballot;
+pub(crate) mod cold_keys;
 pub mod join_requests;
 pub mod leavers;
 pub mod ledger;

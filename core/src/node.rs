@@ -20,6 +20,7 @@
 mod blocks;
 mod certificates;
 mod clients;
+mod cold_keys;
 mod dialling;
 mod double_sign;
 #[cfg(test)]
@@ -91,6 +92,7 @@ use crate::validator::timekeeper::Timekeeper;
 use crate::validator::waking::Waking;
 
 use blocks::Announced;
+use cold_keys::ColdKeyReader;
 use report::Progress;
 use retention::Past;
 pub use setup::{OpenError, Setup};
@@ -123,6 +125,7 @@ pub struct Node {
     address_book: AddressBook,
     reachability: Reachability,
     join_requests: JoinRequests,
+    cold_keys: ColdKeyReader,
     ballot: BallotKeeper,
     versions: Versions,
     waking: Waking,
@@ -198,6 +201,7 @@ impl Node {
             has_address_news: true,
             join_requests: JoinRequests::open(db),
             ballot: BallotKeeper::open(key.public(), db),
+            cold_keys: ColdKeyReader::default(),
             versions: Versions::default(),
             waking: Waking::new(chain.sealed(), &public, signed.vote),
             own_records: OwnRecords::open(db),
@@ -320,6 +324,7 @@ impl Node {
         self.forge(ctx);
         self.run_member_tests(ctx);
         self.heartbeat(ctx);
+        self.read_cold_orders(ctx);
         self.send_ballot(ctx);
         self.settle_votes(ctx);
         self.settle_past(ctx);
@@ -368,7 +373,7 @@ impl Node {
         due = test_at.map_or(due, |at| due.min(now.mono.plus(at.since(now.wall))));
         let has_work =
             self.chain.has_work() || self.sync.has_headers() || self.certificates.has_work();
-        if has_work || self.has_records_to_send(now) {
+        if has_work || self.has_records_to_send(now) || self.has_cold_orders_to_read() {
             due = now.mono;
         }
         self.quiet_until = due;

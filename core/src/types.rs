@@ -7,6 +7,7 @@ pub mod block;
 pub mod checkpoint;
 pub mod clock;
 pub mod codec;
+pub mod cold_key;
 pub mod contact;
 pub mod decision;
 pub mod endpoint;

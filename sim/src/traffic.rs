@@ -99,6 +99,7 @@ impl Traffic {
             | Message::Recoveries(_)
             | Message::Floor(_)
             | Message::Space(_)
+            | Message::Cold(_)
             | Message::Past { .. }
             | Message::WantPast { .. }
             | Message::Watch(_)

@@ -6,6 +6,7 @@
 pub(super) mod api;
 pub(super) mod archive_url;
 pub(super) mod choice;
+pub(super) mod cold_file;
 pub mod config;
 pub(super) mod file;
 pub(super) mod home;

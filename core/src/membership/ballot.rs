@@ -14,6 +14,7 @@ use crate::contract::tables::{self, Reader, Table};
 use crate::rules::decisions::{Choice, is_fresh};
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::{Anchor, SealedState};
+use crate::types::address::Address;
 use crate::types::clock::Round;
 use crate::types::decision::BALLOT_MAX;
 use crate::types::decision::{Decision, is_ballot};
@@ -54,13 +55,16 @@ pub struct BallotKeeper {
     /// Index of the seal with which the votes were compared last.
     compared: Option<u64>,
     pub(crate) upgrade: Upgrade,
+    /// The admissions that cold keys ask for, each with the member that it replaces.
+    pub(crate) replacements: Vec<(Address, Decision)>,
 }
 
 impl BallotKeeper {
     /// The ballot as it was before a restart.
     pub fn open(own: PublicKey, db: &dyn Reader) -> BallotKeeper {
         let ballot = db.get(Table::Ballot, KEY).and_then(|bytes| tables::parse(&bytes));
-        BallotKeeper { own, ballot, sent_in: None, compared: None, upgrade: Upgrade::open(db) }
+        let (upgrade, replacements) = (Upgrade::open(db), Vec::new());
+        BallotKeeper { own, ballot, sent_in: None, compared: None, upgrade, replacements }
     }
 
     /// The decisions that our operator is for.
@@ -68,16 +72,26 @@ impl BallotKeeper {
         self.votes().iter().map(|vote| vote.decision).collect()
     }
 
-    /// Our whole ballot: these decisions, and those for rules 2 as far as there is room.
+    /// Our whole ballot: these decisions, and those for cold keys and for rules 2 as far as there is room.
     pub(crate) fn whole(&self, sealed: &Anchor, round: Round, network: &Network) -> Vec<Decision> {
         let upgrade = self.upgrade.decisions(&sealed.state, round, network);
         // Those who are admitted do not have the founders' wish, and would soon outnumber them.
         if network.profile.is_some() && sealed.seal.index < FOUNDING_SEALS && !upgrade.is_empty() {
             return upgrade;
         }
-        let own = self.decisions();
-        let is_new = |it: &Decision| !own.iter().any(|own| own.excludes(it));
-        own.iter().copied().chain(upgrade.into_iter().filter(is_new)).take(BALLOT_MAX).collect()
+        let mut whole = self.decisions();
+        // Otherwise a member could escape being dropped by changing its key.
+        let is_free = |old: &Address| {
+            sealed.state.registered(old).is_some()
+                && whole.iter().all(|it| it.member() != Some(old))
+        };
+        let asked = self.replacements.iter().filter(|(old, _)| is_free(old)).map(|it| it.1);
+        for decision in asked.chain(upgrade).collect::<Vec<_>>() {
+            if whole.len() < BALLOT_MAX && !whole.iter().any(|it| it.excludes(&decision)) {
+                whole.push(decision);
+            }
+        }
+        whole
     }
 
     fn votes(&self) -> &[OwnVote] {
@@ -227,6 +241,21 @@ mod tests {
     }
 
     #[test]
+    fn operator_who_wants_a_member_out_does_not_vote_for_its_new_key() {
+        let (network, disk) = (fixture::network(2, &[]), Disk::default());
+        let [old, member] = [2, 3].map(|it| network.address_of(&key(it).public()));
+        let admit = Decision::Admit { member, name: "ben".parse().unwrap(), weight: 1 };
+        let (mut keeper, sealed) =
+            (BallotKeeper::open(key(1).public(), &disk), Anchor::genesis(&network));
+        keeper.replacements = vec![(old, admit)];
+        assert_eq!(keeper.whole(&sealed, Round(1), &network), [admit]);
+        let (drop, mut ctx) =
+            (Decision::Drop { member: old }, fixture::event_context(&network, 0, &disk));
+        keeper.vote(&mut ctx, (drop, true), Round(1), Source::Members).unwrap();
+        assert_eq!(keeper.whole(&sealed, Round(1), &network), [drop]);
+    }
+
+    #[test]
     fn founders_vote_on_their_profile_before_anybody_is_admitted() {
         let mut network = Network::test();
         network.profile = Some(Profile::Friends);
@@ -234,7 +263,7 @@ mod tests {
         let decision = Decision::Drop { member: network.address_of(&own) };
         let votes = vec![OwnVote { decision, since: Round(0), is_counted: false }];
         let (ballot, upgrade) = (Some(OwnBallot { votes, sent: Vec::new() }), Upgrade::default());
-        let keeper = BallotKeeper { own, ballot, sent_in: None, compared: None, upgrade };
+        let keeper = BallotKeeper { ballot, upgrade, ..BallotKeeper::open(own, &Disk::default()) };
         let switch = Decision::Set(Profile::Friends.switch(&network.clock));
         assert_eq!(keeper.whole(&sealed, Round(0), &network), [switch]);
         sealed.seal.index = FOUNDING_SEALS;

@@ -92,6 +92,7 @@ fn up_to(end: Option<Tip>, message: &Rc<Message>) -> Option<Rc<Message>> {
         | Message::Recoveries(_)
         | Message::Floor(_)
         | Message::Space(_)
+        | Message::Cold(_)
         | Message::WantPast { .. }
         | Message::Past { .. } => return Some(message.clone()),
     };

@@ -86,6 +86,10 @@ impl Node {
                 unread_bytes = ctx.out.bytes_after(sent_before);
             }
             Message::Space(message) => self.answer_space(ctx, to, message),
+            Message::Cold(message) => {
+                self.answer_cold(ctx, to, message);
+                unread_bytes = JOIN_BYTES;
+            }
             Message::Join(request) => {
                 self.answer_join(ctx, to, request);
                 unread_bytes = ctx.out.bytes_after(sent_before) + JOIN_BYTES;

@@ -67,6 +67,7 @@ impl Node {
             | Message::WantSeals { .. }
             | Message::WantState { .. }
             | Message::WantPast { .. }
+            | Message::Cold(_)
             | Message::WantVotes { .. } => self.take_request(from, message),
             Message::Bodies { .. } | Message::Intersect { .. } | Message::Headers { .. } => {
                 if let Err(reason) = self.fetched(ctx, from, message, bytes) {

@@ -67,6 +67,11 @@ impl RecordIndex {
         RecordIndex { indexed: stored, stored, newest, records: None, next_step, is_waiting: false }
     }
 
+    /// The index is complete up to this height.
+    pub(crate) fn end(&self) -> Height {
+        self.indexed
+    }
+
     /// When the next step is to be taken, if there is one.
     pub(crate) fn due(&self, sealed: &Anchor) -> Option<Monotonic> {
         (!self.is_waiting && self.indexed != sealed.checkpoint.height).then_some(self.next_step)

@@ -40,6 +40,7 @@ pub enum Purpose {
     Life,
     Told,
     Revocation,
+    ColdKey,
 }
 
 impl Purpose {
@@ -55,6 +56,7 @@ impl Purpose {
             Purpose::Life => "life",
             Purpose::Told => "told",
             Purpose::Revocation => "revocation",
+            Purpose::ColdKey => "cold-key",
         }
     }
 }

@@ -13,6 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::checkpoint::REGISTRY_MAX;
 use super::clock::{Height, Round, Slot, Timestamp};
+use super::cold_key::ColdMessage;
 use super::hash::{Hash, TxId};
 use super::header::SignedHeader;
 use super::invitation::{JoinRequest, JoinVerdict, Revocation};
@@ -197,6 +198,8 @@ pub enum Message {
     },
     /// For a fresh read, or about a snapshot.
     Space(SpaceMessage),
+    /// Between a member and a new board whose owner has a cold key.
+    Cold(ColdMessage),
 }
 
 /// The longest text of [`Message::Recoveries`]: about 500 voters in all. It must fit into a frame that older versions skip.
@@ -372,6 +375,7 @@ impl Message {
             Message::WantPast { .. } => 100,
             Message::Past { .. } => 101,
             Message::Space(_) => 102,
+            Message::Cold(_) => 103,
         }
     }
 
@@ -411,6 +415,7 @@ impl Message {
             | Message::Recoveries(_)
             | Message::Floor(_)
             | Message::Space(_)
+            | Message::Cold(_)
             | Message::Past { .. }
             | Message::WantPast { .. }
             | Message::Watch(_)

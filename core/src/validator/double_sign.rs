@@ -203,6 +203,7 @@ impl DoubleSignProtection {
             | Message::Recoveries(_)
             | Message::Floor(_)
             | Message::Space(_)
+            | Message::Cold(_)
             | Message::Past { .. }
             | Message::WantPast { .. }
             | Message::Watch(_)

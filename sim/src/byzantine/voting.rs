@@ -107,6 +107,7 @@ impl BadVoter {
             | Message::Recoveries(_)
             | Message::Floor(_)
             | Message::Space(_)
+            | Message::Cold(_)
             | Message::Past { .. }
             | Message::WantPast { .. }
             | Message::Watch(_)

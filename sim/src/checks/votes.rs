@@ -136,6 +136,7 @@ impl Checks {
             | Message::Recoveries(_)
             | Message::Floor(_)
             | Message::Space(_)
+            | Message::Cold(_)
             | Message::Past { .. }
             | Message::WantPast { .. }
             | Message::Watch(_)

@@ -59,6 +59,9 @@ struct Traced {
 impl Tx {
     /// Prints it.
     pub fn run(self, out: &mut Output) -> Outcome {
+        if self.trace && self.from.is_some() {
+            return Err(Failure::usage("--trace searches no blocks, so it takes no --from"));
+        }
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         if self.trace {
             return self.print_trace(&api, out);

@@ -29,7 +29,7 @@ pub struct Replay {
     #[argh(option, from_str_fn(positive))]
     pub until_event: Option<u64>,
 
-    /// stop at this time in UTC, as the log writes it
+    /// stop at this time in UTC, as the log writes it or in Unix milliseconds
     #[argh(option, from_str_fn(time))]
     pub until: Option<Timestamp>,
 
@@ -139,6 +139,8 @@ fn unreadable(ReplayError(path, error): &ReplayError, events: u64) -> Failure {
 fn time(text: &str) -> Result<Timestamp, String> {
     let time = humantime::parse_rfc3339_weak(text.trim()).ok();
     let ms = time.and_then(|it| it.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok());
-    ms.map(Timestamp)
+    // Fewer digits are a year, or seconds.
+    ms.or(text.parse().ok().filter(|_| text.len() == 13))
+        .map(Timestamp)
         .ok_or_else(|| format!("{text:?} is not a time in UTC such as 2026-12-17T14:02:09.250Z"))
 }

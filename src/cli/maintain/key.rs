@@ -1,4 +1,6 @@
-//! `key new|show|export|import`: the key of a node, which is all that it is to others.
+//! `key new|show|export|import|cold`: the key of a node, which is all that it is to others.
+
+mod cold;
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -20,7 +22,7 @@ use crate::cli::text::output::{Output, note};
 /// Bytes of a key read from standard input.
 const INPUT_MAX: u64 = 4096;
 
-/// Make, show, export or import the key of a node.
+/// Make, show, export or import the key of a node, or make a cold key.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "key")]
 pub struct Key {
@@ -36,6 +38,7 @@ pub enum Action {
     Show(Show),
     Export(Export),
     Import(Import),
+    Cold(cold::Cold),
 }
 
 /// Make a new key file, readable by its owner only; one that exists is never overwritten.
@@ -130,6 +133,7 @@ impl Key {
             Action::New(New { json, .. })
             | Action::Show(Show { json, .. })
             | Action::Import(Import { json, .. }) => *json,
+            Action::Cold(cold) => cold.json,
             Action::Export(_) => false,
         }
     }
@@ -163,6 +167,7 @@ impl Key {
                 Err(Failure::usage(message)
                     .action("say --secret when you want it, and run it on one machine at a time"))
             }
+            Action::Cold(cold) => cold.run(out),
             Action::Import(Import { config, json, file }) => {
                 let file = choose(file, config.as_deref())?;
                 let text = file::standard_input(INPUT_MAX)?;

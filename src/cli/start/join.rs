@@ -4,18 +4,20 @@
 //! that the invitation names. The seal that it names is listed as a checkpoint in our network file, so the node refuses every chain
 //! that does not contain it.
 
-use std::path::PathBuf;
+mod cold;
+
+use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::hash::hash;
-use hypernode_core::types::host_port::HostPort;
+use hypernode_core::types::hash::{Hash, hash};
+use hypernode_core::types::host_port::{HostPort, PEERS_MAX};
 use hypernode_core::types::invitation::{JoinRequest, JoinVerdict};
 use hypernode_core::types::key::{PublicKey, Verifier};
 use hypernode_core::types::message::Message;
-use hypernode_core::types::name::Name;
+use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::network::{Listed, Network};
 use serde::Serialize;
 
@@ -23,11 +25,14 @@ use super::launch;
 use super::new_node::{NewNode, anywhere};
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::cold_file::ColdFile;
 use crate::cli::input::config::value::{endpoint, typed_contact};
 use crate::cli::input::config::{Layers, PORT};
 use crate::cli::input::host_name::{self, typed};
 use crate::cli::input::invitation::Invitation;
+use crate::cli::input::secret;
 use crate::cli::input::visitor::{NO_ROUTE, Visitor, visit};
+use crate::cli::text::duration::words;
 use crate::cli::text::output::{Output, note, shown};
 
 /// Join the network of a friend who has sent you an invitation. The members then admit you with one command.
@@ -50,6 +55,14 @@ pub struct Join {
     #[argh(option, from_str_fn(endpoint))]
     pub listen: Option<Endpoint>,
 
+    /// instead of an invitation: the file that `hypernode key cold` has made. This board takes the place of your old one
+    #[argh(option)]
+    pub cold_key: Option<PathBuf>,
+
+    /// with --cold-key: where a member is, such as anna.example.org:6969, if none is where the file says
+    #[argh(option, from_str_fn(HostPort::typed))]
+    pub peer: Option<HostPort>,
+
     /// only write the files and ask the members
     #[argh(switch)]
     pub no_start: bool,
@@ -69,7 +82,7 @@ struct Report<'a> {
     id: String,
     config: PathBuf,
     public_key: PublicKey,
-    name: Name,
+    name: Option<Name>,
     /// Whether this key was a member already, so that nobody has to admit it.
     member: bool,
 }
@@ -85,11 +98,88 @@ struct Told {
 impl Join {
     /// Joins. For a node that is complete already it only asks again.
     pub fn run(self, out: &mut Output) -> Outcome {
+        let node = match &self.cold_key {
+            Some(path) => self.with_cold_key(path, out)?,
+            None => self.with_invitation(out)?,
+        };
+        if !self.json {
+            node.advise_contact(self.contact.as_ref(), out)?;
+        }
+        if self.no_start {
+            if !self.json {
+                out.line(format_args!("Next: {}", launch::command(&node.config)))?;
+            }
+            return Ok(Exit::Done);
+        }
+        launch::start(&node.config, out)
+    }
+
+    fn with_invitation(&self, out: &mut Output) -> Result<NewNode, Failure> {
+        if self.peer.is_some() {
+            return Err(Failure::usage(
+                "--peer goes with --cold-key: an invitation names its members",
+            ));
+        }
         let invitation = Invitation::given(&self.invitation)?;
+        let node = self.prepare(invitation.network_id)?;
+        let given = self.name.map_or_else(|| host_name::distinct(&node.public_key, "--name"), Ok);
+        let name = given?;
+        let Told { standing, network } = ask(&invitation, node.public_key, name)?;
+        self.finish(&node, &network, &invitation.endpoints)?;
+        if self.json {
+            let name = standing.map_or(name, |(name, _)| name);
+            out.json("join", &Report::new(&network, &node, Some(name), standing.is_none()))?;
+        } else {
+            print(standing, &network, &node, out)?;
+        }
+        Ok(node)
+    }
+
+    fn with_cold_key(&self, path: &Path, out: &mut Output) -> Result<NewNode, Failure> {
+        if self.name.is_some() || !self.invitation.is_empty() {
+            return Err(Failure::usage(
+                "with --cold-key you keep your name, and need no invitation",
+            ));
+        }
+        let file = ColdFile::read(path)?;
+        let (network, node) = (&file.network, self.prepare(file.network.id())?);
+        let peers: Vec<HostPort> =
+            self.peer.iter().chain(&file.peers).take(PEERS_MAX).cloned().collect();
+        let founders = network.founders.iter().filter_map(|it| it.endpoint).map(HostPort::Ip);
+        let mut hosts = peers.clone();
+        hosts.extend(
+            network
+                .peers
+                .iter()
+                .cloned()
+                .chain(founders)
+                .filter(|it| !peers.contains(it))
+                .take(PEERS_MAX),
+        );
+        let cold = cold::ask(&file, &hosts, &secret::read(&node.key)?)?;
+        self.finish(&node, network, &peers)?;
+        let is_member = cold.board == node.public_key;
+        if self.json {
+            out.json("join", &Report::new(network, &node, cold.name, is_member))?;
+        } else if is_member {
+            print(None, network, &node, out)?;
+        } else {
+            let (who, round) =
+                (title(cold.name, &cold.board.to_string()), words(network.clock.round_ms()));
+            out.line(format_args!(
+                "The nodes of {} vote by themselves to give this board the place of {who}. That takes about three rounds of {round}.",
+                network.name
+            ))?;
+            out.line(format_args!("Take {} away from this board again.", shown(path)))?;
+        }
+        Ok(node)
+    }
+
+    fn prepare(&self, network_id: Hash) -> Result<NewNode, Failure> {
         let node = NewNode::prepare(self.dir.as_deref())?;
         if node.is_made {
             let layers = Layers::read(Some(&node.config))?;
-            if layers.network()?.id() != invitation.network_id {
+            if layers.network()?.id() != network_id {
                 let message = "this node belongs to another network";
                 return Err(Failure::new(Exit::Failed, "exists", message)
                     .action("choose another place with --dir, and another port with --listen"));
@@ -101,41 +191,22 @@ impl Join {
                 ));
             }
         }
-        let given = self.name.map_or_else(|| host_name::distinct(&node.public_key, "--name"), Ok);
-        let name = given?;
-        let Told { standing, network } = ask(&invitation, node.public_key, name)?;
-        if !node.is_made {
-            let file = node.write_network(&network)?;
-            let listen = self.listen.unwrap_or(anywhere(PORT));
-            node.finish(
-                &network,
-                &file.to_string_lossy(),
-                listen,
-                &invitation.endpoints,
-                self.contact.as_ref(),
-            )?;
+        Ok(node)
+    }
+
+    fn finish(&self, node: &NewNode, network: &Network, peers: &[HostPort]) -> Result<(), Failure> {
+        if node.is_made {
+            return Ok(());
         }
-        if self.json {
-            let report = Report {
-                network: &network.name,
-                id: network.id().to_string(),
-                config: node.config.clone(),
-                public_key: node.public_key,
-                name: standing.map_or(name, |(name, _)| name),
-                member: standing.is_none(),
-            };
-            out.json("join", &report)?;
-        } else {
-            print(standing, &network, &node, out)?;
-            node.advise_contact(self.contact.as_ref(), out)?;
-        }
-        if self.no_start {
-            if !self.json {
-                out.line(format_args!("Next: {}", launch::command(&node.config)))?;
-            }
-            return Ok(Exit::Done);
-        }
-        launch::start(&node.config, out)
+        let (file, listen) = (node.write_network(network)?, self.listen.unwrap_or(anywhere(PORT)));
+        node.finish(network, &file.to_string_lossy(), listen, peers, self.contact.as_ref())
+    }
+}
+
+impl<'a> Report<'a> {
+    fn new(network: &'a Network, node: &NewNode, name: Option<Name>, member: bool) -> Report<'a> {
+        let (id, config) = (network.id().to_string(), node.config.clone());
+        Report { network: &network.name, id, config, public_key: node.public_key, name, member }
     }
 }
 

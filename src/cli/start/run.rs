@@ -21,6 +21,7 @@ use crate::shell::disk::file_permissions;
 use crate::shell::driver::{self, Extras, Fresh, Reload, RunOptions};
 use crate::shell::engine::recording::Recorder;
 use crate::shell::http::api::HttpPort;
+use crate::shell::telemetry::parts::Levels;
 
 /// A replay holds the database in memory, so this is what a board can replay.
 const RECORD_BYTES: u64 = 256 * 1024 * 1024;
@@ -53,20 +54,19 @@ impl Run {
         parent::be_a_child(&layers)?;
         let config = checked(&layers)?;
         start_log(config.log)?;
-        layers.levels()?.apply();
-        let (port, keep, etcd) = (layers.http()?, layers.keep()?, layers.etcd()?);
-        let store = Some((store(&layers, etcd, config.log), etcd.is_some()));
-        let extras = Extras { port: port.clone(), keep, store, recorder: self.recorder()? };
-        driver::run_with(
-            (options(config.clone()), extras),
-            self.reload(config, (port, keep, etcd)),
-        )
-        .map_err(|error| {
-            let exit = Exit::from_code(error.exit_code());
-            Failure::new(exit, error.code(), "the node cannot run")
-                .because(&error)
-                .action(error.action())
-        })?;
+        let more = MoreSettings::read(&layers)?;
+        more.levels.apply();
+        let store = Some((store(&layers, more.etcd, config.log), more.etcd.is_some()));
+        let (port, keep) = (more.port.clone(), more.keep);
+        let extras = Extras { port, keep, store, recorder: self.recorder()? };
+        driver::run_with((options(config.clone()), extras), self.reload(config, more)).map_err(
+            |error| {
+                let exit = Exit::from_code(error.exit_code());
+                Failure::new(exit, error.code(), "the node cannot run")
+                    .because(&error)
+                    .action(error.action())
+            },
+        )?;
         Ok(Exit::Done)
     }
 
@@ -93,33 +93,47 @@ impl Run {
     }
 
     /// Reads the same again, for a node that was started with `config`.
-    fn reload(
-        self,
-        config: Config,
-        (port, keep, etcd): (Option<HttpPort>, Keep, Option<Endpoint>),
-    ) -> Reload {
+    fn reload(self, config: Config, more: MoreSettings) -> Reload {
         Box::new(move || {
-            let read = self.layers().and_then(|layers| {
-                Ok((
-                    checked(&layers)?,
-                    layers.levels()?,
-                    layers.http()?,
-                    layers.keep()?,
-                    layers.etcd()?,
-                ))
-            });
-            let (fresh, levels, fresh_port, fresh_keep, fresh_etcd) =
-                read.map_err(|failure| failure.line())?;
+            let read = self.layers().and_then(|it| Ok((checked(&it)?, MoreSettings::read(&it)?)));
+            let (fresh, fresh_more) = read.map_err(|failure| failure.line())?;
             // The driver refuses another network, and then nothing may change.
             if fresh.network.id() == config.network.id() {
-                levels.apply();
+                fresh_more.levels.apply();
             }
-            let mut later = config.changed(&fresh);
-            later.extend((fresh_port != port).then(|| Key::Http.name()));
-            later.extend((fresh_keep != keep).then(|| Key::Keep.name()));
-            later.extend((fresh_etcd != etcd).then(|| Key::Etcd.name()));
+            let later =
+                config.changed(&fresh).into_iter().chain(more.changed(&fresh_more)).collect();
             Ok(Fresh { network: fresh.network, log: fresh.log, later })
         })
+    }
+}
+
+/// The settings beside `Config`, whose fields are public and so cannot grow.
+struct MoreSettings {
+    levels: Levels,
+    port: Option<HttpPort>,
+    keep: Keep,
+    etcd: Option<Endpoint>,
+}
+
+impl MoreSettings {
+    fn read(layers: &Layers) -> Result<MoreSettings, Failure> {
+        Ok(MoreSettings {
+            levels: layers.levels()?,
+            port: layers.http()?,
+            keep: layers.keep()?,
+            etcd: layers.etcd()?,
+        })
+    }
+
+    /// The keys that differ, and that count only after a restart.
+    fn changed(&self, other: &MoreSettings) -> impl Iterator<Item = &'static str> + use<> {
+        let all = [
+            (Key::Http, self.port == other.port),
+            (Key::Keep, self.keep == other.keep),
+            (Key::Etcd, self.etcd == other.etcd),
+        ];
+        all.into_iter().filter(|(_, is_same)| !is_same).map(|(key, _)| key.name())
     }
 }
 

@@ -10,6 +10,7 @@ use super::Driver;
 use crate::shell::engine::Engine;
 use crate::shell::http::document::verdict;
 use crate::shell::telemetry::log_throttle::LogThrottle;
+use crate::shell::telemetry::parts::ASKED;
 
 /// Says in the log when the health of the node or its reasons change.
 #[derive(Default)]
@@ -66,13 +67,13 @@ impl Driver {
         let engine = self.engine.borrow();
         let status = engine.status(self.clock.now());
         let verdict = verdict(status.as_ref().map_err(|failure| *failure));
-        log::info!("status: {}", verdict.health.name());
+        log::info!(target: ASKED, "status: {}", verdict.health.name());
         for reason in verdict.reasons {
-            log::info!("status: {}: {}", reason.code, reason.text);
+            log::info!(target: ASKED, "status: {}: {}", reason.code, reason.text);
         }
         let tasks = self.tasks.reports().into_iter().filter_map(|it| it.sentence());
         for line in status.iter().flat_map(lines).chain(tasks) {
-            log::info!("status: {line}");
+            log::info!(target: ASKED, "status: {line}");
         }
     }
 }

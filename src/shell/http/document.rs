@@ -48,7 +48,8 @@ pub(crate) use invitation::{EndedInvitations, InvitationChange};
 pub use listing::ListingDocument;
 pub(crate) use listing::RecoveryOrder;
 pub use members::{
-    DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument,
+    ColdKeyDocument, DecisionDocument, MemberDocument, MemberState, MembersDocument,
+    RequestDocument,
 };
 pub(crate) use overview::{OverviewDocument, Sighting, TrafficKind, without_places};
 pub(crate) use presence::DaysDocument;

@@ -87,6 +87,7 @@ impl Owed {
             | Message::Recoveries(_)
             | Message::Floor(_)
             | Message::Space(_)
+            | Message::Cold(_)
             | Message::Past { .. }
             | Message::Watch(_)
             | Message::Test(_)

@@ -154,7 +154,11 @@ fn journal_line(record: &Record<'_>) -> String {
 
 /// Logs a fact. Of what others can make happen without end, some are left out, which `log_throttle` counts.
 pub fn note(note: &Note, names: Names<'_>, log_throttle: &mut LogThrottle, now: Monotonic) {
-    let ((level, line), target) = (note_line(note, names), parts::target(note));
+    let target = parts::target(note);
+    if target == parts::MEMPOOL && !log::log_enabled!(target: target, Level::Debug) {
+        return;
+    }
+    let (level, line) = note_line(note, names);
     match others_kind(note).map(|kind| log_throttle.count(kind, now)) {
         None | Some(Some(1)) => log::log!(target: target, level, "{line}"),
         Some(Some(count)) => log::log!(target: target, level, "{line} ({count} of these lately)"),

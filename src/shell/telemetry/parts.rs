@@ -6,9 +6,14 @@ use std::sync::{PoisonError, RwLock};
 use hypernode_core::contract::note::Note;
 use log::LevelFilter;
 
+/// The target of what the owner has asked for with a signal. No level hides it.
+pub(crate) const ASKED: &str = "hypernode/asked";
+/// The target of the facts that come with each message. All are of the level `debug`.
+pub(super) const MEMPOOL: &str = "hypernode/mempool";
+
 /// Each part, and what the targets of its lines begin with. The first that fits counts.
 const PARTS: [(&str, &[&str]); 11] = [
-    ("mempool", &["hypernode/mempool"]),
+    ("mempool", &[MEMPOOL]),
     ("chain", &["hypernode/chain"]),
     ("seals", &["hypernode/seals"]),
     ("sync", &["hypernode/sync"]),
@@ -53,11 +58,14 @@ impl Levels {
     /// These count from now on.
     pub fn apply(self) {
         *LEVELS.write().unwrap_or_else(PoisonError::into_inner) = self;
-        log::set_max_level(self.parts.into_iter().flatten().fold(self.general, Ord::max));
+        log::set_max_level(self.parts.into_iter().flatten().fold(self.of(ASKED), Ord::max));
     }
 
     /// The level for the lines of a target.
     pub fn of(&self, target: &str) -> LevelFilter {
+        if target == ASKED {
+            return self.general.max(LevelFilter::Info);
+        }
         let part = PARTS.iter().position(|it| it.1.iter().any(|start| target.starts_with(start)));
         part.and_then(|at| self.parts[at]).unwrap_or(self.general)
     }
@@ -75,7 +83,7 @@ impl fmt::Display for Levels {
 /// The target of the line for a fact.
 pub fn target(note: &Note) -> &'static str {
     match note {
-        Note::MessageAccepted { .. } | Note::MessagesMoved { .. } => "hypernode/mempool",
+        Note::MessageAccepted { .. } | Note::MessagesMoved { .. } => MEMPOOL,
         Note::BlockStored { .. }
         | Note::TipChanged { .. }
         | Note::Forged { .. }

@@ -8,6 +8,7 @@ use hypernode_core::types::address::Address;
 use hypernode_core::types::block::Block;
 use hypernode_core::types::checkpoint::{Checkpoint, Registered, Voter};
 use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
+use hypernode_core::types::cold_key::ColdMessage;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::endpoint::Endpoint;
@@ -412,6 +413,7 @@ fn chain_message() -> impl Strategy<Value = Message> {
         (request(), vec(header(), 0..4))
             .prop_map(|(request, headers)| Message::Headers { request, headers }),
         request().prop_map(|request| Message::Gone { request }),
+        any::<[u8; 32]>().prop_map(|key| Message::Cold(ColdMessage::Ask(PublicKey(key)))),
         number().prop_map(|height| Message::Floor(Height(height))),
         (request(), number())
             .prop_map(|(request, index)| Message::Space(SpaceMessage::Index { request, index })),

@@ -208,6 +208,7 @@ impl Fixture {
             | Message::Recoveries(_)
             | Message::Floor(_)
             | Message::Space(_)
+            | Message::Cold(_)
             | Message::Past { .. }
             | Message::WantPast { .. }
             | Message::Watch(_)
@@ -302,6 +303,7 @@ fn answer(first: Point, nature: &Nature, message: &Message) -> Option<Message> {
         | Message::Recoveries(_)
         | Message::Floor(_)
         | Message::Space(_)
+        | Message::Cold(_)
         | Message::Past { .. }
         | Message::WantPast { .. }
         | Message::Watch(_)

@@ -78,7 +78,7 @@ pub fn parse_head(head: [u8; FRAME_HEAD]) -> Result<(u8, usize), FrameError> {
 impl Message {
     /// Whether frames of this kind are skipped unread.
     pub fn is_skipped(kind: u8) -> bool {
-        kind >= KIND_LATER && !matches!(kind, 96..=102)
+        kind >= KIND_LATER && !matches!(kind, 96..=103)
     }
 
     /// The whole frame.
@@ -138,6 +138,7 @@ impl Message {
                 codec::encode_after(&head, &(request, question))
             }
             Message::Past { request, answer } => codec::encode_after(&head, &(request, answer)),
+            Message::Cold(message) => codec::encode_after(&head, message),
             Message::Space(message) => codec::encode_after(&head, message),
         };
         let length = u32::try_from(frame.len() - FRAME_HEAD).expect("limits are far below 4 GiB");
@@ -245,6 +246,7 @@ impl Message {
             101 => codec::decode(body, max)
                 .map(|(request, answer)| Message::Past { request, answer })?,
             102 => Message::Space(codec::decode(body, max)?),
+            103 => Message::Cold(codec::decode(body, max)?),
             _ => return Ok(None),
         }))
     }
@@ -291,6 +293,7 @@ impl Message {
             Message::Hello(_)
             | Message::Floor(_)
             | Message::Space(_)
+            | Message::Cold(_)
             | Message::WantPast { .. }
             | Message::Sending(_)
             | Message::Test(_)

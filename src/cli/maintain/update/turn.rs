@@ -114,6 +114,7 @@ packages = []"#;
         let address = |number: usize| format!("member {number}");
         let member = |(number, version): (usize, &&str)| MemberDocument {
             ips: Vec::new(),
+            cold_key: None,
             name: None,
             address: address(number),
             public_key: None,
@@ -126,6 +127,7 @@ packages = []"#;
         MembersDocument {
             later_parameters: Default::default(),
             rules: None,
+            others: Vec::new(),
             leaving: Vec::new(),
             members: versions.iter().enumerate().map(member).collect(),
             parameters: Parameters::default(),

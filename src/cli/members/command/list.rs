@@ -30,6 +30,7 @@ pub fn text(api: &Api, config: Option<&Path>, json: bool, out: &Output) -> Resul
     if let Some(rules) = &answer.rules {
         text += &format!("\n\nRules {}.", rules::sentence(rules, None));
     }
+    text += &cold_keys(&answer.members, out);
     for MemberDocument { name, address, .. } in &answer.leaving {
         let who = title(*name, address);
         text += &format!(
@@ -44,6 +45,24 @@ pub fn text(api: &Api, config: Option<&Path>, json: bool, out: &Output) -> Resul
         text += &format!("\n\n{}", decisions(&answer.decisions, out));
     }
     Ok(text)
+}
+
+/// Who has a cold key, so that an owner sees one that is not theirs.
+fn cold_keys(list: &[MemberDocument], out: &Output) -> String {
+    let mut table = Table::new(&["cold key of", "public key"]);
+    let mut wanted = String::new();
+    for MemberDocument { name, address, cold_key, .. } in list {
+        let (Some(cold), who) = (cold_key, title(*name, address)) else { continue };
+        if let Some(key) = cold.wanted {
+            wanted +=
+                &format!("\nThe cold key of {who} has named a new board, with the key {key}.");
+        }
+        table.row(vec![who, cold.public_key.to_string()]);
+    }
+    match list.iter().any(|it| it.cold_key.is_some()) {
+        true => format!("\n\n{}{wanted}", table.text_within(out.columns())),
+        false => String::new(),
+    }
 }
 
 /// A command for each request that this node has not voted for.

@@ -28,6 +28,8 @@ pub struct Recorder {
     older: VecDeque<(PathBuf, u64)>,
     bytes: u64,
     bytes_max: u64,
+    /// Our file, as long as no core has been opened.
+    unused: Option<PathBuf>,
 }
 
 /// A database that remembers the parts of snapshots that it has handed out. They are not among its rows.
@@ -42,10 +44,10 @@ impl Recorder {
         let older = older.into_iter().map(|(_, path)| Ok((path.clone(), path.metadata()?.len())));
         let older = older.collect::<io::Result<VecDeque<_>>>()?;
         let path = dir.join(format!("{number:06}.{EXTENSION}"));
-        let mut file = File::options().write(true).create_new(true).mode(0o600).open(path)?;
+        let mut file = File::options().write(true).create_new(true).mode(0o600).open(&path)?;
         file.write_all(FIRST_LINE)?;
         let bytes = older.iter().map(|it| it.1).sum::<u64>() + FIRST_LINE.len() as u64;
-        Ok(Recorder { file: Ok(BufWriter::new(file)), older, bytes, bytes_max })
+        Ok(Recorder { file: Ok(BufWriter::new(file)), older, bytes, bytes_max, unused: Some(path) })
     }
 
     /// Why it records no more.
@@ -58,6 +60,7 @@ impl Recorder {
         if bytes > self.bytes_max {
             return self.end("the database alone is larger than --record-limit");
         }
+        self.unused = None;
         self.write(&Entry::Begin);
         for table in Table::ALL {
             for (key, value) in tables::entries(db, table, Vec::new()) {
@@ -131,6 +134,13 @@ impl Recorder {
     fn end(&mut self, why: &str) {
         log::error!("nothing more is recorded: {why}; make room or raise the limit, and restart");
         self.file = Err(why.to_owned());
+    }
+}
+
+/// A start that fails leaves no file, though systemd repeats it all day.
+impl Drop for Recorder {
+    fn drop(&mut self) {
+        let _ = self.unused.take().map(fs::remove_file);
     }
 }
 

@@ -14,6 +14,7 @@ use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::clock::{Now, Round};
 use hypernode_core::types::decision::Decision;
+use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::INVITATION_MS;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::{self, Name};
@@ -45,6 +46,9 @@ pub struct MembersDocument {
     pub rules: Option<RulesStatus>,
     /// The address of this node.
     pub own: String,
+    /// Where connected members can be reached.
+    #[serde(default)]
+    pub others: Vec<HostPort>,
     /// Who wants to become a member.
     pub requests: Vec<RequestDocument>,
     /// The one that has been open for the longest time first.
@@ -69,6 +73,19 @@ pub struct MemberDocument {
     /// Its present IP addresses, as far as this node knows them.
     #[serde(default)]
     pub ips: Vec<IpAddr>,
+    /// Null if it has none, or if this node is still fetching old records.
+    #[serde(default)]
+    pub cold_key: Option<ColdKeyDocument>,
+}
+
+/// The key with which the owner of a member can replace the key on its board.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct ColdKeyDocument {
+    pub public_key: PublicKey,
+    /// How many orders the member's cold keys have signed.
+    pub orders: u64,
+    /// The key that the members are voting into the member's place; null if there is none.
+    pub wanted: Option<PublicKey>,
 }
 
 /// Somebody who has asked to join with an invitation.
@@ -149,6 +166,7 @@ impl MembersDocument {
             rules: node.rules_status(now),
             own: node.address().to_string(),
             requests: node.join_requests().map(|it| request(it, node, state, network)).collect(),
+            others: node.other_hosts(),
             decisions: Vec::new(),
         };
         for tally in &open {
@@ -223,6 +241,11 @@ fn member(
         address,
         public_key: heard.map(|heard| heard.public_key),
         ips: node.ips_of(hn),
+        cold_key: node.cold_key_of(&hn.address).map(|it| ColdKeyDocument {
+            public_key: it.key,
+            orders: it.number,
+            wanted: it.wanted,
+        }),
         weight: hn.weight,
         votes: state.voters.iter().any(|voter| is_it(&voter.public_key)),
         state: match heard {

@@ -1,0 +1,212 @@
+//! Which member has which cold key, and which keys we therefore vote for (`docs/protocol/04-keys.md`).
+//!
+//! All of it follows from sealed records in their order. So nodes agree without a rule, and nothing is stored.
+
+use std::collections::BTreeMap;
+
+use crate::rules::decisions::is_fresh;
+use crate::rules::sealed::SealedState;
+use crate::types::checkpoint::Registered;
+use crate::types::clock::Round;
+use crate::types::cold_key::{ColdKey, ColdOrder, ColdRefusal, ORDERS_MAX, Role};
+use crate::types::decision::Decision;
+use crate::types::key::{PublicKey, Verifier};
+use crate::types::network::Network;
+
+/// The cold keys that orders have named.
+#[derive(Default)]
+pub(crate) struct ColdKeys {
+    seats: Vec<Seat>,
+    /// The seat of each key that is or was a cold key or a board's key. No key is used twice.
+    seat_of: BTreeMap<PublicKey, usize>,
+}
+
+/// A member's place, through its changes of keys.
+struct Seat {
+    cold: PublicKey,
+    number: u64,
+    /// The oldest first.
+    boards: Vec<PublicKey>,
+    /// The round in which the last of them was named.
+    since: Round,
+}
+
+impl ColdKeys {
+    /// Takes in an order that this sender has written in this round.
+    pub fn apply(
+        &mut self,
+        order: &ColdOrder,
+        (sender, round): (PublicKey, Round),
+        network: &Network,
+        verifier: &Verifier,
+    ) {
+        let ColdOrder { role, number, cold, named, .. } = *order;
+        let is_first = (role, number, named) == (Role::Board, 1, sender)
+            && cold != named
+            && !self.seat_of.contains_key(&cold)
+            && !self.seat_of.contains_key(&named);
+        let at = if is_first { Ok(self.seats.len()) } else { self.check(order) };
+        let Some(at) = at.ok().filter(|_| order.is_signed(&network.id(), verifier)) else { return };
+        if is_first {
+            self.seats.push(Seat { cold, number, boards: Vec::new(), since: round });
+        }
+        self.seat_of.extend([(cold, at), (named, at)]);
+        let seat = &mut self.seats[at];
+        seat.number = number;
+        match role {
+            Role::Cold => seat.cold = named,
+            Role::Board => {
+                seat.boards.push(named);
+                seat.since = round;
+            }
+        }
+    }
+
+    /// Whether an order is the next one of its seat, and which seat that is. The signatures are not checked.
+    pub fn check(&self, order: &ColdOrder) -> Result<usize, ColdRefusal> {
+        let at = self.seat_of.get(&order.cold).copied();
+        let at = at.filter(|at| self.seats[*at].cold == order.cold).ok_or(ColdRefusal::Unknown)?;
+        let seat = &self.seats[at];
+        // Votes last a week, so the newest key may be named again.
+        let is_repeated = order.role == Role::Board && seat.boards.last() == Some(&order.named);
+        if seat.number >= ORDERS_MAX {
+            Err(ColdRefusal::TooMany)
+        } else if order.number != seat.number + 1 {
+            Err(ColdRefusal::Invalid)
+        } else if self.seat_of.contains_key(&order.named) && !is_repeated {
+            Err(ColdRefusal::Used)
+        } else {
+            Ok(at)
+        }
+    }
+
+    /// The cold keys of those who are members in this state, each with its member.
+    pub fn of_members<'a>(
+        &'a self,
+        state: &'a SealedState,
+        network: &'a Network,
+    ) -> impl Iterator<Item = (ColdKey, &'a Registered)> {
+        let registered = |key: &PublicKey| state.registered(&network.address_of(key));
+        self.seats.iter().filter_map(move |seat| {
+            let mut boards = seat.boards.iter().rev();
+            let (board, member) = boards.find_map(|key| Some((*key, registered(key)?)))?;
+            let is_open =
+                |last: &PublicKey| *last != board && is_fresh(seat.since, state.round, network);
+            let (key, wanted) = (seat.cold, seat.boards.last().copied().filter(is_open));
+            Some((ColdKey { key, number: seat.number, name: member.name, board, wanted }, member))
+        })
+    }
+}
+
+/// The decision that a cold key asks for.
+pub(crate) fn admission(
+    cold: &ColdKey,
+    member: &Registered,
+    network: &Network,
+) -> Option<Decision> {
+    let (name, weight) = (member.name?, member.weight);
+    Some(Decision::Admit { member: network.address_of(&cold.wanted?), name, weight })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::{self, key};
+    use crate::rules::decisions::end_of_vote;
+    use crate::rules::sealed::Anchor;
+
+    /// Keys 1 and 2 are founders.
+    struct Founders(ColdKeys, std::rc::Rc<Network>, SealedState);
+
+    impl Founders {
+        /// With key 10 as the cold key of key 1.
+        fn new() -> Founders {
+            let network = fixture::network(2, &[]);
+            let state = Anchor::genesis(&network).state;
+            let mut founders = Founders(ColdKeys::default(), network, state);
+            founders.write(1, (Role::Board, 1, 10, 1));
+            founders
+        }
+
+        fn order(&self, (role, number, cold, named): (Role, u64, u8, u8)) -> ColdOrder {
+            ColdOrder::sign(role, number, [&key(cold), &key(named)], &self.1.id())
+        }
+
+        fn write(&mut self, sender: u8, order: (Role, u64, u8, u8)) {
+            self.apply(sender, &self.order(order));
+        }
+
+        fn apply(&mut self, sender: u8, order: &ColdOrder) {
+            let order = ColdOrder::parse(&order.to_text()).unwrap();
+            self.0.apply(&order, (key(sender).public(), Round(0)), &self.1, &Verifier::default());
+        }
+
+        /// Cold key, registered key and wanted key of each member.
+        fn shown(&self) -> Vec<(u8, u8, Option<u8>)> {
+            let of = |public| (1..100).find(|it| key(*it).public() == public).unwrap();
+            let all = self.0.of_members(&self.2, &self.1);
+            all.map(|(it, _)| (of(it.key), of(it.board), it.wanted.map(of))).collect()
+        }
+
+        fn replace(&mut self, old: u8, new: u8) {
+            let [old, new] = [old, new].map(|it| self.1.address_of(&key(it).public()));
+            self.2.registry.iter_mut().find(|it| it.address == old).unwrap().address = new;
+            self.2.registry.sort_by_key(|it| it.address);
+        }
+    }
+
+    #[test]
+    fn thief_of_a_boards_key_names_no_cold_key() {
+        let mut net = Founders::new();
+        net.write(1, (Role::Board, 1, 11, 1));
+        net.write(1, (Role::Cold, 2, 1, 11));
+        net.write(1, (Role::Board, 2, 1, 12));
+        let forged = ColdOrder { cold: key(10).public(), ..net.order((Role::Cold, 2, 1, 11)) };
+        net.apply(1, &forged);
+        assert_eq!(net.shown(), [(10, 1, None)]);
+        // The next board has the cold key from its first moment.
+        net.write(2, (Role::Board, 2, 10, 20));
+        net.replace(1, 20);
+        net.write(20, (Role::Board, 1, 11, 20));
+        assert_eq!(net.shown(), [(10, 20, None)]);
+    }
+
+    #[test]
+    fn nobody_names_a_key_of_somebody_else() {
+        let mut net = Founders::new();
+        let unasked = ColdOrder { named: key(2).public(), ..net.order((Role::Board, 2, 10, 20)) };
+        net.apply(1, &unasked);
+        // Only a member's own record makes a seat, or strangers could make any number.
+        net.write(1, (Role::Board, 1, 11, 2));
+        net.write(2, (Role::Board, 1, 10, 2));
+        assert_eq!(net.shown(), [(10, 1, None)]);
+    }
+
+    #[test]
+    fn old_orders_and_old_keys_do_not_come_back() {
+        let mut net = Founders::new();
+        net.write(2, (Role::Board, 3, 10, 20));
+        assert_eq!(net.shown(), [(10, 1, None)]);
+        net.write(2, (Role::Board, 2, 10, 20));
+        net.write(2, (Role::Board, 3, 10, 21));
+        net.write(2, (Role::Board, 2, 10, 22));
+        net.write(2, (Role::Board, 4, 10, 20));
+        assert_eq!(net.shown(), [(10, 1, Some(21))]);
+        net.replace(1, 20);
+        net.write(2, (Role::Cold, 4, 10, 11));
+        net.write(2, (Role::Board, 5, 10, 23));
+        assert_eq!(net.shown(), [(11, 20, Some(21))]);
+        net.2.round = end_of_vote(Round(0), &net.1);
+        assert_eq!(net.shown(), [(11, 20, None)]);
+    }
+
+    #[test]
+    fn dropped_member_stays_out_and_orders_are_bounded() {
+        let mut net = Founders::new();
+        (2..=ORDERS_MAX).for_each(|number| net.write(1, (Role::Board, number, 10, 20)));
+        let next = net.order((Role::Board, ORDERS_MAX + 1, 10, 21));
+        assert_eq!(net.0.check(&next), Err(ColdRefusal::TooMany));
+        net.replace(1, 30);
+        assert_eq!(net.shown(), []);
+    }
+}

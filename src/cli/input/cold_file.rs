@@ -1,0 +1,69 @@
+//! The file of a cold key. It also holds all else that a new board needs, because the old card may be gone.
+
+use std::path::Path;
+
+use hypernode_core::types::hex;
+use hypernode_core::types::host_port::{HostPort, PEERS_MAX};
+use hypernode_core::types::key::SecretKey;
+use hypernode_core::types::network::Network;
+use serde::Deserialize;
+
+use super::{file, secret, toml_text};
+use crate::cli::exit::Exit;
+use crate::cli::failure::Failure;
+
+const WHAT: &str = "cold key file";
+const BYTES_MAX: u64 = 4 * 1024 * 1024;
+
+/// What such a file holds.
+pub struct ColdFile {
+    pub key: SecretKey,
+    /// Where members could be reached when it was made.
+    pub peers: Vec<HostPort>,
+    pub network: Network,
+}
+
+#[derive(Deserialize)]
+struct Fields {
+    secret: String,
+    peers: Vec<HostPort>,
+    network: String,
+}
+
+impl ColdFile {
+    /// Draws a key, and writes it to a new file.
+    pub fn create(path: &Path, network: &Network, known: &[HostPort]) -> Result<ColdFile, Failure> {
+        let mut peers: Vec<HostPort> = Vec::new();
+        for host in known {
+            if peers.len() < PEERS_MAX && !peers.contains(host) {
+                peers.push(host.clone());
+            }
+        }
+        let listed: Vec<String> = peers.iter().map(HostPort::to_string).collect();
+        let text = format!(
+            "# A cold key. Whoever has this file can take your place in the network: keep it away from your board.\n\
+             # On a new board: sudo hypernode join --cold-key FILE\n\
+             secret = \"{}\"\npeers = {}\nnetwork = {}\n",
+            hex::encode(&secret::random::<32>()?),
+            toml::Value::from(listed),
+            toml::Value::from(network.to_toml()),
+        );
+        file::create(path, &text, 0o600, WHAT)?;
+        ColdFile::read(path)
+    }
+
+    /// Its mode is not checked, since a USB stick has none. No error quotes the file.
+    pub fn read(path: &Path) -> Result<ColdFile, Failure> {
+        let wrong = |why: &str| {
+            let message = format!("{} is no {WHAT}: {why}", path.display());
+            Failure::new(Exit::Configuration, "key_format", message)
+                .action("give the whole file that `hypernode key cold` has made")
+        };
+        let text = toml_text::repaired(&file::read_leniently(path, BYTES_MAX, WHAT)?);
+        let Fields { secret, peers, network } = toml::from_str(&text)
+            .map_err(|_| wrong("`secret`, `peers` or `network` is missing or damaged"))?;
+        let seed = hex::decode_array(secret.trim()).map_err(|_| wrong("`secret` is damaged"))?;
+        let network = Network::parse(&network).map_err(|_| wrong("`network` is damaged"))?;
+        Ok(ColdFile { key: SecretKey::from_seed(seed), peers, network })
+    }
+}
