@@ -202,7 +202,7 @@ impl Node {
             join_requests: JoinRequests::open(db),
             ballot: BallotKeeper::open(key.public(), db),
             cold_keys: ColdKeyReader::default(),
-            versions: Versions::default(),
+            versions: Versions::after(&recent, now.mono),
             waking: Waking::new(chain.sealed(), &public, signed.vote),
             own_records: OwnRecords::open(db),
             record_index: RecordIndex::open(db),
@@ -239,7 +239,6 @@ impl Node {
             requests: RequestQueue::default(),
         };
         node.load_submitted(now, db);
-        recent.iter().for_each(|body| node.versions.applied(now.mono, &body.messages));
         Ok(node)
     }
 

@@ -159,7 +159,10 @@ fn usage_errors_end_with_2_and_help_with_0() {
         (&["block", "x"], r#"height: "x" is not a whole number; see `hypernode block --help`"#),
         (&["seal", "-1"], "unrecognized argument: -1; see `hypernode seal --help`"),
         (&["seal", "x"], r#"index: "x" is not a whole number; see `hypernode seal --help`"#),
-        (&["key"], "expected a command: new, show, export, import; see `hypernode key --help`"),
+        (
+            &["key"],
+            "expected a command: new, show, export, import, cold; see `hypernode key --help`",
+        ),
         (&["verison"], "unrecognized argument: verison; see `hypernode --help`"),
     ] {
         assert_eq!(bad(2, arguments).trim_end(), format!("hypernode: {line}"));

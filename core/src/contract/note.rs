@@ -272,8 +272,8 @@ impl fmt::Display for MissReason {
         match self {
             MissReason::Clock(distrust) => distrust.fmt(f),
             MissReason::Behind => f.write_str("blocks that others have were missing"),
-            MissReason::Peers => f.write_str("too few masternodes were connected"),
-            MissReason::TipsDiffer => f.write_str("most masternodes were on another tip"),
+            MissReason::Peers => f.write_str("too few members were connected"),
+            MissReason::TipsDiffer => f.write_str("most members were on another tip"),
             MissReason::Messages => f.write_str("there were too few messages for a block"),
             MissReason::AlreadySigned => f.write_str("the slot was signed before a restart"),
             MissReason::SlotTaken => f.write_str("the chain was past this slot already"),
@@ -298,7 +298,7 @@ impl fmt::Display for ClockDistrust {
             }
             ClockDistrust::Stepped => "the clock has just been set",
             ClockDistrust::BeforeOrigin => "the network has not started",
-            ClockDistrust::AheadOfPeers => "the clock is ahead of most masternodes",
+            ClockDistrust::AheadOfPeers => "the clock is ahead of most members",
         })
     }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use crate::types::block::BlockBody;
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
@@ -12,6 +13,13 @@ use crate::types::tx::{Body, Tx};
 pub(crate) struct Versions(BTreeMap<PublicKey, (u32, Monotonic)>);
 
 impl Versions {
+    /// At a start, by the newest blocks.
+    pub fn after(recent: &[BlockBody], now: Monotonic) -> Versions {
+        let mut versions = Versions::default();
+        recent.iter().for_each(|body| versions.applied(now, &body.messages));
+        versions
+    }
+
     /// A block has joined the best chain.
     pub fn applied(&mut self, now: Monotonic, messages: &[Tx]) {
         if self.0.len() > 2 * REGISTRY_MAX {

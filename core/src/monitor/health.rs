@@ -126,6 +126,8 @@ pub fn judge(status: &Status) -> Verdict {
     reasons.extend(update(status));
     if is_outdated(status) {
         // The node cannot judge blocks any more, so it knows nothing of the network. To wait for blocks does not help.
+    } else if standing::is_shut_out(status) {
+        // It gets no blocks, and `lost` says why.
     } else if is_fetching(status) {
         // An old tip and an old seal say nothing about the network while newer ones are being fetched. But a hostile member can
         // keep us fetching blocks that never come, and that must not hide that sealing has stopped.
@@ -152,7 +154,8 @@ pub fn judge(status: &Status) -> Verdict {
         }
     }
     // While blocks are fetched, the newest seal here may be older than a later admission.
-    reasons.extend(standing::lost(status).filter(|_| !is_fetching(status)));
+    let is_known = !is_fetching(status) || standing::is_shut_out(status);
+    reasons.extend(standing::lost(status).filter(|_| is_known));
     Verdict::new(reasons)
 }
 
@@ -314,7 +317,7 @@ fn behind_ms(status: &Status, why: ClockDistrust) -> Option<u64> {
 
 /// A clock that is behind does not keep the node from signing. But the others have gone on by the time it forges.
 fn late_clock(status: &Status) -> Option<Reason> {
-    let text = "the clock is more than a slot behind most masternodes: the node takes blocks late, and misses any slots that it has; \
+    let text = "the clock is more than a slot behind most members: the node takes blocks late, and misses any slots that it has; \
                 set the clock, or tell the other operators if theirs are wrong";
     status.clock.behind.then(|| Reason::new("clock", Health::Degraded, text))
 }
@@ -329,19 +332,15 @@ fn peers(status: &Status) -> Option<Reason> {
     // The only masternode of a network has nobody to dial, and needs nobody.
     let is_alone_by_right = peers.to_dial == 0 && status.masternode;
     if connected == 0 && !is_alone_by_right && peers.other_network {
-        let text = "no other masternode is connected, and one that was dialled is of another network or version: compare the id that \
+        let text = "no other member is connected, and one that was dialled is of another network or version: compare the id that \
                     `hypernode network check` prints with other operators; a changed value in the network file changes it";
         return Some(Reason::new("no_peers", Health::Degraded, text));
     }
     if connected == 0 && !is_alone_by_right && status.uptime_ms < SETTLE_MS {
-        return Some(Reason::new(
-            "no_peers",
-            Health::Starting,
-            "no other masternode is connected yet",
-        ));
+        return Some(Reason::new("no_peers", Health::Starting, "no other member is connected yet"));
     }
     if connected == 0 && !is_alone_by_right {
-        let text = "no other masternode is connected: the node does not know what the network does; look at its line and \
+        let text = "no other member is connected: the node does not know what the network does; look at its line and \
                     firewall, `hypernode peers` says how connections ended. If all members have moved, ask one for its new public \
                     address (its router shows it), add or change the line peers = \"ADDRESS:PORT\" in hypernode.toml, and restart the node";
         return Some(Reason::new("no_peers", Health::Degraded, text));
@@ -349,7 +348,7 @@ fn peers(status: &Status) -> Option<Reason> {
     let needed = peers.needed.min(peers.to_dial);
     (status.masternode && peers.dial_list < needed).then(|| {
         let text = format!(
-            "{} of the masternodes to dial are connected, and {needed} are needed to forge: slots will be missed; look at \
+            "{} of the members to dial are connected, and {needed} are needed to forge: slots will be missed; look at \
              line and firewall, `hypernode peers` says how connections ended",
             peers.dial_list
         );
@@ -369,7 +368,7 @@ fn syncing(status: &Status) -> Reason {
     if status.sync.still_ms >= STUCK_MS.max(status.round_ms) {
         let text = format!(
             "blocks that others have do not arrive: {at} for {minutes} min; restart the node if this lasts, and compare \
-             `hypernode heights` with other operators"
+             `hypernode heights` with other operators. A private network sends none to a member that was dropped or replaced"
         );
         return Reason::new("sync_stuck", Health::Degraded, text);
     }
@@ -382,7 +381,7 @@ fn tip(status: &Status) -> Option<Reason> {
     let peers = status.peers;
     let apart_ms = peers.apart_ms.filter(|ms| *ms > APART_SLOTS_MAX * status.slot_ms)?;
     let text = format!(
-        "{} of {} connected masternodes have our newest block, for {} s: they follow another chain, or the line works in \
+        "{} of {} connected members have our newest block, for {} s: they follow another chain, or the line works in \
          one direction only; compare `hypernode heights` with other operators",
         peers.sharing_tip,
         peers.dial_list,
@@ -458,7 +457,7 @@ fn progress(status: &Status) -> Option<Reason> {
         return Some(Reason::new("no_blocks", Health::Degraded, text));
     }
     let text = format!(
-        "no round was sealed for {age} rounds: blocks go on and can still be taken back; `hypernode status` of a masternode \
+        "no round was sealed for {age} rounds: blocks go on and can still be taken back; `hypernode status` of a member \
          says what the next seal waits for"
     );
     Some(Reason::new("no_seal", Health::Degraded, text))

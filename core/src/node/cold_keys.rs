@@ -10,7 +10,7 @@ use crate::membership::cold_keys::{ColdKeys, admission};
 use crate::records::filter::Filter;
 use crate::types::address::Address;
 use crate::types::clock::{Height, Round};
-use crate::types::cold_key::{ColdKey, ColdMessage, ColdOrder, ColdRefusal, TOPIC};
+use crate::types::cold_key::{ColdAnswer, ColdKey, ColdMessage, ColdOrder, ColdRefusal, TOPIC};
 use crate::types::key::PublicKey;
 use crate::types::message::Message;
 use crate::types::network::Source;
@@ -101,7 +101,16 @@ impl Node {
             ColdMessage::Order(order) => self.write_cold_order(ctx, order),
             ColdMessage::Answer(_) => return,
         };
+        let answer = answer.map(|cold| self.describe(cold));
         ctx.out.send(to, Message::Cold(ColdMessage::Answer(answer)));
+    }
+
+    fn describe(&self, cold: ColdKey) -> ColdAnswer {
+        let is_connected = self.peers.ready().any(|peer| peer.key == Some(cold.board));
+        let voters = self.certificates.electorate();
+        let weight = voters.position(&cold.board).map_or(0, |at| voters.weight(at));
+        let is_needed = !voters.is_quorum(voters.total() - weight);
+        ColdAnswer { cold, is_running: is_connected || cold.board == self.key.public(), is_needed }
     }
 
     fn cold_key(&self, key: &PublicKey) -> Result<ColdKey, ColdRefusal> {

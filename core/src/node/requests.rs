@@ -54,10 +54,15 @@ impl Node {
             return self.requests.pay(to, serve::cost(Default::default(), 0));
         }
         ctx.db.take_reads();
-        // What is in memory is sent without being read from the database.
+        let unread_bytes = self.serve(ctx, to, &request);
+        self.requests.pay(to, serve::cost(ctx.db.take_reads(), unread_bytes));
+    }
+
+    /// Returns what the answer costs beside its reads, in bytes: what is in memory is sent without being read.
+    fn serve(&mut self, ctx: &mut EventContext, to: PeerId, request: &Message) -> u64 {
         let sent_before = ctx.out.count();
         let mut unread_bytes = 0;
-        match &request {
+        match request {
             Message::Find { request, locator } => {
                 serve::find(ctx, to, *request, locator, &self.chain);
             }
@@ -122,7 +127,7 @@ impl Node {
             | Message::Test(_)
             | Message::Bye(_) => {}
         }
-        self.requests.pay(to, serve::cost(ctx.db.take_reads(), unread_bytes));
+        unread_bytes
     }
 }
 

@@ -40,7 +40,17 @@ pub enum ColdMessage {
     Ask(PublicKey),
     /// Asks the member to write an order into the chain.
     Order(Box<ColdOrder>),
-    Answer(Result<ColdKey, ColdRefusal>),
+    Answer(Result<ColdAnswer, ColdRefusal>),
+}
+
+/// What a member knows of a cold key and of the board that it would replace.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ColdAnswer {
+    pub cold: ColdKey,
+    /// Whether that board is the one that answers, or is connected with it.
+    pub is_running: bool,
+    /// Whether the other voters have too little weight to seal without it.
+    pub is_needed: bool,
 }
 
 /// The cold key of a member, as sealed records have it.

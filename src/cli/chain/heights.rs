@@ -122,7 +122,7 @@ impl Answer {
     }
 
     fn text(&self) -> String {
-        let mut table = Table::new(&[">height", "tip", ">masternodes", ">observers", ""]);
+        let mut table = Table::new(&[">height", "tip", ">members", ">observers", ""]);
         for Tip { height, hash, place, ours, masternodes, observers } in &self.tips {
             let place = match (place, ours) {
                 (_, true) => "this node",

@@ -26,6 +26,8 @@ pub struct ColdFile {
 #[derive(Deserialize)]
 struct Fields {
     secret: String,
+    /// Shows whether `secret` is damaged.
+    public_key: String,
     peers: Vec<HostPort>,
     network: String,
 }
@@ -40,11 +42,13 @@ impl ColdFile {
             }
         }
         let listed: Vec<String> = peers.iter().map(HostPort::to_string).collect();
+        let seed = secret::random()?;
         let text = format!(
             "# A cold key. Whoever has this file can take your place in the network: keep it away from your board.\n\
              # On a new board: sudo hypernode join --cold-key FILE\n\
-             secret = \"{}\"\npeers = {}\nnetwork = {}\n",
-            hex::encode(&secret::random::<32>()?),
+             secret = \"{}\"\npublic_key = \"{}\"\npeers = {}\nnetwork = {}\n",
+            hex::encode(&seed),
+            SecretKey::from_seed(seed).public(),
             toml::Value::from(listed),
             toml::Value::from(network.to_toml()),
         );
@@ -60,10 +64,12 @@ impl ColdFile {
                 .action("give the whole file that `hypernode key cold` has made")
         };
         let text = toml_text::repaired(&file::read_leniently(path, BYTES_MAX, WHAT)?);
-        let Fields { secret, peers, network } = toml::from_str(&text)
-            .map_err(|_| wrong("`secret`, `peers` or `network` is missing or damaged"))?;
-        let seed = hex::decode_array(secret.trim()).map_err(|_| wrong("`secret` is damaged"))?;
+        let Fields { secret, public_key, peers, network } =
+            toml::from_str(&text).map_err(|_| wrong("a line is missing or damaged"))?;
+        let key = hex::decode_array(secret.trim()).ok().map(SecretKey::from_seed);
+        let key = key.filter(|it| public_key.trim().parse().ok() == Some(it.public()));
+        let key = key.ok_or_else(|| wrong("`secret` or `public_key` is damaged"))?;
         let network = Network::parse(&network).map_err(|_| wrong("`network` is damaged"))?;
-        Ok(ColdFile { key: SecretKey::from_seed(seed), peers, network })
+        Ok(ColdFile { key, peers, network })
     }
 }

@@ -65,6 +65,6 @@ pub fn parse(text: &str, what: &str) -> Result<SecretKey, Failure> {
         let message = format!("{what} holds no key");
         Failure::new(Exit::Configuration, "key_format", message)
             .because(&error)
-            .action("it has to be what `hypernode key export --secret` prints")
+            .action("it has to be what `hypernode key export --secret` prints; a cold key is for `join --cold-key`")
     })
 }

@@ -151,7 +151,7 @@ fn print(evidence: &Evidence, out: &mut Output) -> Result<(), Failure> {
         out.line(format_args!("{:<12} {state}", "our state"))?;
     }
     out.line("The node forges and votes no more. `halt show --json` has all the evidence: give it to the operators of")?;
-    out.line("the other masternodes before you do anything. What to do: docs/operating.md#halt")
+    out.line("the other members before you do anything. What to do: docs/operating.md#halt")
 }
 
 fn configuration(file: Option<&Path>) -> Result<Config, Failure> {

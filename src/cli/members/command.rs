@@ -147,7 +147,7 @@ pub struct SetParameter {
     pub setting: String,
 }
 
-/// Where a PoW ledger says who is registered: vote for a masternode not to count as registered any more.
+/// Where a PoW ledger says who is registered: vote for a member not to count as registered any more.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "void")]
 pub struct Void {
@@ -155,12 +155,12 @@ pub struct Void {
     #[argh(switch)]
     pub no: bool,
 
-    /// address of the masternode
+    /// address of the member
     #[argh(positional)]
     pub member: String,
 }
 
-/// Vote for a voided masternode to count as registered again.
+/// Vote for a voided member to count as registered again.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "unvoid")]
 pub struct Unvoid {
@@ -168,7 +168,7 @@ pub struct Unvoid {
     #[argh(switch)]
     pub no: bool,
 
-    /// address of the masternode
+    /// address of the member
     #[argh(positional)]
     pub member: String,
 }

@@ -28,7 +28,7 @@ mod list;
 mod register;
 mod replay;
 
-/// Show what a PoW ledger says of masternodes: who is registered, and why not.
+/// Show what a PoW ledger says of members: who is registered, and why not.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "registry")]
 pub struct Registry {

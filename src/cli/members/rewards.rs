@@ -26,7 +26,7 @@ const HUNDRED: u64 = 100 * 10_u64.pow(8);
 
 const BY_DAYS: &str = "this time is pruned, so whole days are counted: a node that keeps all blocks may get other amounts";
 
-/// Share a sum among the masternodes: by weight, and by the rounds in which each was there. All nodes compute the same amounts.
+/// Share a sum among the members: by weight, and by the rounds in which each was there. All nodes compute the same amounts.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "rewards")]
 pub struct Rewards {

@@ -10,6 +10,7 @@ use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::checkpoint::Checkpoint;
+use hypernode_core::types::cold_key::ColdAnswer;
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::{Hash, hash};
@@ -63,6 +64,10 @@ pub struct Join {
     #[argh(option, from_str_fn(HostPort::typed))]
     pub peer: Option<HostPort>,
 
+    /// with --cold-key: take the place also if the old board still runs
+    #[argh(switch)]
+    pub force: bool,
+
     /// only write the files and ask the members
     #[argh(switch)]
     pub no_start: bool,
@@ -115,10 +120,8 @@ impl Join {
     }
 
     fn with_invitation(&self, out: &mut Output) -> Result<NewNode, Failure> {
-        if self.peer.is_some() {
-            return Err(Failure::usage(
-                "--peer goes with --cold-key: an invitation names its members",
-            ));
+        if self.peer.is_some() || self.force {
+            return Err(Failure::usage("--peer and --force go with --cold-key"));
         }
         let invitation = Invitation::given(&self.invitation)?;
         let node = self.prepare(invitation.network_id)?;
@@ -156,9 +159,15 @@ impl Join {
                 .filter(|it| !peers.contains(it))
                 .take(PEERS_MAX),
         );
-        let cold = cold::ask(&file, &hosts, &secret::read(&node.key)?)?;
+        let ColdAnswer { cold, is_needed, .. } =
+            cold::ask(&file, &hosts, &secret::read(&node.key)?, self.force)?;
         self.finish(&node, network, &peers)?;
         let is_member = cold.board == node.public_key;
+        if is_needed && !is_member {
+            note(
+                "warning: the other voters cannot seal without your old board. Unless it runs and is not the only voter, nothing will happen: then restore its key from a backup",
+            );
+        }
         if self.json {
             out.json("join", &Report::new(network, &node, cold.name, is_member))?;
         } else if is_member {
@@ -170,6 +179,7 @@ impl Join {
                 "The nodes of {} vote by themselves to give this board the place of {who}. That takes about three rounds of {round}.",
                 network.name
             ))?;
+            out.line("If it takes longer, `hypernode members` and `status` on another member's node show why.")?;
             out.line(format_args!("Take {} away from this board again.", shown(path)))?;
         }
         Ok(node)

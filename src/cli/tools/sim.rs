@@ -24,11 +24,11 @@ pub struct Sim {
     #[argh(option, default = "\"1\".to_owned()")]
     pub seed: String,
 
-    /// let the seed decide what is not given of the following three: 1 to 25 masternodes, 4 to 40 rounds, few to many faults
+    /// let the seed decide what is not given of the following three: 1 to 25 members, 4 to 40 rounds, few to many faults
     #[argh(switch)]
     pub drawn: bool,
 
-    /// number of masternodes; 10 otherwise
+    /// number of members; 10 otherwise
     #[argh(option, from_str_fn(positive))]
     pub nodes: Option<u64>,
 

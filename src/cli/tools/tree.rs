@@ -115,7 +115,7 @@ fn value_of(name: &str) -> Value {
         "config" | "api" | "dir" | "data-dir" | "ledger" | "file" | "remember" | "on-change" => {
             Value::Path
         }
-        "record" | "recording" => Value::Path,
+        "record" | "recording" | "old" | "cold-key" => Value::Path,
         "network" => Value::WordOrPath(&["main", "test"]),
         "log" => Value::Word(&["error", "warn", "info", "debug", "trace"]),
         "shell" => Value::Word(&["bash", "zsh", "fish"]),

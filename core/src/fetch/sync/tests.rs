@@ -248,6 +248,11 @@ impl Fixture {
     }
 }
 
+fn index_in(blocks: &[Block], point: &Point) -> Option<usize> {
+    let index = usize::try_from(point.height.0).ok()?.checked_sub(1)?;
+    blocks.get(index).filter(|block| block.header.point() == *point).map(|_| index)
+}
+
 fn answer(first: Point, nature: &Nature, message: &Message) -> Option<Message> {
     let (blocks, most, hollow) = match nature {
         Nature::Honest(blocks) => (blocks, HEADERS_MAX, false),
@@ -256,10 +261,7 @@ fn answer(first: Point, nature: &Nature, message: &Message) -> Option<Message> {
         Nature::Gone => (&Rc::default(), 0, true),
         Nature::Stalls => return None,
     };
-    let index_of = |point: &Point| {
-        let index = usize::try_from(point.height.0).ok()?.checked_sub(1)?;
-        blocks.get(index).filter(|block| block.header.point() == *point).map(|_| index)
-    };
+    let index_of = |point: &Point| index_in(blocks, point);
     Some(match message {
         Message::Find { request, locator } => {
             let point = *locator.iter().find(|point| index_of(point).is_some()).unwrap_or(&first);

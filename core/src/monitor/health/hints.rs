@@ -12,12 +12,12 @@ pub fn hints(status: &Status) -> Vec<Reason> {
     if !status.masternode && status.standing != Some(Standing::Former) {
         let text = match status.ledger {
             Some(_) => {
-                "this key is no masternode: the node follows the chain and signs nothing; to register it, see \
+                "this key is no member: the node follows the chain and signs nothing; to register it, see \
                         `hypernode registry register`"
             }
             None => {
                 "this node is no member: it signs nothing until the members admit it \
-                     (`hypernode members admit` on one of their nodes)"
+                     (`hypernode members admit` on one of their nodes; after `join --cold-key` they do so by themselves)"
             }
         };
         hints.push(Reason::new("observer", Health::Healthy, text));

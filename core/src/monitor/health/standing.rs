@@ -10,7 +10,10 @@ pub fn lost(status: &Status) -> Option<Reason> {
             "this node has lost its registration",
             "`hypernode registry explain` shows what the ledger says, and `hypernode members` whether it was voided",
         ),
-        None => ("the members have dropped this node", "to come back, ask them to admit it again"),
+        None => (
+            "the members have dropped this node, or given its place to another key",
+            "to come back, ask them to admit it again",
+        ),
     };
     let (code, text) = match status.standing? {
         Standing::Observer | Standing::Member => return None,
@@ -28,6 +31,13 @@ pub fn lost(status: &Status) -> Option<Reason> {
         ),
     };
     Some(Reason::new(code, Health::Degraded, text))
+}
+
+/// Whether the node was a member of a private network, and its blocks have stopped coming.
+pub(super) fn is_shut_out(status: &Status) -> bool {
+    status.standing == Some(Standing::Former)
+        && status.rules.as_ref().is_some_and(|it| it.private)
+        && (status.sync.refused || status.sync.still_ms >= status.slot_ms)
 }
 
 /// For the other members: seals depend on somebody who has left.

@@ -342,7 +342,7 @@ fn wrong_clock_is_the_only_reason_given() {
     assert_eq!(said(ClockDistrust::BeforeLastSignature, 90_000, false), behind);
     let behind = "nothing is signed: the clock is 1095 days behind its peers; set it";
     assert_eq!(said(ClockDistrust::BeforeOrigin, 94_608_000_000, false), behind);
-    let ahead = "nothing is signed: the clock is ahead of most masternodes; set it";
+    let ahead = "nothing is signed: the clock is ahead of most members; set it";
     assert_eq!(said(ClockDistrust::AheadOfPeers, -90_000, true), ahead);
     let was_ahead = said(ClockDistrust::BeforeLastSignature, 20, false);
     assert!(was_ahead.ends_with("wait if it was ahead when that was signed"), "{was_ahead}");

@@ -65,7 +65,7 @@ impl Profile {
         let values: &[(u16, u64)] = match self {
             Profile::Friends => &[(PRIVATE, 1), (share, 1 << 20), (PACE_MS, 1_000)],
             Profile::Programs => &[(PRIVATE, 1), (share, 64 << 20), (PACE_MS, 1)],
-            Profile::Devnet => &[(share, 1 << 20), (PACE_MS, 100)],
+            Profile::Devnet => &[(share, 64 << 20), (PACE_MS, 100)],
             Profile::Ledger => &[],
         };
         values.iter().map(|&(parameter, value)| Setting { parameter, value }).collect()

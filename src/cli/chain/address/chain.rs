@@ -50,7 +50,7 @@ fn print(account: &AccountDocument, out: &mut Output) -> Result<(), Failure> {
         (Some(_), true, false) => "registered and active: it draws slots",
         (Some(_), false, false) => "registered, not active: it has not been heard of lately",
     };
-    out.line(format_args!("masternode  {standing}"))?;
+    out.line(format_args!("member      {standing}"))?;
     out.line(format_args!("votes       {}", if account.votes { "yes" } else { "no" }))?;
     if let Some(hn) = &account.registered {
         out.line(format_args!("endpoint    {}, weight {}", hn.endpoint, hn.weight))?;

@@ -9,7 +9,7 @@ use crate::cli::text::style::Style;
 /// How the ledger is followed, what is wrong with it, and why a proposed registry is not taken.
 pub fn lines(ledger: &LedgerStatus, style: Style) -> Vec<String> {
     let block = ledger.height.map_or(String::new(), |height| format!("block {height}, "));
-    let registered = count(u64::from(ledger.registered), "masternode");
+    let registered = count(u64::from(ledger.registered), "member");
     let known = match (ledger.known_round, ledger.known_height) {
         (Some(round), Some(height)) => format!("; known for round {round}, up to block {height}"),
         _ => "; for the next round not known yet".to_owned(),
@@ -58,7 +58,7 @@ mod tests {
         };
         assert!(lines(&ledger, style)[0].starts_with("none is read here"));
         (ledger.state, ledger.height, ledger.registered) = (LedgerState::Following, Some(40), 5);
-        let said = "block 40, 5 masternodes registered there; for the next round not known yet";
+        let said = "block 40, 5 members registered there; for the next round not known yet";
         assert_eq!(lines(&ledger, style), [said]);
         (ledger.known_round, ledger.known_height) = (Some(Round(9)), Some(36));
         ledger.proposed = Some(RegistryMismatch::Differs);

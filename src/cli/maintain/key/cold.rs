@@ -4,6 +4,7 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::types::cold_key::{ColdOrder, ORDERS_MAX, Role, TOPIC};
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::network::{Network, Source};
@@ -23,6 +24,7 @@ use crate::shell::http::document::{ColdKeyDocument, MembersDocument, NewRecord};
 
 /// How many rounds the command waits for the seal.
 const ROUNDS_MAX: u64 = 10;
+const AGAIN: &str = "keep the file, and give the same command again later";
 
 /// Make a cold key. With it alone, `hypernode join --cold-key` gives your place to a new board.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -64,28 +66,27 @@ impl Cold {
             (Api::choose(None, self.config.as_deref())?, secret::read(&layers.key())?);
         let members: MembersDocument = api.value("/v1/members")?;
         let present = own_cold_key(&members)?;
-        let kept = file::is_there(&self.file)?.then(|| ColdFile::read(&self.file)).transpose()?;
-        let key = match kept {
-            Some(kept) if present.is_some_and(|it| it.public_key == kept.key.public()) => kept.key,
+        let key = match self.kept(&network, &members)? {
+            Some(kept) if present.is_some_and(|it| it.public_key == kept.public()) => kept,
             kept => {
                 let old = self.old_key(present)?;
-                let peers = [members.others, layers.validate()?.peers].concat();
-                let new =
-                    kept.map_or_else(|| ColdFile::create(&self.file, &network, &peers), Ok)?;
-                if new.network.id() != network.id() {
-                    return Err(failed("exists", "this file is the cold key for another network")
-                        .action("choose another name"));
-                }
+                let peers = [&members.others[..], &layers.validate()?.peers].concat();
+                let create = || ColdFile::create(&self.file, &network, &peers).map(|it| it.key);
+                let (new, id) = (kept.map_or_else(create, Ok)?, network.id());
                 let order = match &old {
-                    None => ColdOrder::sign(Role::Board, 1, [&new.key, &board], &network.id()),
-                    Some((old, last)) => {
-                        ColdOrder::sign(Role::Cold, last + 1, [old, &new.key], &network.id())
-                    }
+                    None => ColdOrder::sign(Role::Board, 1, [&new, &board], &id),
+                    Some((old, last)) => ColdOrder::sign(Role::Cold, last + 1, [old, &new], &id),
                 };
-                write(&api, &order, new.key.public(), &network)?;
-                new.key
+                let unused = format!("the key in {} does not count", shown(&self.file));
+                write(&api, &order, new.public(), &network).map_err(|it| it.after(&unused))?;
+                new
             }
         };
+        if is_needed(&members) {
+            note(
+                "warning: the other voters cannot seal without this board, so the cold key helps only when four vote: back up your key, too",
+            );
+        }
         if self.json {
             out.json("key.cold", &Report { file: &self.file, public_key: key.public() })?;
         } else {
@@ -96,6 +97,34 @@ impl Cold {
             ))?;
         }
         Ok(Exit::Done)
+    }
+
+    /// The key in the file, if an earlier run of this command has made it.
+    fn kept(
+        &self,
+        network: &Network,
+        known: &MembersDocument,
+    ) -> Result<Option<SecretKey>, Failure> {
+        if !file::is_there(&self.file)? {
+            return Ok(None);
+        }
+        let taken = |what: &str| {
+            failed("exists", format!("{} exists, and {what}", shown(&self.file)))
+                .action("choose another name")
+        };
+        let kept = ColdFile::read(&self.file)
+            .map_err(|it| if it.is("key_format") { taken("is no cold key") } else { it })?;
+        let (key, old) = (kept.key.public(), self.old.as_deref().map(ColdFile::read).transpose()?);
+        let mut others = known.members.iter().filter(|it| it.address != known.own);
+        if kept.network.id() != network.id() {
+            Err(taken("is for another network"))
+        } else if others.any(|it| it.cold_key.is_some_and(|it| it.public_key == key)) {
+            Err(taken("is the cold key of another member"))
+        } else if old.is_some_and(|it| it.key.public() == key) {
+            Err(taken("holds the old key"))
+        } else {
+            Ok(Some(kept.key))
+        }
     }
 
     /// The present cold key and the number of its last order, if there is one.
@@ -114,7 +143,8 @@ impl Cold {
                 ),
             )),
             (Some(it), Some(old)) if it.public_key == old.public() => Ok(Some((old, it.orders))),
-            (Some(it), _) => Err(has_another(&it)),
+            (Some(it), Some(_)) => Err(has_another(&it).after("--old holds another key")),
+            (Some(it), None) => Err(has_another(&it)),
         }
     }
 }
@@ -122,7 +152,7 @@ impl Cold {
 /// Writes the order, and waits until this key counts.
 fn write(api: &Api, order: &ColdOrder, key: PublicKey, network: &Network) -> Result<(), Failure> {
     let record = NewRecord { topic: TOPIC.to_owned(), content: order.to_text(), number: None };
-    api.post("/v1/records", &record)?;
+    api.post("/v1/records", &record).map_err(|it| it.action(AGAIN))?;
     let (clock, round_ms) = (SystemClock::start(), network.clock.round_ms());
     note(format_args!(
         "the key counts when its round is sealed; a round takes {}",
@@ -136,9 +166,8 @@ fn write(api: &Api, order: &ColdOrder, key: PublicKey, network: &Network) -> Res
         }
         let is_late = clock.now().mono.0 > ROUNDS_MAX * round_ms;
         if let Some(why) = api.why_no_seal().or(is_late.then(|| "no seal has brought it".into())) {
-            let message = format!("the cold key does not count yet: {why}");
-            return Err(Failure::new(Exit::Later, "not_sealed", message)
-                .action("keep the file, and give the same command again later"));
+            let message = format!("it is not sealed: {why}");
+            return Err(Failure::new(Exit::Later, "not_sealed", message).action(AGAIN));
         }
         smol::block_on(Timer::after(Duration::from_millis(500)));
     }
@@ -151,9 +180,15 @@ fn own_cold_key(known: &MembersDocument) -> Result<Option<ColdKeyDocument>, Fail
     })
 }
 
+fn is_needed(known: &MembersDocument) -> bool {
+    let voters = || known.members.iter().chain(&known.leaving).filter(|it| it.votes);
+    let others = voters().filter(|it| it.address != known.own).map(|it| u64::from(it.weight));
+    !is_two_thirds(others.sum(), voters().map(|it| u64::from(it.weight)).sum())
+}
+
 fn has_another(present: &ColdKeyDocument) -> Failure {
     failed("has_cold_key", format!("this member has the cold key {}", present.public_key)).action(
-        "only that key can name another: give its file with --old. If it is lost or not yours, see \"Replace a lost key\" in the manual",
+        "only that key can name another: give its file with --old. If it is lost or not yours, see docs/use/members.md#replace-a-lost-key",
     )
 }
 

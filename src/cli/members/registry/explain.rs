@@ -158,7 +158,7 @@ fn print(report: &Report, height: u64, out: &mut Output) -> Result<(), Failure> 
             "block {height}: {what}: {sender} holds less than its weight needs"
         ))?;
     }
-    let registered = count(report.registry.len() as u64, "masternode");
+    let registered = count(report.registry.len() as u64, "member");
     out.line(format_args!("\n{registered} registered after block {height}"))?;
     if !report.registry.is_empty() {
         out.line(super::list::table(&report.registry).text())?;

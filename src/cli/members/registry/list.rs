@@ -16,7 +16,7 @@ use crate::cli::text::output::{Output, note};
 use crate::cli::text::table::Table;
 use crate::shell::host::clock::SystemClock;
 
-/// List the masternodes that a PoW ledger has for a round, the present one by default.
+/// List the members that a PoW ledger has for a round, the present one by default.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "list")]
 pub struct List {
@@ -87,7 +87,7 @@ impl List {
             out.line(table(&registry).text())?;
         }
         let of = round.map_or(String::new(), |round| format!(" of round {round}"));
-        let registered = count(registry.len() as u64, "masternode");
+        let registered = count(registry.len() as u64, "member");
         out.line(format_args!("{registered}{of}, after block {height}"))?;
         if !settled {
             note("the ledger ends before this round is settled: blocks to come may change it");
@@ -96,7 +96,7 @@ impl List {
     }
 }
 
-/// masternodes as people read them.
+/// members as people read them.
 pub fn table(registry: &[RegisteredRow]) -> Table {
     let mut table = Table::new(&["address", "listens on", ">weight", "owner", "reward"]);
     for hn in registry {

@@ -17,15 +17,15 @@ use crate::cli::input::choice;
 use crate::cli::text::number::whole;
 use crate::cli::text::output::Output;
 
-/// Print what to send to the PoW ledger to register a masternode, and check it. With a ledger also whether it would be accepted.
+/// Print what to send to the PoW ledger to register a member, and check it. With a ledger also whether it would be accepted.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "register")]
 pub struct Register {
-    /// owner of the masternode: the PoW address that holds the collateral and sends the registration
+    /// owner of the member: the PoW address that holds the collateral and sends the registration
     #[argh(option)]
     pub owner: String,
 
-    /// address of the masternode, as `hypernode key show` prints it
+    /// address of the member, as `hypernode key show` prints it
     #[argh(option)]
     pub address: String,
 

@@ -3,7 +3,7 @@
 //! Nothing that the members answer ends up in the node's files. One that lies can only delay.
 
 use hypernode_core::types::cold_key::{
-    ColdKey, ColdMessage, ColdOrder, ColdRefusal, ORDERS_MAX, Role,
+    ColdAnswer, ColdMessage, ColdOrder, ColdRefusal, ORDERS_MAX, Role,
 };
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::SecretKey;
@@ -15,20 +15,26 @@ use crate::cli::input::cold_file::ColdFile;
 use crate::cli::input::visitor::{Visitor, visit};
 use crate::cli::text::output::note;
 
-/// Has one of these members write the order for the board's key.
-pub fn ask(file: &ColdFile, hosts: &[HostPort], board: &SecretKey) -> Result<ColdKey, Failure> {
+/// Has one of these members write the order for the board's key. Only with `force` if the old board runs.
+pub fn ask(
+    file: &ColdFile,
+    hosts: &[HostPort],
+    board: &SecretKey,
+    force: bool,
+) -> Result<ColdAnswer, Failure> {
     let mut refusal = None;
     for host in hosts {
-        let talk = async |visitor: &mut Visitor<'_>| converse(visitor, file, board).await;
+        let talk = async |visitor: &mut Visitor<'_>| converse(visitor, file, board, force).await;
         match visit(file.network.id(), host, talk) {
             Ok(cold) => return Ok(cold),
             Err(failure) if failure.exit() == Exit::Unreachable => note(failure.message()),
+            Err(failure) if failure.is("running") => return Err(failure),
             Err(failure) => refusal = refusal.or(Some(failure)),
         }
     }
     Err(refusal.unwrap_or_else(|| {
         Failure::new(Exit::Unreachable, "unreachable", "no member has answered").action(
-            "add --peer HOST:PORT with the present address of a member that runs 0.2.0 or later",
+            "add --peer HOST:PORT with the present address of a member that runs 0.2.0 or later; a lone founder needs a backup of the key",
         )
     }))
 }
@@ -37,17 +43,27 @@ async fn converse(
     visitor: &mut Visitor<'_>,
     file: &ColdFile,
     board: &SecretKey,
-) -> Result<ColdKey, Failure> {
-    let cold = answer(visitor, ColdMessage::Ask(file.key.public())).await?;
+    force: bool,
+) -> Result<ColdAnswer, Failure> {
+    let known = answer(visitor, ColdMessage::Ask(file.key.public())).await?;
+    let cold = known.cold;
     if cold.wanted.unwrap_or(cold.board) == board.public() {
-        return Ok(cold);
+        return Ok(known);
+    }
+    if known.is_running && !force {
+        return Err(Failure::new(
+            Exit::Failed,
+            "running",
+            "the cold key is right, but your old board still runs",
+        )
+        .action("if it is stolen, or is to lose its place all the same, add --force"));
     }
     let number = cold.number.saturating_add(1);
     let order = ColdOrder::sign(Role::Board, number, [&file.key, board], &file.network.id());
     answer(visitor, ColdMessage::Order(Box::new(order))).await
 }
 
-async fn answer(visitor: &mut Visitor<'_>, asked: ColdMessage) -> Result<ColdKey, Failure> {
+async fn answer(visitor: &mut Visitor<'_>, asked: ColdMessage) -> Result<ColdAnswer, Failure> {
     visitor.send(&Message::Cold(asked));
     loop {
         if let Message::Cold(ColdMessage::Answer(answer)) = &*visitor.hear().await? {

@@ -33,7 +33,7 @@ pub struct Checkpoint {
     #[argh(option, from_str_fn(whole))]
     pub round: u64,
 
-    /// its voters are the active masternodes that a block has shown since this round
+    /// its voters are the active members that a block has shown since this round
     #[argh(option, from_str_fn(whole))]
     pub seen_since: u64,
 

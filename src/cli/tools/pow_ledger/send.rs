@@ -38,7 +38,7 @@ pub struct Pay {
     pub file: PathBuf,
 }
 
-/// Register a masternode: whatever is given is sent, right or wrong.
+/// Register a member: whatever is given is sent, right or wrong.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "register")]
 pub struct Register {
@@ -59,7 +59,7 @@ pub struct Register {
     pub file: PathBuf,
 }
 
-/// Unregister a masternode, as its owner or as the controller.
+/// Unregister a member, as its owner or as the controller.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "unregister")]
 pub struct Unregister {
