@@ -56,15 +56,16 @@ struct Report<'a> {
 impl Cold {
     /// Makes the file before it writes the order, so that the same command goes on after an interruption.
     pub fn run(self, out: &mut Output) -> Outcome {
+        // The node comes first: without a configuration, the network would be a built-in one.
+        let api = Api::choose(None, self.config.as_deref())?;
+        let members: MembersDocument = api.value("/v1/members")?;
         let layers = Layers::read(self.config.as_deref())?;
         let network = layers.network()?;
         if network.source == Source::Ledger {
             return Err(failed("ballot", "on this network the PoW ledger says who is registered")
                 .action("your PoW key is your cold key: register a new board with it"));
         }
-        let (api, board) =
-            (Api::choose(None, self.config.as_deref())?, secret::read(&layers.key())?);
-        let members: MembersDocument = api.value("/v1/members")?;
+        let board = secret::read(&layers.key())?;
         let present = own_cold_key(&members)?;
         let key = match self.kept(&network, &members)? {
             Some(kept) if present.is_some_and(|it| it.public_key == kept.public()) => kept,
