@@ -76,7 +76,7 @@ fn fresh_read_sees_what_is_final_elsewhere_although_a_voter_lies() {
     for lie in [too_low, too_high] {
         let mut world = paced("fresh", 10, 30, 1);
         world.corrupt(1, Box::new(Liar(lie)));
-        world.hosts[4].script = Some(Box::new(Deaf));
+        world.hosts[4].script = Some(Box::new(Deaf { to_seals: false }));
         for _ in 0..10 {
             write(&mut world, 0);
             let written = final_height(&world, 0);
@@ -87,12 +87,24 @@ fn fresh_read_sees_what_is_final_elsewhere_although_a_voter_lies() {
     }
 }
 
-/// A host that learns of seals only afterwards.
-struct Deaf;
+#[test]
+fn fresh_read_sees_nothing_rather_than_the_seal_before() {
+    let mut world = paced("one behind", 10, 30, 1);
+    write(&mut world, 4);
+    world.hosts[4].script = Some(Box::new(Deaf { to_seals: true }));
+    write(&mut world, 0);
+    assert_eq!(read(&mut world, 4).0, None);
+}
+
+/// A host that learns of seals only afterwards, or never.
+struct Deaf {
+    to_seals: bool,
+}
 
 impl Script for Deaf {
     fn hides(&mut self, event: &Event, _: &Scene) -> bool {
-        matches!(event, Event::Received { message, .. } if !message.votes().is_empty())
+        matches!(event, Event::Received { message, .. } if !message.votes().is_empty()
+            || self.to_seals && matches!(**message, Message::Seals { .. }))
     }
 
     fn bend(&mut self, _: &Event, effects: Vec<Effect>, _: &Scene) -> Vec<Effect> {
