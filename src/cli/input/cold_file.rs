@@ -2,6 +2,7 @@
 
 use std::path::Path;
 
+use hypernode_core::types::cold_key::ORDERS_MAX;
 use hypernode_core::types::hex;
 use hypernode_core::types::host_port::{HostPort, PEERS_MAX};
 use hypernode_core::types::key::SecretKey;
@@ -72,4 +73,11 @@ impl ColdFile {
         let network = Network::parse(&network).map_err(|_| wrong("`network` is damaged"))?;
         Ok(ColdFile { key, peers, network })
     }
+}
+
+/// Why a cold key can name no further key.
+pub fn too_many_orders() -> Failure {
+    let message =
+        format!("the cold keys of this member have signed {ORDERS_MAX} orders, which is the limit");
+    Failure::new(Exit::Failed, "too_many", message)
 }

@@ -4,7 +4,6 @@ use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::types::cold_key::{ColdOrder, ORDERS_MAX, Role, TOPIC};
 use hypernode_core::types::key::{PublicKey, SecretKey};
 use hypernode_core::types::network::{Network, Source};
@@ -14,7 +13,7 @@ use smol::Timer;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::api::Api;
-use crate::cli::input::cold_file::ColdFile;
+use crate::cli::input::cold_file::{ColdFile, too_many_orders};
 use crate::cli::input::config::Layers;
 use crate::cli::input::{file, secret};
 use crate::cli::text::duration::words;
@@ -67,10 +66,11 @@ impl Cold {
         }
         let board = secret::read(&layers.key())?;
         let present = own_cold_key(&members)?;
-        let key = match self.kept(&network, &members)? {
+        let old = self.old.as_deref().map(ColdFile::read).transpose()?.map(|it| it.key);
+        let key = match self.kept(&network, &members, old.as_ref())? {
             Some(kept) if present.is_some_and(|it| it.public_key == kept.public()) => kept,
             kept => {
-                let old = self.old_key(present)?;
+                let old = old_key(present, old)?;
                 let peers = [&members.others[..], &layers.validate()?.peers].concat();
                 let create = || ColdFile::create(&self.file, &network, &peers).map(|it| it.key);
                 let (new, id) = (kept.map_or_else(create, Ok)?, network.id());
@@ -83,9 +83,9 @@ impl Cold {
                 new
             }
         };
-        if is_needed(&members) {
+        if members.needs_own_vote() {
             note(
-                "warning: the other voters cannot seal without this board, so the cold key helps only when four vote: back up your key, too",
+                "warning: at present the other voters cannot seal without this board, and a cold key helps only when they can: back up your key, too",
             );
         }
         if self.json {
@@ -105,6 +105,7 @@ impl Cold {
         &self,
         network: &Network,
         known: &MembersDocument,
+        old: Option<&SecretKey>,
     ) -> Result<Option<SecretKey>, Failure> {
         if !file::is_there(&self.file)? {
             return Ok(None);
@@ -115,38 +116,32 @@ impl Cold {
         };
         let kept = ColdFile::read(&self.file)
             .map_err(|it| if it.is("key_format") { taken("is no cold key") } else { it })?;
-        let (key, old) = (kept.key.public(), self.old.as_deref().map(ColdFile::read).transpose()?);
+        let key = kept.key.public();
         let mut others = known.members.iter().filter(|it| it.address != known.own);
         if kept.network.id() != network.id() {
             Err(taken("is for another network"))
         } else if others.any(|it| it.cold_key.is_some_and(|it| it.public_key == key)) {
             Err(taken("is the cold key of another member"))
-        } else if old.is_some_and(|it| it.key.public() == key) {
+        } else if old.is_some_and(|it| it.public() == key) {
             Err(taken("holds the old key"))
         } else {
             Ok(Some(kept.key))
         }
     }
+}
 
-    /// The present cold key and the number of its last order, if there is one.
-    fn old_key(
-        &self,
-        present: Option<ColdKeyDocument>,
-    ) -> Result<Option<(SecretKey, u64)>, Failure> {
-        let old = self.old.as_deref().map(ColdFile::read).transpose()?.map(|it| it.key);
-        match (present, old) {
-            (None, None) => Ok(None),
-            (None, Some(_)) => Err(Failure::usage("--old: this member has no cold key yet")),
-            (Some(it), _) if it.orders >= ORDERS_MAX => Err(failed(
-                "too_many",
-                format!(
-                    "the cold keys of this member have signed {ORDERS_MAX} orders, which is the limit"
-                ),
-            )),
-            (Some(it), Some(old)) if it.public_key == old.public() => Ok(Some((old, it.orders))),
-            (Some(it), Some(_)) => Err(has_another(&it).after("--old holds another key")),
-            (Some(it), None) => Err(has_another(&it)),
-        }
+/// The present cold key and the number of its last order, if there is one.
+fn old_key(
+    present: Option<ColdKeyDocument>,
+    old: Option<SecretKey>,
+) -> Result<Option<(SecretKey, u64)>, Failure> {
+    match (present, old) {
+        (None, None) => Ok(None),
+        (None, Some(_)) => Err(Failure::usage("--old: this member has no cold key yet")),
+        (Some(it), _) if it.orders >= ORDERS_MAX => Err(too_many_orders()),
+        (Some(it), Some(old)) if it.public_key == old.public() => Ok(Some((old, it.orders))),
+        (Some(it), Some(_)) => Err(has_another(&it).after("--old holds another key")),
+        (Some(it), None) => Err(has_another(&it)),
     }
 }
 
@@ -179,12 +174,6 @@ fn own_cold_key(known: &MembersDocument) -> Result<Option<ColdKeyDocument>, Fail
     own.map(|it| it.cold_key).ok_or_else(|| {
         failed("no_member", "this node is no member").action("wait until it is admitted")
     })
-}
-
-fn is_needed(known: &MembersDocument) -> bool {
-    let voters = || known.members.iter().chain(&known.leaving).filter(|it| it.votes);
-    let others = voters().filter(|it| it.address != known.own).map(|it| u64::from(it.weight));
-    !is_two_thirds(others.sum(), voters().map(|it| u64::from(it.weight)).sum())
 }
 
 fn has_another(present: &ColdKeyDocument) -> Failure {

@@ -2,16 +2,14 @@
 //!
 //! Nothing that the members answer ends up in the node's files. One that lies can only delay.
 
-use hypernode_core::types::cold_key::{
-    ColdAnswer, ColdMessage, ColdOrder, ColdRefusal, ORDERS_MAX, Role,
-};
+use hypernode_core::types::cold_key::{ColdAnswer, ColdMessage, ColdOrder, ColdRefusal, Role};
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::message::Message;
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
-use crate::cli::input::cold_file::ColdFile;
+use crate::cli::input::cold_file::{ColdFile, too_many_orders};
 use crate::cli::input::visitor::{Visitor, visit};
 use crate::cli::text::output::note;
 
@@ -85,12 +83,7 @@ fn refused(why: ColdRefusal) -> Failure {
             Failure::new(Exit::Failed, "used", "the key of this node has been in use")
                 .action("move the node's files away, or choose another place with --dir")
         }
-        ColdRefusal::TooMany => {
-            let message = format!(
-                "the cold keys of this member have signed {ORDERS_MAX} orders, which is the limit"
-            );
-            Failure::new(Exit::Failed, "too_many", message).action(by_hand)
-        }
+        ColdRefusal::TooMany => too_many_orders().action(by_hand),
         ColdRefusal::Invalid | ColdRefusal::Later => Failure::new(
             Exit::Later,
             "not_ready",

@@ -6,6 +6,13 @@ use hypernode_core::types::name::title;
 use super::members::{MemberDocument, MemberState, MembersDocument};
 
 impl MembersDocument {
+    /// Whether the voters that run could not seal without this node.
+    pub(crate) fn needs_own_vote(&self) -> bool {
+        let voters = || self.members.iter().chain(&self.leaving).filter(|it| it.votes);
+        let own = voters().find(|it| it.address == self.own).map(|it| title(it.name, &it.address));
+        needed(voters().collect()).is_none_or(|names| own.is_some_and(|it| names.contains(&it)))
+    }
+
     /// A warning, if seals would be at risk without the member of this address. `is_dropped`: the members drop it, and do not void it.
     pub(crate) fn warning(&self, address: &str, is_dropped: bool) -> Option<String> {
         let gone = self.members.iter().find(|it| it.address == address && it.votes)?;
