@@ -36,6 +36,7 @@ mod retention;
 mod routing;
 mod setup;
 mod spaces;
+mod standing;
 pub mod supervisor;
 #[cfg(test)]
 mod tests;
@@ -64,7 +65,6 @@ use crate::finality::halt::Halt;
 use crate::membership::ballot::BallotKeeper;
 use crate::membership::join_requests::JoinRequests;
 use crate::membership::ledger::LedgerFollower;
-use crate::membership::past;
 use crate::membership::versions::Versions;
 use crate::monitor::member_tests::MemberTests;
 use crate::monitor::presence::Presence;
@@ -97,6 +97,7 @@ use report::Progress;
 use retention::Past;
 pub use setup::{OpenError, Setup};
 use spaces::Spaces;
+use standing::Membership;
 
 /// The wall clock is compared with the monotonic one at least this often, to notice when somebody has set it (§3).
 const WAKE_MS: u64 = 1_000;
@@ -138,8 +139,7 @@ pub struct Node {
     member_tests: MemberTests,
     evidence: EvidenceKeeper,
     conflicts: ConflictKeeper,
-    /// Whether our key is or was registered, as far as the seals that we hold show it.
-    was_member: bool,
+    membership: Membership,
     /// Whether we have had all blocks at some time since the start.
     has_caught_up: bool,
     /// See `Request::ForgeAlone`: the last seal when our operator asked for it.
@@ -208,7 +208,7 @@ impl Node {
             record_index: RecordIndex::open(db),
             spaces: Spaces::default(),
             past: Past::open(&network, &verifier, db),
-            was_member: past::was_member(db, &network, chain.sealed().seal.index, &own),
+            membership: Membership::open(&network, chain.sealed().seal.index, &own, db),
             has_caught_up: false,
             forges_alone_after: None,
             presence: Presence::default(),
@@ -313,6 +313,7 @@ impl Node {
         }
         self.settle_jump(ctx);
         self.settle_certificates(ctx);
+        self.read_certified_registry(&ctx.db);
         self.chain.readmit_early(ctx.now.wall, &ctx.db);
         if self.timekeeper.distrust().is_none() && !self.peers.is_clock_behind(ctx.now) {
             self.chain.leave_early(ctx.now.wall, &ctx.db);

@@ -368,7 +368,7 @@ fn syncing(status: &Status) -> Reason {
     if status.sync.still_ms >= STUCK_MS.max(status.round_ms) {
         let text = format!(
             "blocks that others have do not arrive: {at} for {minutes} min; restart the node if this lasts, and compare \
-             `hypernode heights` with other operators. A private network sends none to a member that was dropped or replaced"
+             `hypernode heights` with other operators"
         );
         return Reason::new("sync_stuck", Health::Degraded, text);
     }

@@ -355,7 +355,8 @@ impl Node {
         }
         if let Some((first, last)) = change.sealed.first().zip(change.sealed.last()) {
             let seals = (first.index.saturating_sub(1), last.index);
-            self.was_member = self.was_member || past::was_registered(&ctx.db, seals, &self.own);
+            let was_member = &mut self.membership.was_member;
+            *was_member = *was_member || past::was_registered(&ctx.db, seals, &self.own);
             self.adopted(ctx);
         }
     }

@@ -6,8 +6,8 @@ use super::Node;
 use crate::contract::event::PeerId;
 use crate::contract::status::BeatStatus;
 use crate::contract::status::{
-    BannedPeer, ClockStatus, EndedPeer, PeerCounts, PeerStatus, PoolEntry, Standing, Status,
-    TipStatus, UnreachedMember, UpdateStatus,
+    BannedPeer, ClockStatus, EndedPeer, PeerCounts, PeerStatus, PoolEntry, Status, TipStatus,
+    UnreachedMember, UpdateStatus,
 };
 use crate::contract::tables::{self, Reader};
 use crate::p2p::peers::MemberAddresses;
@@ -95,7 +95,7 @@ impl Node {
             name: self.names().at(&self.own),
             public_key: self.key.public(),
             applicants: self.applicants(),
-            masternode: self.is_masternode(),
+            masternode: self.is_masternode() && !self.is_shut_out(),
             standing: Some(self.standing()),
             leaving: self.leaving(),
             alerts: Some(self.watchers.status(now, &self.presence, self.names())),
@@ -258,16 +258,6 @@ impl Node {
     /// A message that waits for a block, by its id.
     pub fn waiting(&self, id: &TxId) -> Option<&Tx> {
         self.mempool.waiting_tx(id)
-    }
-
-    fn standing(&self) -> Standing {
-        let state = self.sealed_state();
-        match (state.registered(&self.own), state.member(&self.own)) {
-            (Some(_), _) => Standing::Member,
-            (None, Some(_)) => Standing::StillNeeded,
-            (None, None) if self.was_member => Standing::Former,
-            (None, None) => Standing::Observer,
-        }
     }
 
     fn leaving(&self) -> Vec<String> {

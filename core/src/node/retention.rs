@@ -227,7 +227,8 @@ impl Node {
         if let Some(stored) = tables::seal(&ctx.db, seal.index) {
             self.scan_certificate(ctx, &stored.seal.certificate);
         }
-        self.was_member |= past::was_member(&ctx.db, &self.network, seal.index, &self.own);
+        self.membership.was_member |=
+            past::was_member(&ctx.db, &self.network, seal.index, &self.own);
         self.adopted(ctx);
         self.begin_round(ctx);
         self.announce_floor(ctx);

@@ -37,7 +37,7 @@ impl Node {
             return answer;
         }
         let is_catching_up = !self.has_caught_up && self.is_behind(ctx.now.mono);
-        if !self.may_send() && !is_catching_up {
+        if self.is_shut_out() || !self.may_send() && !is_catching_up {
             return Err(WriteRefusal::NoMember);
         }
         // A record that has not been fetched yet may have been written for this very order.

@@ -52,6 +52,44 @@ fn dropped_voter_is_told_when_it_is_still_needed_and_when_it_may_go() {
 }
 
 #[test]
+fn member_of_a_private_network_learns_that_it_was_dropped_while_it_was_off() {
+    let names = ["anna", "ben", "cleo", "dora"];
+    let mut net = Village::of(&names);
+    for name in names {
+        let file = net.path(&format!("{name}/network.toml"));
+        let network = fs::read_to_string(&file).unwrap();
+        fs::write(&file, format!("# Rules 2 for: friends\n{network}")).unwrap();
+        net.start(name);
+    }
+    for name in names {
+        wait_for("rules 2", || net.ask(name, &["status"])["rules"]["pace_ms"].as_u64());
+    }
+    let key = net.ask("dora", &["status"])["public_key"].as_str().unwrap().to_owned();
+    net.stop("dora");
+    let decide = |net: &Village, words: &[&str], count: usize| {
+        names[..3].iter().for_each(|name| drop(text(&net.on(name, words))));
+        for name in &names[..3] {
+            let members = || net.ask(name, &["members"])["members"].as_array().unwrap().len();
+            wait_for("the decision", || (members() == count).then_some(()));
+        }
+    };
+    decide(&net, &["members", "drop", "dora"], 3);
+
+    net.start("dora");
+    let status = wait_for("the seals, and no blocks", || {
+        let status = net.ask("dora", &["status"]);
+        (status["sync"]["refused"] == true && status["standing"] == "former").then_some(status)
+    });
+    assert_eq!(status["reasons"][0]["code"], "dropped", "{status}");
+    assert_eq!(status["masternode"], false);
+    assert_eq!(net.ask("dora", &["write", "late"])["error"]["code"], "not_a_member");
+
+    decide(&net, &["members", "admit", "dora", &key], 4);
+    net.wait_until_healthy("dora");
+    text(&net.on("dora", &["write", "--wait", "back"]));
+}
+
+#[test]
 fn survivors_go_on_with_one_command_each() {
     let mut net = Village::running(&["anna", "ben", "cleo", "dora"]);
     let gone = |net: &Village, name: &str, who: &[&str]| {

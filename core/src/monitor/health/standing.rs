@@ -33,11 +33,9 @@ pub fn lost(status: &Status) -> Option<Reason> {
     Some(Reason::new(code, Health::Degraded, text))
 }
 
-/// Whether the node was a member of a private network, and its blocks have stopped coming.
+/// Whether the node was a member of a private network, and is refused blocks now.
 pub(super) fn is_shut_out(status: &Status) -> bool {
-    status.standing == Some(Standing::Former)
-        && status.rules.as_ref().is_some_and(|it| it.private)
-        && (status.sync.refused || status.sync.still_ms >= status.slot_ms)
+    status.standing == Some(Standing::Former) && status.sync.refused
 }
 
 /// For the other members: seals depend on somebody who has left.

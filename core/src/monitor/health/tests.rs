@@ -3,7 +3,7 @@
 use super::Health::{self, Degraded, Halted, Healthy, Starting, Syncing};
 use super::{SETTLE_MS, Verdict, judge, why_unsigned};
 use crate::contract::note::ClockDistrust;
-use crate::contract::status::{HaltStatus, OpenSeal, Status, UpdateStatus};
+use crate::contract::status::{HaltStatus, OpenSeal, Standing, Status, UpdateStatus};
 use crate::fixture;
 use crate::types::clock::{Round, Timestamp};
 use crate::types::name::Name;
@@ -66,7 +66,7 @@ type Change = fn(&mut Status);
 
 /// Each case: its name, the change that is made to the status of a healthy node, the health expected, and the codes of the
 /// reasons.
-const CASES: [(&str, Change, Health, &[&str]); 40] = [
+const CASES: [(&str, Change, Health, &[&str]); 42] = [
     ("all is well", |_| (), Healthy, &[]),
     (
         "somebody wants to join",
@@ -209,6 +209,25 @@ const CASES: [(&str, Change, Health, &[&str]); 40] = [
         },
         Degraded,
         &["sync_stuck"],
+    ),
+    (
+        "a former member is refused blocks",
+        |it| {
+            behind(it);
+            (it.masternode, it.standing, it.rules) = (false, Some(Standing::Former), None);
+            it.sync.refused = true;
+        },
+        Degraded,
+        &["dropped"],
+    ),
+    (
+        "a former member gets blocks, which may admit it again",
+        |it| {
+            behind(it);
+            (it.masternode, it.standing) = (false, Some(Standing::Former));
+        },
+        Syncing,
+        &["syncing"],
     ),
     (
         "a node that was away for two rounds fetches them",
