@@ -3,19 +3,19 @@
 use super::{Health, Reason};
 use crate::contract::status::Status;
 use crate::rules::beats::Beats;
-use crate::types::clock::Round;
+use crate::types::clock::{Round, Slot};
 
 /// After so many rounds a voter should have voted.
 const FIRST_VOTE_ROUNDS: u64 = 4;
 
 /// Rounds since the newest seal. Nothing before the network's origin.
 pub fn seal_age(status: &Status) -> Option<u64> {
-    Some(
-        status
-            .round
-            .and(status.seal.age_rounds)?
-            .saturating_sub(silent_after(status, status.seal.round)),
-    )
+    let age = status.round.and(status.seal.age_rounds)?;
+    let age = age.saturating_sub(silent_after(status, status.seal.round));
+    // With a pace a round is sealed after its end (§19), so that seal is not late in the first slot of the next.
+    let has_pace = status.rules.as_ref().is_some_and(|it| it.pace_ms.is_some());
+    let is_on_its_way = has_pace && age == 2 && status.slot == Some(Slot(0));
+    Some(age - u64::from(is_on_its_way))
 }
 
 /// Rounds since our newest block. Nothing before the first block.

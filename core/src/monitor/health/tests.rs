@@ -1,11 +1,11 @@
 //! Facts in, health and reasons out.
 
 use super::Health::{self, Degraded, Halted, Healthy, Starting, Syncing};
-use super::{SETTLE_MS, Verdict, judge, why_unsigned};
+use super::{SETTLE_MS, Verdict, judge, seal_age, why_unsigned};
 use crate::contract::note::ClockDistrust;
-use crate::contract::status::{HaltStatus, OpenSeal, Standing, Status, UpdateStatus};
+use crate::contract::status::{HaltStatus, OpenSeal, RulesStatus, Standing, Status, UpdateStatus};
 use crate::fixture;
-use crate::types::clock::{Round, Timestamp};
+use crate::types::clock::{Round, Slot, Timestamp};
 use crate::types::name::Name;
 use crate::types::seal::Step;
 use crate::types::sign::UnprovenReason;
@@ -375,4 +375,17 @@ fn different_network_file_is_named_instead_of_line_and_firewall() {
     status.peers.other_network = true;
     let said = judge(&status).reasons.remove(0).text;
     assert!(said.contains("is of another network") && !said.contains("firewall"), "{said}");
+}
+
+#[test]
+fn seal_of_a_network_with_a_pace_may_come_in_the_first_slot_of_the_next_round() {
+    let age = |pace_ms, slot, age_rounds| {
+        let mut status = well();
+        status.rules = Some(RulesStatus { version: 2, pace_ms, private: false, upgrade: None });
+        (status.slot, status.seal.age_rounds) = (Some(Slot(slot)), Some(age_rounds));
+        seal_age(&status).expect("the network has begun")
+    };
+    assert_eq!([1, 2, 3].map(|rounds| age(Some(100), 0, rounds)), [1, 1, 3]);
+    assert_eq!(age(Some(100), 1, 2), 2);
+    assert_eq!(age(None, 0, 2), 2);
 }
