@@ -432,8 +432,4 @@ impl Node {
             self.own_block(ctx, forged);
         }
     }
-
-    fn is_masternode(&self) -> bool {
-        self.peers.is_member(&self.own, &self.chain.sealed().state)
-    }
 }

@@ -95,7 +95,7 @@ impl Node {
             name: self.names().at(&self.own),
             public_key: self.key.public(),
             applicants: self.applicants(),
-            masternode: self.is_masternode() && !self.is_shut_out(),
+            masternode: self.is_masternode(),
             standing: Some(self.standing()),
             leaving: self.leaving(),
             alerts: Some(self.watchers.status(now, &self.presence, self.names())),

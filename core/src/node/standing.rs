@@ -55,6 +55,11 @@ impl Node {
         }
     }
 
+    /// Whether we act as a member towards peers.
+    pub(super) fn is_masternode(&self) -> bool {
+        self.peers.is_member(&self.own, self.sealed_state()) && !self.is_shut_out()
+    }
+
     /// Whether we were a member, and are refused blocks. Our sealed state then stays as it is, and may still list us.
     pub(super) fn is_shut_out(&self) -> bool {
         self.sync.is_refused && self.standing() == Standing::Former

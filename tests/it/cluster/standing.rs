@@ -81,7 +81,7 @@ fn member_of_a_private_network_learns_that_it_was_dropped_while_it_was_off() {
         (status["sync"]["refused"] == true && status["standing"] == "former").then_some(status)
     });
     assert_eq!(status["reasons"][0]["code"], "dropped", "{status}");
-    assert_eq!(status["masternode"], false);
+    assert_eq!((&status["masternode"], &status["rules"]), (&false.into(), &Value::Null));
     assert_eq!(net.ask("dora", &["write", "late"])["error"]["code"], "not_a_member");
 
     decide(&net, &["members", "admit", "dora", &key], 4);
