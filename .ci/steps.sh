@@ -12,14 +12,29 @@ fi
 
 step() { printf '\n== %s (after %d s)\n' "$*" "$SECONDS"; }
 
-# Installs Debian's packages for the commands that are missing. Scripts that run side by side could not share apt.
+# Installs Debian's packages for the commands that are missing: COMMAND, or COMMAND:PACKAGE if the names differ.
+# Scripts that run side by side could not share apt.
 install_missing() {
     local name missing=()
-    for name in "$@"; do type "$name" >/dev/null 2>&1 || missing+=("$name"); done
+    for name in "$@"; do type "${name%:*}" >/dev/null 2>&1 || missing+=("${name#*:}"); done
     if [ ${#missing[@]} -gt 0 ] && [ "$(id -u)" = 0 ]; then
         apt-get -q update >/dev/null
         apt-get -q -y install --no-install-recommends "${missing[@]}" >/dev/null
     fi
+}
+
+# python_tools NAME PACKAGE==VERSION... prints the directory of a virtual environment with these packages, which is kept.
+python_tools() {
+    local tools
+    tools=${XDG_CACHE_HOME:-$HOME/.cache}/hypernode/$1-$(cksum <<<"${*:2}" | cut -d ' ' -f 1)
+    if [ ! -e "$tools/ready" ]; then
+        # Debian's Python comes without venv.
+        python3 -m venv --clear "$tools" ||
+            { apt-get -q update && apt-get -q -y install python3-venv && python3 -m venv --clear "$tools"; } || return
+        "$tools/bin/pip" install --quiet --disable-pip-version-check "${@:2}" || return
+        touch "$tools/ready"
+    fi >&2
+    echo "$tools"
 }
 
 # Runs each argument as a line of shell, all at once, and then shows what each has said. Fails if one has failed.

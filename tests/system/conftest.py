@@ -1,0 +1,34 @@
+"""The fixture of all system tests that are written for pytest. `tests/system/run` starts them."""
+
+import os
+import shutil
+import tempfile
+from pathlib import Path
+
+import pytest
+
+pytest.register_assert_rewrite("lib")
+
+
+def pytest_addoption(parser):
+    parser.addoption("--defaults", action="store_true", help="use the slots that users get, not short ones")
+    parser.addoption("--keep", action="store_true", help="keep the files and logs of a test that has passed")
+
+
+@pytest.fixture
+def network(request):
+    """An internet of this test's own, with no home in it yet: see `lib/boards.py`."""
+    # Imported here, so that pytest explains the assertions in it.
+    from lib.boards import Network
+
+    if "HYPERNODE" not in os.environ:
+        pytest.exit("start these tests with tests/system/run")
+    # pytest's own directories have names that are too long for a Unix socket.
+    directory = Path(tempfile.mkdtemp(prefix="hypernode-"))
+    print(f"\nfiles and logs: {directory}")
+    failed_before = request.session.testsfailed
+    network = Network(os.environ["HYPERNODE"], directory, request.config.getoption("defaults"))
+    yield network
+    network.close()
+    if request.session.testsfailed == failed_before and not request.config.getoption("keep"):
+        shutil.rmtree(directory)

@@ -1,0 +1,260 @@
+"""Friends' boards in their homes, set up with the commands of `docs/start/friends.md`.
+
+Each board is a network namespace behind a home router of `internet.py`, which lets no connection in. It runs what the
+package runs: the node, and `hypernode watch` with the shipped `systemd/tell`. A test gets a `Network` from the fixture:
+
+    def test_friend_joins(network):
+        anna, ben = network.add_home("anna"), network.add_home("ben")
+        anna.forward_port()
+        anna.found()
+        ben.join(anna.invite("--address", anna.public_address))
+        anna.admit(ben)
+        wait("ben to be up", network.rounds(10), lambda: anna.members()["ben"]["state"] == "up")
+
+Whatever asks a node fails an assertion if it gets no answer, which `wait` takes for "not yet".
+"""
+
+import contextlib
+import ctypes
+import http.client
+import json
+import os
+import signal
+import subprocess
+import time
+from pathlib import Path
+
+from . import internet
+from .namespaces import CLONE_NEWNET, LIBC, PORT
+from .ntfy import Ntfy
+from .waiting import wait
+
+REPOSITORY = Path(__file__).resolve().parents[3]
+CLONE_NEWNS = 0x00020000
+HTTP_PORT = 8080
+# Short slots save the most time, but on a busy machine a node may miss a slot that is shorter than this.
+SHORT_SLOT_SECONDS, SHORT_SLOTS = 3, 3
+DEFAULT_ROUND_SECONDS = 60
+# Every feature that needs a setting. The time to keep blocks is short, so that pruning begins during a test.
+SETTINGS = {"http": f"home:{HTTP_PORT}", "etcd": "127.0.0.1:2379", "keep": "1min"}
+
+DROP_UNSOLICITED = "add rule inet filter input iifname eth0 ct state new drop"
+RANDOM_PORTS = """
+flush chain inet filter postrouting
+add rule inet filter postrouting meta nfproto ipv4 oifname eth0 masquerade random
+"""
+DEAD_LINE = """
+table inet dead_line {
+    chain incoming { type filter hook prerouting priority -300; iifname eth0 drop; }
+    chain outgoing { type filter hook postrouting priority 0; oifname eth0 drop; }
+}
+"""
+
+
+def check_call(result, name):
+    if result != 0:
+        raise OSError(ctypes.get_errno(), name)
+
+
+@contextlib.contextmanager
+def entered(machine):
+    """This thread is on the machine meanwhile. Sockets that it opens stay there."""
+    with open("/proc/thread-self/ns/net") as before, open(f"/run/netns/{machine.name}") as inside:
+        check_call(LIBC.setns(inside.fileno(), CLONE_NEWNET), "setns")
+        try:
+            yield
+        finally:
+            check_call(LIBC.setns(before.fileno(), CLONE_NEWNET), "setns")
+
+
+class Network:
+    """An internet with homes. Making one moves the calling thread into new namespaces, for good."""
+
+    def __init__(self, program, directory, has_defaults):
+        self.program, self.directory, self.has_defaults = program, directory, has_defaults
+        self.round_seconds = DEFAULT_ROUND_SECONDS if has_defaults else SHORT_SLOT_SECONDS * (SHORT_SLOTS + 1)
+        self.began = time.time()
+        self.boards, self.processes = {}, []
+        check_call(LIBC.unshare(CLONE_NEWNET | CLONE_NEWNS), "unshare")
+        internet.sh("mount --make-rprivate /")
+        self.name_server = internet.begin()
+        self.ntfy = Ntfy(self.name_server, directory, self.log)
+        # Nothing else is passed on, so that no proxy or setting of the caller reaches a board.
+        self.environment = {"PATH": os.environ["PATH"], "TZ": "UTC", "CURL_CA_BUNDLE": str(self.ntfy.certificate)}
+
+    def add_home(self, name, *, random_ports=False, program=None):
+        """A router and a board that is not set up yet. With `random_ports`, no hole can be punched into the router."""
+        number = len(self.boards) + 1
+        router = internet.Router(number)
+        router.sh("nft -f -", DROP_UNSOLICITED + (RANDOM_PORTS if random_ports else "\n"))
+        self.boards[name] = Board(self, name, router, f"192.168.1.{10 + number}", program or self.program)
+        return self.boards[name]
+
+    def rounds(self, count):
+        """A time limit in seconds for something that takes so many rounds, with room for a busy machine."""
+        return count * self.round_seconds + 30
+
+    def spawn(self, machine, log_name, *command):
+        """Starts a program on a machine. It ends with the test at the latest."""
+        with open(self.directory / f"{log_name}.log", "a") as log:
+            process = subprocess.Popen(
+                [*machine.prefix, *command],
+                env=self.environment,
+                stdin=subprocess.DEVNULL,
+                stdout=log,
+                stderr=log,
+                start_new_session=True,
+            )
+        self.processes.append(process)
+        return process
+
+    def log(self, text):
+        """Prints a line of the test's story, and keeps it beside the logs."""
+        line = f"{time.strftime('%H:%M:%S', time.gmtime())} {time.time() - self.began:5.0f} s  {text}"
+        print(line, flush=True)
+        with open(self.directory / "story.log", "a") as file:
+            print(line, file=file)
+
+    def close(self):
+        for process in self.processes:
+            kill(process)
+        self.ntfy.close()
+
+
+def kill(process):
+    """Ends a process of `spawn` and its children at once."""
+    if process.returncode is None:
+        os.killpg(process.pid, signal.SIGKILL)
+        process.wait()
+
+
+class Board:
+    """A member's machine. `settings` go into its configuration when it founds or joins."""
+
+    def __init__(self, network, name, router, ip, program):
+        self.network, self.name, self.router, self.ip, self.program = network, name, router, ip, program
+        self.directory, self.settings = network.directory / name, dict(SETTINGS)
+        self.public_address = f"{router.ip}:{PORT}"
+        self.node = self.watch = None
+        self._plug_in()
+
+    def __repr__(self):
+        return self.name
+
+    # Setting up
+
+    def forward_port(self):
+        self.router.forward(PORT, self.ip)
+
+    def found(self, *options):
+        short = ["--slot", f"{SHORT_SLOT_SECONDS}s", "--slots", str(SHORT_SLOTS), "--start", "10s"]
+        # The machine of a test may have no time server.
+        words = ["network", "new", "--for", "friends", "--name", "village", "--as", self.name, "--clock", "local"]
+        self._set_up(*words, *([] if self.network.has_defaults else short), *options)
+
+    def invite(self, *options):
+        return self.ask("invite", *options)["invitation"]
+
+    def join(self, invitation, *options):
+        self._set_up("join", invitation, "--name", self.name, *options)
+
+    def admit(self, *boards):
+        """Votes for boards as soon as their requests have arrived here."""
+        names = {board.name for board in boards}
+        wait(f"requests at {self}", 60, lambda: names <= {it["name"] for it in self.ask("members")["requests"]})
+        self.ask("members", "admit", *sorted(names))
+
+    def _set_up(self, *words):
+        # Settings in conf.d count from the first start on, so that the node needs no restart for them.
+        (self.directory / "conf.d").mkdir(parents=True, exist_ok=True)
+        lines = [f"{key} = {json.dumps(value)}\n" for key, value in self.settings.items()]
+        (self.directory / "conf.d/test.toml").write_text("".join(lines))
+        self._start_node(*words, "--contact", Ntfy.contact(self.name), "--dir", self.directory)
+        self._start_watch()
+
+    # What happens to a board
+
+    def stop(self):
+        """Shuts the board's programs down cleanly."""
+        for process in (self.watch, self.node):
+            process.terminate()
+            process.wait(60)
+
+    def start(self):
+        self._start_node("run", "--config", self.directory)
+        self._start_watch()
+
+    def cut_power(self):
+        """The cable goes first, so that no peer hears a connection close."""
+        self.router.sh(f"ip link del {self.name}")
+        kill(self.watch)
+        kill(self.node)
+        internet.sh(f"ip netns del {self.name}")
+
+    def restore_power(self):
+        """The board boots with a kernel that knows none of its old connections."""
+        self._plug_in()
+        self.start()
+
+    def cut_line(self):
+        """The board and its router run on, and every packet to or from the internet is lost."""
+        self.router.sh("nft -f -", DEAD_LINE)
+
+    def restore_line(self):
+        self.router.sh("nft delete table inet dead_line")
+
+    def _plug_in(self):
+        self.machine = internet.Machine(self.name, self.router)
+        self.machine.set_addresses(self.ip)
+
+    def _start_node(self, *words):
+        self.node = self.network.spawn(self.machine, self.name, self.program, *words)
+        wait(f"the node of {self} to answer", 60, lambda: self.ask("status"))
+
+    def _start_watch(self):
+        options = ["--on-change", REPOSITORY / "systemd/tell", "--check-program"]
+        options += ["--remember", self.directory / "watch.json", "--config", self.directory]
+        self.watch = self.network.spawn(self.machine, f"{self.name}-watch", self.program, "watch", *options)
+
+    # Asking
+
+    def run(self, *words, seconds=120):
+        """Gives a command on the board, and returns the finished process."""
+        try:
+            return subprocess.run(
+                [*self.machine.prefix, self.program, *words],
+                cwd=self.directory,
+                env=self.network.environment,
+                stdin=subprocess.DEVNULL,
+                capture_output=True,
+                text=True,
+                timeout=seconds,
+            )
+        except subprocess.TimeoutExpired:
+            raise AssertionError(f"{self}: {words} took more than {seconds} s") from None
+
+    def say(self, *words):
+        """All that a command prints for people, as one line."""
+        done = self.run(*words)
+        return " ".join((done.stdout + done.stderr).split())
+
+    def ask(self, *words):
+        """The JSON answer of a command."""
+        done = self.run(*words, "--json")
+        answer = json.loads(done.stdout) if done.stdout else None
+        if answer is None or "error" in answer:
+            raise AssertionError(f"{self}: {words}: {done.stdout}{done.stderr}")
+        return answer
+
+    def members(self):
+        return {member["name"]: member for member in self.ask("members")["members"]}
+
+    def fetch(self, path):
+        """The status code and the text with which the board's HTTP port answers."""
+        try:
+            with entered(self.machine), contextlib.closing(http.client.HTTPConnection(self.ip, HTTP_PORT, 20)) as port:
+                port.request("GET", path)
+                answer = port.getresponse()
+                return answer.status, answer.read().decode()
+        except (OSError, http.client.HTTPException) as error:
+            raise AssertionError(f"{self}: GET {path}: {error}") from None

@@ -1,0 +1,67 @@
+"""A stand-in for ntfy on the backbone of `internet.py`: it takes texts by HTTPS, and keeps them."""
+
+import ssl
+import subprocess
+import threading
+import time
+from dataclasses import dataclass
+from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
+
+from .internet import sh
+
+# Boards write for other members only to a public name at a public address, on the usual port.
+NAME, IP = "ntfy.example.org", "13.0.0.1"
+
+
+@dataclass(frozen=True)
+class Message:
+    at: float
+    owner: str
+    sender_ip: str
+    text: str
+
+
+class Ntfy:
+    """Each owner has the page `contact(owner)`. Senders have to trust the file `certificate`."""
+
+    def __init__(self, name_server, directory, log):
+        self.messages, self.certificate = [], directory / "ntfy.pem"
+        key = directory / "ntfy.key"
+        subprocess.run(
+            ["openssl", "req", "-x509", "-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:P-256", "-noenc"]
+            + ["-subj", f"/CN={NAME}", "-addext", f"subjectAltName=DNS:{NAME}"]
+            + ["-keyout", key, "-out", self.certificate],
+            check=True,
+            capture_output=True,
+        )
+        sh(f"ip address add {IP} dev lo")
+        name_server.names[NAME] = [IP]
+        messages = self.messages
+
+        class Page(BaseHTTPRequestHandler):
+            def do_POST(self):
+                text = self.rfile.read(int(self.headers["Content-Length"])).decode()
+                message = Message(time.time(), self.path.lstrip("/"), self.client_address[0], text)
+                messages.append(message)
+                log(f"message to {message.owner} from {message.sender_ip}: {text}")
+                self.send_response(200)
+                self.send_header("Content-Length", "0")
+                self.end_headers()
+
+            def log_message(self, *_):
+                pass
+
+        tls = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+        tls.load_cert_chain(self.certificate, key)
+        self.server = ThreadingHTTPServer((IP, 443), Page)
+        # The handshake is left to each request's thread: a sender may lose its line in the middle of one.
+        self.server.socket = tls.wrap_socket(self.server.socket, server_side=True, do_handshake_on_connect=False)
+        threading.Thread(target=self.server.serve_forever, daemon=True).start()
+
+    @staticmethod
+    def contact(owner):
+        return f"https://{NAME}/{owner}"
+
+    def close(self):
+        self.server.shutdown()
+        self.server.server_close()
