@@ -12,4 +12,5 @@ pub mod note;
 pub mod pruned;
 pub mod snapshot;
 pub mod status;
+pub mod step;
 pub mod tables;

@@ -3,7 +3,7 @@
 //! Each part is a *machine* with a task of its own, such as [`Chain`], [`Peers`] or [`Mempool`]. No machine owns another one.
 //! When it needs another, this file passes that along. What a machine decides is in its own file, never in this one.
 //!
-//! One event goes through [`Node::handle`] like this:
+//! One event goes through [`Node::step`] like this:
 //!
 //! 1. The clocks are compared. If the event is only a wake and nothing is due, that is all. If a new round has begun,
 //!    `begin_round` prepares for it.
@@ -30,6 +30,8 @@ mod ledger;
 mod member_tests;
 mod messages;
 mod old_peers;
+mod outages;
+mod reach;
 mod report;
 mod requests;
 mod retention;
@@ -56,6 +58,7 @@ use crate::contract::event::{Effect, Event, Outbox};
 use crate::contract::event::{Request, RequestId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::note::ClockDistrust;
+use crate::contract::step::{Input, Output};
 use crate::contract::tables::{Overlay, Reader};
 use crate::fetch::serve::RequestQueue;
 use crate::fetch::sync::{self, Sync};
@@ -78,7 +81,7 @@ use crate::rules::plan::Plans;
 use crate::rules::sealed::Anchor;
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Round, Timestamp};
-use crate::types::hash::TxId;
+use crate::types::hash::{TxId, hash};
 use crate::types::key::{SecretKey, Verifier};
 use crate::types::message::Message;
 use crate::types::network::Network;
@@ -93,6 +96,7 @@ use crate::validator::waking::Waking;
 
 use blocks::Announced;
 use cold_keys::ColdKeyReader;
+pub use reach::{Reach, RelayedMember};
 use report::Progress;
 use retention::Past;
 pub use setup::{OpenError, Setup};
@@ -184,6 +188,7 @@ impl Node {
         let rng = Rng::new(&seed).fork("peers");
         let mut peers = Peers::new(network.clone(), key.clone(), verifier.clone(), limits, rng);
         peers.set_entry_points([setup.entry_points, network.peers.clone()].concat());
+        peers.set_up_relay(hash("tickets", &[&seed.0]), setup.is_metered);
         let mut node = Node {
             duty: DutyKeeper::open(own, &network, now, db),
             consensus: Consensus::new(network.clone(), key.clone(), verifier.clone()),
@@ -242,7 +247,7 @@ impl Node {
         Ok(node)
     }
 
-    /// Takes in one event. The caller carries out the effects in their order (`contract/event.rs`).
+    /// [`Node::step`] for a driver that knows only events and effects. To its peers, such a node is like one of release 0.2.0.
     pub fn handle(&mut self, now: Now, event: Event, db: &dyn Reader) -> Vec<Effect> {
         self.handle_with(now, event, Vec::new(), db)
     }
@@ -255,6 +260,19 @@ impl Node {
         requests: Vec<(RequestId, Request)>,
         db: &dyn Reader,
     ) -> Vec<Effect> {
+        let outputs = self.step(now, event.into(), requests, db);
+        outputs.into_iter().filter_map(Output::into_effect).collect()
+    }
+
+    /// Takes in one input, and the requests of clients that have come at the same time. The caller carries out the outputs in
+    /// their order (`contract/event.rs`).
+    pub fn step(
+        &mut self,
+        now: Now,
+        input: Input,
+        requests: Vec<(RequestId, Request)>,
+        db: &dyn Reader,
+    ) -> Vec<Output> {
         let (db, out, budget) = (Overlay::new(db), Outbox::default(), SignatureBudget::default());
         let mut ctx = EventContext { now, db, out, budget };
         let (built, ahead) = (self.built, self.peers.is_clock_ahead(now));
@@ -268,20 +286,19 @@ impl Node {
             self.addresses_reviewed = Monotonic(0);
         }
         let is_quiet = steady && now.mono < self.quiet_until && requests.is_empty();
-        if is_quiet && matches!(event, Event::Wake) {
+        if is_quiet && matches!(input, Input::Event(Event::Wake)) {
             self.next_wake = self.quiet_until.min(now.mono.plus(WAKE_MS));
             return Vec::new();
         }
-        let is_routine =
-            matches!(&event, Event::Received { message, .. } if self.is_routine(message));
+        let is_routine = matches!(&input, Input::Event(Event::Received { message, .. }) if self.is_routine(message));
         let standing = |node: &Node| {
             (node.peers.standing(now), node.consensus.due(), node.signed, node.spaces.reads.due())
         };
         let before = (is_quiet && is_routine).then(|| standing(self));
         self.begin_round(&mut ctx);
-        self.route(&mut ctx, event);
+        self.route(&mut ctx, input);
         for (id, request) in requests {
-            self.route(&mut ctx, Event::Request { id, request });
+            self.take_client(&mut ctx, id, request);
         }
         if before.is_some_and(|before| before == standing(self)) {
             self.next_wake = self.quiet_until.min(now.mono.plus(WAKE_MS));
@@ -289,7 +306,7 @@ impl Node {
             self.settle(&mut ctx);
         }
         self.spare_old_peers(&mut ctx);
-        ctx.out.take(ctx.db.into_batch())
+        ctx.out.take_outputs(ctx.db.into_batch())
     }
 
     /// Whether a message concerns nothing but its connection and the voting. Our own votes concern double-sign protection, too.
@@ -341,6 +358,7 @@ impl Node {
         self.peers.tick(ctx);
         for closed in self.peers.take_closed() {
             let peer = closed.peer.id;
+            self.presence.disconnected(ctx.now, &closed.peer);
             self.relay.disconnected(ctx.now.mono, peer);
             self.consensus.disconnected(peer);
             self.requests.disconnected(peer);

@@ -12,6 +12,7 @@ pub mod contact;
 pub mod decision;
 pub mod endpoint;
 pub mod evidence;
+pub mod extension;
 pub mod hash;
 pub mod header;
 pub mod hex;

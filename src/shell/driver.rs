@@ -12,7 +12,8 @@ use std::process::Command;
 use std::rc::Rc;
 use std::time::Duration;
 
-use hypernode_core::contract::event::{Answer, Event, Request, RequestId, StopReason};
+use hypernode_core::contract::event::{Answer, Effect, Event, Request, RequestId, StopReason};
+use hypernode_core::contract::step::{Input, Output};
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;
@@ -30,7 +31,7 @@ use super::disk::mount;
 use super::disk::sign_state_file::SignStateFile;
 use super::disk::store::Store;
 use super::engine::recording::Recorder;
-use super::engine::{Engine, Outward, Parts, Step};
+use super::engine::{Engine, Outcome, Parts};
 use super::host::clock::SystemClock;
 use super::host::process::{Control, ControlSignals, Tie};
 use super::host::service_manager::ServiceManager;
@@ -188,12 +189,12 @@ struct Driver {
     ended: Option<StopReason>,
 }
 
-enum Input {
+enum Work {
     Asked(Control),
     Submitted(Submission),
     /// The PoW ledger is due.
     Ledger,
-    Event(Event),
+    Input(Input),
 }
 
 impl Driver {
@@ -289,14 +290,14 @@ impl Driver {
     async fn turn_until_stopped(&mut self) -> Result<&'static str, RunError> {
         loop {
             match self.next_input().await {
-                Input::Asked(Control::Stop(who)) => return Ok(who),
-                Input::Asked(Control::Reload) => self.reload(),
-                Input::Asked(Control::Report) => self.report(),
-                Input::Submitted(submission) => self.submit(submission),
-                Input::Ledger => self.look_at_ledger(),
-                Input::Event(event) => {
-                    self.woke = matches!(event, Event::Wake);
-                    self.give(event);
+                Work::Asked(Control::Stop(who)) => return Ok(who),
+                Work::Asked(Control::Reload) => self.reload(),
+                Work::Asked(Control::Report) => self.report(),
+                Work::Submitted(submission) => self.submit(submission),
+                Work::Ledger => self.look_at_ledger(),
+                Work::Input(input) => {
+                    self.woke = matches!(input, Input::Event(Event::Wake));
+                    self.give(input);
                 }
             }
             if let Some(reason) = self.ended {
@@ -320,41 +321,42 @@ impl Driver {
         }
     }
 
-    async fn next_input(&mut self) -> Input {
+    async fn next_input(&mut self) -> Work {
         let now = self.clock.now().mono;
         let wait = Duration::from_millis(self.engine.borrow().next_wake().since(now));
         let may_be_next = self.woke || !wait.is_zero();
         let is_asked = !self.control.is_empty() || !self.submissions.is_empty();
         if may_be_next && !is_asked && !self.discoverer.has_result() {
             // No timer is made for what is here already.
-            if let Some(event) = self.tcp.try_next() {
-                return Input::Event(event);
+            if let Some(input) = self.tcp.try_next_input() {
+                return Work::Input(input);
             }
         }
         let control = async {
             let nobody = Control::Stop("nobody is left to ask for it");
-            Input::Asked(self.control.recv().await.unwrap_or(nobody))
+            Work::Asked(self.control.recv().await.unwrap_or(nobody))
         };
         let submitted = async {
             match self.submissions.recv().await {
-                Ok(submission) => Input::Submitted(submission),
+                Ok(submission) => Work::Submitted(submission),
                 // The API, which holds the sender, lives as long as the driver.
                 Err(_) => smol::future::pending().await,
             }
         };
         let wake = async {
             Timer::after(wait.min(SLEEP_MAX)).await;
-            Input::Event(Event::Wake)
+            Work::Input(Event::Wake.into())
         };
         let ledger = async {
             match &self.ledger {
                 Some(watch) => watch.wait().await,
                 None => smol::future::pending().await,
             }
-            Input::Ledger
+            Work::Ledger
         };
-        let event = async { Input::Event(self.tcp.next().await) };
-        let discovery = async { Input::Event(Event::Discovery(self.discoverer.next().await)) };
+        let event = async { Work::Input(self.tcp.next_input().await) };
+        let discovery =
+            async { Work::Input(Event::Discovery(self.discoverer.next().await).into()) };
         let asked = control.or(submitted).or(discovery);
         match self.woke {
             true => asked.or(event).or(wake).or(ledger).await,
@@ -376,51 +378,34 @@ impl Driver {
             self.waiting.insert(RequestId(self.last_request), answer);
             requests.push((RequestId(self.last_request), request));
         }
-        self.give_with(Event::Wake, requests);
+        self.give_with(Event::Wake.into(), requests);
     }
 
-    fn give(&mut self, event: Event) {
-        self.give_with(event, Vec::new());
+    fn give(&mut self, input: impl Into<Input>) {
+        self.give_with(input.into(), Vec::new());
     }
 
-    fn give_with(&mut self, event: Event, requests: Vec<(RequestId, Request)>) {
-        self.watch_event(&event);
-        let from = match &event {
-            Event::Received { peer, message, .. } => {
+    fn give_with(&mut self, input: Input, requests: Vec<(RequestId, Request)>) {
+        let mut from = None;
+        if let Input::Event(event) = &input {
+            self.watch_event(event);
+            if let Event::Received { peer, message, .. } = event {
                 self.api.saw(*peer, message, false);
-                Some(*peer)
+                from = Some(*peer);
             }
-            Event::Wake
-            | Event::Connected { .. }
-            | Event::DialFailed { .. }
-            | Event::Disconnected { .. }
-            | Event::Ledger(_)
-            | Event::LedgerSummary(_)
-            | Event::Discovery(_)
-            | Event::Request { .. } => None,
-        };
-        let step = self.engine.borrow_mut().handle_with(self.clock.now(), event, requests);
-        let Step { outward, is_lost, stop } = step;
+        }
+        let outcome = self.engine.borrow_mut().step(self.clock.now(), input, requests);
+        let Outcome { outward, is_lost, stop } = outcome;
         self.ended = self.ended.or(stop);
-        for effect in outward {
-            match effect {
-                Outward::Send { peers, message } => {
-                    peers.iter().for_each(|peer| self.api.saw(*peer, &message, true));
-                    self.tcp.send(&peers, &message);
-                    // The next input may wait for the disk, and peers must not wait for that.
-                    if is_awaited(&message) {
-                        self.in_a_row = INPUTS_IN_A_ROW;
-                    }
+        for output in outward {
+            match output {
+                Output::Send { peers, message } => self.tcp.send_extension(&peers, &message),
+                Output::DialMember { endpoint } => self.tcp.dial_member(endpoint),
+                Output::OpenRelay { ticket, pair } => self.tcp.open_relay(pair, ticket),
+                Output::DialRelay { endpoint, ticket, is_dialler } => {
+                    self.tcp.dial_relay(endpoint, ticket, is_dialler);
                 }
-                Outward::Dial { endpoint } => self.tcp.dial(endpoint),
-                Outward::Resolve { name, member } => self.discoverer.resolve(name, member),
-                Outward::Close { peer, reason: _ } => self.tcp.close(peer),
-                Outward::Reply { id, answer } => {
-                    if let Some(waiting) = self.waiting.remove(&id) {
-                        // The client may have gone.
-                        let _ = waiting.try_send(answer);
-                    }
-                }
+                other => other.into_effect().into_iter().for_each(|it| self.perform(it)),
             }
         }
         if let (Some(peer), Ok(node)) = (from, self.engine.borrow().node()) {
@@ -430,6 +415,32 @@ impl Driver {
         match members {
             Some(members) if !is_lost => self.tcp.set_members(members),
             Some(_) | None => self.forget(),
+        }
+    }
+
+    /// Carries out an effect that is for others.
+    fn perform(&mut self, effect: Effect) {
+        match effect {
+            Effect::Send { peers, message } => {
+                peers.iter().for_each(|peer| self.api.saw(*peer, &message, true));
+                self.tcp.send(&peers, &message);
+                // The next input may wait for the disk, and peers must not wait for that.
+                if is_awaited(&message) {
+                    self.in_a_row = INPUTS_IN_A_ROW;
+                }
+            }
+            Effect::Dial { endpoint } => self.tcp.dial(endpoint),
+            Effect::Resolve { name, member } => self.discoverer.resolve(name, member),
+            Effect::Close { peer, reason: ByeReason::Timeout } => self.tcp.reset(peer),
+            Effect::Close { peer, reason: _ } => self.tcp.close(peer),
+            Effect::Reply { id, answer } => {
+                if let Some(waiting) = self.waiting.remove(&id) {
+                    // The client may have gone.
+                    let _ = waiting.try_send(answer);
+                }
+            }
+            // The engine has carried these out.
+            Effect::Guard(_) | Effect::Persist(_) | Effect::Note(_) | Effect::Stop(_) => {}
         }
     }
 

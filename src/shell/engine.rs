@@ -16,6 +16,7 @@ use hypernode_core::contract::event::{
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::status::Status;
+use hypernode_core::contract::step::{Input, Output};
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, OpenError, Setup};
@@ -127,6 +128,14 @@ pub struct Step {
     pub stop: Option<StopReason>,
 }
 
+/// A [`Step`] with all outputs that are for others, also those that [`Outward`] cannot express.
+#[derive(Debug, Default)]
+pub(crate) struct Outcome {
+    pub outward: Vec<Output>,
+    pub is_lost: bool,
+    pub stop: Option<StopReason>,
+}
+
 /// Why a core cannot be opened.
 #[derive(Debug)]
 pub enum EngineError {
@@ -174,36 +183,37 @@ impl Engine {
         self.room.set_keep(keep);
     }
 
-    /// Gives the core an event and does what follows from it, up to what is for others.
+    /// Gives the core an event and does what follows from it, up to what is for others. Outputs that are no effects are left out.
     pub fn handle(&mut self, now: Now, event: Event) -> Step {
-        self.handle_with(now, event, Vec::new())
+        self.step(now, event.into(), Vec::new()).into()
     }
 
-    /// The same with requests that have come at the same time.
-    pub(crate) fn handle_with(
+    /// Gives the core an input, with the requests that have come at the same time, and does what follows from it, up to what is
+    /// for others.
+    pub(crate) fn step(
         &mut self,
         now: Now,
-        event: Event,
+        input: Input,
         requests: Vec<(RequestId, Request)>,
-    ) -> Step {
+    ) -> Outcome {
         let Some(node) = self.supervisor.node_mut() else {
             self.open_again(now);
-            return Step::lost();
+            return Outcome::lost();
         };
         let round_ms = self.parts.network.clock.round_ms();
         let told = self.room.look(now, &mut self.parts.store, node, round_ms);
         let mut recorder = self.recorder.as_mut().filter(|it| it.ended().is_none());
         if let Some(recorder) = &mut recorder {
             told.into_iter().for_each(|it| recorder.retention(it));
-            recorder.event(now, &event, &requests);
+            recorder.input(now, &input, &requests);
             self.verifier.take_key_results(true);
         }
         let reader = self.parts.store.reader();
         let effects = match recorder {
-            None => node.handle_with(now, event, requests, &reader),
+            None => node.step(now, input, requests, &reader),
             Some(recorder) => {
                 let noting = Noting(&reader, Default::default());
-                let effects = node.handle_with(now, event, requests, &noting);
+                let effects = node.step(now, input, requests, &noting);
                 let results = self.verifier.take_key_results(false);
                 if !reader.has_failed() {
                     recorder.outcome(results, noting, &effects);
@@ -215,7 +225,7 @@ impl Engine {
         // When a read failed, the core saw nothing there and decided by that: these effects must not happen.
         if let Err(error) = reader.finish() {
             self.fail(now, &error, error.action());
-            return Step::lost();
+            return Outcome::lost();
         }
         self.perform(now, effects)
     }
@@ -230,10 +240,14 @@ impl Engine {
         &self.trace
     }
 
-    fn perform(&mut self, now: Now, effects: Vec<Effect>) -> Step {
-        let mut step = Step::default();
-        self.supervisor.perform(effects);
-        while let Some(effect) = self.supervisor.next_effect() {
+    fn perform(&mut self, now: Now, outputs: Vec<Output>) -> Outcome {
+        let mut outcome = Outcome::default();
+        self.supervisor.queue(outputs);
+        while let Some(output) = self.supervisor.next_output() {
+            let Output::Effect(effect) = output else {
+                outcome.outward.push(output);
+                continue;
+            };
             match effect {
                 Effect::Guard(record) => self.guard(now, record),
                 Effect::Persist(batch) => match self.parts.store.persist(&batch) {
@@ -244,24 +258,20 @@ impl Engine {
                     self.trace.note(now.wall, &note);
                     self.note(now.mono, &note);
                 }
-                Effect::Send { peers, message } => {
-                    if let Message::Have(ids) = &*message {
+                Effect::Send { ref message, .. } => {
+                    if let Message::Have(ids) = &**message {
                         self.trace.announce(now.wall, ids);
                     }
-                    step.outward.push(Outward::Send { peers, message });
+                    outcome.outward.push(effect.into());
                 }
-                Effect::Dial { endpoint } => step.outward.push(Outward::Dial { endpoint }),
-                Effect::Resolve { name, member } => {
-                    step.outward.push(Outward::Resolve { name, member });
-                }
-                Effect::Close { peer, reason } => {
-                    step.outward.push(Outward::Close { peer, reason });
-                }
-                Effect::Reply { id, answer } => step.outward.push(Outward::Reply { id, answer }),
-                Effect::Stop(reason) => step.stop = Some(reason),
+                Effect::Dial { .. }
+                | Effect::Resolve { .. }
+                | Effect::Close { .. }
+                | Effect::Reply { .. } => outcome.outward.push(effect.into()),
+                Effect::Stop(reason) => outcome.stop = Some(reason),
             }
         }
-        if self.node().is_ok() { step } else { Step::lost() }
+        if self.node().is_ok() { outcome } else { Outcome::lost() }
     }
 
     /// When to give the core `Wake`, if nothing happens before.
@@ -316,7 +326,7 @@ impl Engine {
         match open_node(&self.parts, &self.verifier, now, &mut self.recorder) {
             Ok(node) => {
                 self.run(node);
-                Ok(Step::lost())
+                Ok(Outcome::lost().into())
             }
             Err(error) => {
                 self.parts.network = before;
@@ -411,9 +421,24 @@ impl Failure {
     }
 }
 
-impl Step {
-    fn lost() -> Step {
-        Step { is_lost: true, ..Step::default() }
+impl Outcome {
+    fn lost() -> Outcome {
+        Outcome { is_lost: true, ..Outcome::default() }
+    }
+}
+
+impl From<Outcome> for Step {
+    fn from(Outcome { outward, is_lost, stop }: Outcome) -> Step {
+        let effects = outward.into_iter().filter_map(Output::into_effect);
+        let outward = effects.filter_map(|effect| match effect {
+            Effect::Send { peers, message } => Some(Outward::Send { peers, message }),
+            Effect::Dial { endpoint } => Some(Outward::Dial { endpoint }),
+            Effect::Resolve { name, member } => Some(Outward::Resolve { name, member }),
+            Effect::Close { peer, reason } => Some(Outward::Close { peer, reason }),
+            Effect::Reply { id, answer } => Some(Outward::Reply { id, answer }),
+            Effect::Guard(_) | Effect::Persist(_) | Effect::Note(_) | Effect::Stop(_) => None,
+        });
+        Step { outward: outward.collect(), is_lost, stop }
     }
 }
 

@@ -100,7 +100,7 @@ impl Bounds {
         let count = |number: usize| number as u64;
         let connections =
             count(limits.accepted + limits.observers + limits.greeting) + u64::from(self.dialled);
-        let brief = count(connection_limits::MEMORY_BYTES + tcp::CLOSING_BYTES);
+        let brief = count(connection_limits::MEMORY_BYTES + tcp::CLOSING_BYTES + tcp::RELAY_BYTES);
         // Around a message are four maps.
         let mempool = 2 * limits.message_bytes + limits.messages * 400;
         [

@@ -15,11 +15,13 @@ use serde::{Deserialize, Serialize};
 use super::discovery::{DialFailure, Discovery};
 use super::ledger_news::LedgerNews;
 use super::note::Note;
+use super::step::Output;
 use super::tables::Batch;
 use crate::rules::refusal::Refusal;
 use crate::types::clock::Height;
 use crate::types::decision::Decision;
 use crate::types::endpoint::Endpoint;
+use crate::types::extension::Extension;
 use crate::types::hash::{Hash, TxId};
 use crate::types::host_port::HostName;
 use crate::types::invitation::OpenInvitation;
@@ -198,7 +200,7 @@ pub enum StopReason {
 pub struct Outbox {
     guard: Option<SignRecord>,
     stop: Option<StopReason>,
-    rest: Vec<Effect>,
+    rest: Vec<Output>,
 }
 
 impl Outbox {
@@ -210,14 +212,26 @@ impl Outbox {
     /// Sends to several peers; nothing when there are none.
     pub(crate) fn broadcast(&mut self, peers: Vec<PeerId>, message: Message) {
         if !peers.is_empty() {
-            self.rest.push(Effect::Send { peers, message: Rc::new(message) });
+            self.push(Effect::Send { peers, message: Rc::new(message) });
         }
+    }
+
+    /// Sends an extension to these peers; nothing when there are none.
+    pub(crate) fn send_extension(&mut self, peers: Vec<PeerId>, message: Extension) {
+        if !peers.is_empty() {
+            self.push(Output::Send { peers, message: Rc::new(message) });
+        }
+    }
+
+    /// Adds an output that is no barrier, and does not end the process.
+    pub(crate) fn push(&mut self, output: impl Into<Output>) {
+        self.rest.push(output.into());
     }
 
     /// Says why and closes.
     pub fn close(&mut self, peer: PeerId, reason: ByeReason) {
         self.send(peer, Message::Bye(reason));
-        self.rest.push(Effect::Close { peer, reason });
+        self.push(Effect::Close { peer, reason });
     }
 
     /// How many effects there are so far; for `bytes_after`.
@@ -227,16 +241,15 @@ impl Outbox {
 
     /// Bytes of what is sent after the first `count` effects.
     pub(crate) fn bytes_after(&self, count: usize) -> u64 {
-        let sent = self.rest.iter().skip(count).map(|effect| match effect {
-            Effect::Send { peers, message } => message.to_frame().len() * peers.len(),
-            Effect::Guard(_)
-            | Effect::Persist(_)
-            | Effect::Dial { .. }
-            | Effect::Resolve { .. }
-            | Effect::Close { .. }
-            | Effect::Reply { .. }
-            | Effect::Note(_)
-            | Effect::Stop(_) => 0,
+        let sent = self.rest.iter().skip(count).map(|output| match output {
+            Output::Effect(Effect::Send { peers, message }) => {
+                message.to_frame().len() * peers.len()
+            }
+            Output::Send { peers, message } => message.to_frame().len() * peers.len(),
+            Output::Effect(_)
+            | Output::DialMember { .. }
+            | Output::OpenRelay { .. }
+            | Output::DialRelay { .. } => 0,
         });
         sent.sum::<usize>() as u64
     }
@@ -247,38 +260,38 @@ impl Outbox {
         some: &[PeerId],
         edit: impl Fn(&Rc<Message>) -> Option<Rc<Message>>,
     ) {
-        for effect in std::mem::take(&mut self.rest) {
-            let Effect::Send { peers, message } = effect else {
-                self.rest.push(effect);
+        for output in std::mem::take(&mut self.rest) {
+            let Output::Effect(Effect::Send { peers, message }) = output else {
+                self.rest.push(output);
                 continue;
             };
             let (these, others): (Vec<_>, Vec<_>) = peers.iter().partition(|it| some.contains(it));
             let edited = (!these.is_empty()).then(|| edit(&message)).flatten();
-            self.rest.extend(edited.map(|message| Effect::Send { peers: these, message }));
+            self.rest.extend(edited.map(|message| Effect::Send { peers: these, message }.into()));
             if !others.is_empty() {
-                self.rest.push(Effect::Send { peers: others, message });
+                self.push(Effect::Send { peers: others, message });
             }
         }
     }
 
     /// Opens a connection.
     pub fn dial(&mut self, endpoint: Endpoint) {
-        self.rest.push(Effect::Dial { endpoint });
+        self.push(Effect::Dial { endpoint });
     }
 
     /// Has a host name looked up.
     pub(crate) fn resolve(&mut self, name: HostName, member: Option<PublicKey>) {
-        self.rest.push(Effect::Resolve { name, member });
+        self.push(Effect::Resolve { name, member });
     }
 
     /// Answers a client.
     pub(crate) fn reply(&mut self, id: RequestId, answer: Answer) {
-        self.rest.push(Effect::Reply { id, answer });
+        self.push(Effect::Reply { id, answer });
     }
 
     /// States a fact.
     pub fn note(&mut self, note: Note) {
-        self.rest.push(Effect::Note(note));
+        self.push(Effect::Note(note));
     }
 
     /// Has a record written to the sign state before anything is sent. An event may write only one, so it signs only once.
@@ -299,14 +312,19 @@ impl Outbox {
 
     /// The effects of the event in their order. What must be on disk comes first, and the end of the process last.
     pub fn take(&mut self, batch: Batch) -> Vec<Effect> {
-        let mut effects = std::mem::take(&mut self.rest);
+        self.take_outputs(batch).into_iter().filter_map(Output::into_effect).collect()
+    }
+
+    /// Like [`Outbox::take`], with the outputs that are no effects.
+    pub(crate) fn take_outputs(&mut self, batch: Batch) -> Vec<Output> {
+        let mut outputs = std::mem::take(&mut self.rest);
         if !batch.is_empty() {
-            effects.insert(0, Effect::Persist(batch));
+            outputs.insert(0, Effect::Persist(batch).into());
         }
         if let Some(record) = self.guard.take() {
-            effects.insert(0, Effect::Guard(record));
+            outputs.insert(0, Effect::Guard(record).into());
         }
-        effects.extend(self.stop.take().map(Effect::Stop));
-        effects
+        outputs.extend(self.stop.take().map(|reason| Effect::Stop(reason).into()));
+        outputs
     }
 }

@@ -14,9 +14,14 @@
 //!
 //! A node that is shut down in order says goodbye with a signed message. It may only be restarting, so it has more time to come back.
 //!
-//! If no member is connected any more, or more than half of all members are missing at once, our own internet connection is the more likely
-//! cause. Then we are *cut off*, and report nobody as away. But if some member stays connected, our connection works, and after two minutes we
-//! accept that the others are offline. If a single member is missing, we cannot tell, and report it as away.
+//! Silence does not always mean that the member is down. In two cases we do not call it away:
+//!
+//! - No member is connected any more, or searches for more than half of all members stay unanswered. Our own line is the more likely cause, so
+//!   we are *cut off*. The members that we used to reach directly are only *suspected*: they are away if our line works, which a watcher
+//!   proves by delivering its message. If some member stays connected, we accept after two minutes that the others are offline. If a single
+//!   member is missing, we cannot tell, and report it as away.
+//! - We reached the member only through others, and no open port is within our reach any more. It would be silent also if it ran, so it is
+//!   *stranded*, and nothing is known about it.
 
 use std::collections::BTreeMap;
 
@@ -24,7 +29,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 pub use crate::contract::event_context::Identity;
 use crate::contract::note::Note;
-use crate::p2p::peers::Peers;
+use crate::p2p::peers::{Peer, Peers};
 use crate::rules::sealed::SealedState;
 use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::key::PublicKey;
@@ -37,6 +42,11 @@ use crate::types::watch::{LifeSign, WatchMessage};
 const GRACE_MS: u64 = 15_000;
 /// How long an answer to a search may take.
 const ANSWER_MS: u64 = 45_000;
+/// A member that runs answers a search long before this time is over. Until then its silence is no sign of any trouble: a member that we
+/// reach only through others is searched for again and again.
+const QUICK_ANSWER_MS: u64 = 15_000;
+/// An absence begins when the member was last heard, if that was within this time. Otherwise we had not been listening to it.
+const RECENT_MS: u64 = 3 * 60_000;
 /// A search is repeated after this time.
 const SEARCH_AGAIN_MS: u64 = 20_000;
 /// How long a member that has said goodbye has to come back. A board restarts in less.
@@ -64,6 +74,10 @@ pub struct Presence {
     members: BTreeMap<PublicKey, Member>,
     /// Since when this node is cut off; nothing if it is not.
     cut_off: Option<Timestamp>,
+    /// Whether no member was connected at the last look.
+    is_alone: bool,
+    /// Whether an open port was within our reach at the last look.
+    has_open_port: bool,
     /// Our newest life sign.
     signed: Option<LifeSign>,
     /// Whether a client of this node can send messages to owners.
@@ -82,12 +96,23 @@ pub struct Presence {
 struct Member {
     sign: Option<LifeSign>,
     absence: Option<Absence>,
+    /// How we have reached it last.
+    way: Option<Way>,
     /// When it was last known to be online.
     seen_at: Option<Timestamp>,
     /// When we last sent or passed on a search for it. Then we pass its next life sign on.
     passed_on: Option<Monotonic>,
     /// Its life signs that we have passed on lately.
     news: PerMinute,
+}
+
+/// How we reach a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Way {
+    Direct,
+    Relayed,
+    /// We have no connection with it, and others pass its life signs on.
+    Hearsay,
 }
 
 /// Counts how often something happens in a minute, which begins with the first time.
@@ -102,10 +127,18 @@ struct PerMinute {
 struct Absence {
     /// When somebody last knew it to be online. If it was offline before we started, this is the time of our start.
     since: Timestamp,
+    /// When we began to miss it. Only a life sign from then on ends the absence. Never before `since`.
+    lost_at: Timestamp,
     is_leaving: bool,
     /// When we search for it next.
     search_at: Monotonic,
-    /// When it counts as away, unless there is a life sign before.
+    /// When it counts as one that does not answer: [`QUICK_ANSWER_MS`] after our first search.
+    unanswered_at: Monotonic,
+    is_unanswered: bool,
+    /// When its time to answer is over.
+    overdue_at: Monotonic,
+    is_overdue: bool,
+    /// When it counts as away, unless there is a life sign before. That is `overdue_at`, or later while we are cut off.
     away_at: Monotonic,
     is_away: bool,
 }
@@ -126,6 +159,36 @@ impl Presence {
         Some(Away { since: absence.since, is_leaving: absence.is_leaving })
     }
 
+    /// Since when a member has been missing. Unlike [`Presence::away`], this does not wait for the answer to a search.
+    pub fn missing(&self, member: &PublicKey) -> Option<Away> {
+        let absence = self.members.get(member)?.absence?;
+        Some(Away { since: absence.since, is_leaving: absence.is_leaving })
+    }
+
+    /// Since when a member has been silent that would be away if we were not cut off. It is away if our own line works.
+    pub fn suspected(&self, member: &PublicKey) -> Option<Away> {
+        let member = self.members.get(member).filter(|it| it.way == Some(Way::Direct))?;
+        let absence = member.absence.filter(|absence| absence.is_overdue && !absence.is_away)?;
+        Some(Away { since: absence.since, is_leaving: absence.is_leaving })
+    }
+
+    /// Whether a member does not answer, and we cannot say that it is away: it may still answer, or we are cut off, or it is stranded.
+    pub fn is_unknown(&self, member: &PublicKey) -> bool {
+        let absence = self.members.get(member).and_then(|member| member.absence);
+        absence.is_some_and(|it| !it.is_away && (it.is_unanswered || it.is_leaving))
+    }
+
+    /// Whether a member is silent, and would be also if it ran: we reached it only through others, and no open port is left.
+    pub fn is_stranded(&self, member: &PublicKey) -> bool {
+        let is_silent = self.is_unknown(member);
+        is_silent && self.members.get(member).is_some_and(|it| it.is_stranded(self.has_open_port))
+    }
+
+    /// Whether no other member is connected.
+    pub fn is_alone(&self) -> bool {
+        self.is_alone
+    }
+
     /// When a member was last known to be online.
     pub fn seen_at(&self, member: &PublicKey) -> Option<Timestamp> {
         self.members.get(member)?.seen_at
@@ -133,8 +196,12 @@ impl Presence {
 
     /// Whether this node has found a member online since it started, and does not miss it now.
     pub fn is_there(&self, member: &PublicKey) -> bool {
-        let member = self.members.get(member);
-        member.is_some_and(|member| member.absence.is_none() && member.seen_at.is_some())
+        let Some(member) = self.members.get(member) else { return false };
+        // A member that we know only by its life signs is missing again right after each of them.
+        let is_routine = |it: Absence| {
+            member.way == Some(Way::Hearsay) && !it.is_unanswered && !it.is_leaving && !it.is_away
+        };
+        member.seen_at.is_some() && member.absence.is_none_or(is_routine)
     }
 
     /// Since when this node is cut off. As long as it is, it cannot know who is away.
@@ -194,61 +261,93 @@ impl Presence {
         let before = std::mem::replace(&mut self.ticked_at, ctx.now.mono);
         if ctx.now.mono.since(before) > FROZEN_MS {
             // Nobody could answer us meanwhile.
-            let absences = self.members.values_mut().filter_map(|it| it.absence.as_mut());
-            absences.for_each(|it| it.away_at = it.away_at.max(ctx.now.mono.plus(ANSWER_MS)));
+            self.absences_mut().for_each(|it| it.begin_again(ctx.now.mono, 0));
         }
         if ctx.now.mono < self.due(peers) {
             return;
         }
         self.seen = Some(peers.changes());
+        let mut is_alone = true;
         for peer in peers.ready().filter(|peer| peer.masternode) {
-            if let Some(key) = peer.key {
-                let member = self.members.entry(key).or_default();
-                let mut at = ctx.now.wall;
-                if let Some(absence) = member.absence {
-                    // Others may miss it, too, without being connected with it. Its life sign is on its way to us: we pass it on to them.
-                    member.passed_on = Some(ctx.now.mono);
-                    // Our clock may have been ahead when it was lost.
-                    at = at.max(absence.since);
-                }
-                self.found(ctx, &key, at);
+            let Some(key) = peer.key else { continue };
+            is_alone = false;
+            let member = self.members.entry(key).or_default();
+            member.way = Some(Way::of(peer));
+            let mut at = ctx.now.wall;
+            if let Some(absence) = member.absence {
+                // Others may miss it, too, without being connected with it. Its life sign is on its way to us: we pass it on to them.
+                member.passed_on = Some(ctx.now.mono);
+                // Our clock may have been ahead when it was lost.
+                at = at.max(absence.lost_at);
+            }
+            self.found(ctx, &key, at);
+        }
+        if std::mem::replace(&mut self.is_alone, is_alone) && !is_alone {
+            // Our searches have reached nobody so far.
+            for absence in self.absences_mut() {
+                absence.begin_again(ctx.now.mono, GRACE_MS);
             }
         }
-        // Missing are members of our dial list that are not connected, and those that have said goodbye and are gone.
+        // Missing are members that should be connected and are not, and those that have said goodbye and are gone.
         let leaving = self.members.iter().filter(|(_, member)| member.is_leaving());
-        let expected: Vec<PublicKey> =
-            leaving.map(|(key, _)| *key).chain(peers.dial_list()).collect();
+        let wanted = peers.wanted_members().filter(|key| {
+            peers.dial_list().any(|it| it == *key) || state.active().any(|it| it.public_key == *key)
+        });
+        let expected: Vec<PublicKey> = leaving.map(|(key, _)| *key).chain(wanted).collect();
         for key in expected.iter().filter(|key| peers.member(key).is_none()) {
             let member = self.members.entry(*key).or_default();
-            let is_leaving = member.sign.is_some_and(|sign| sign.is_leaving);
-            let absence = || match is_leaving {
+            if member.way.is_none() && peers.knows_way_to(key) {
+                member.way = Some(Way::Direct);
+            }
+            let since = member.last_seen(ctx.now);
+            let absence = match member.sign.is_some_and(|sign| sign.is_leaving) {
                 true => Absence::after_goodbye(ctx.now),
                 false => Absence::new(ctx.now, GRACE_MS),
             };
-            member.absence.get_or_insert_with(absence);
+            member.absence.get_or_insert(Absence { since, ..absence });
         }
-        self.judge_own_line(ctx.now, peers, state);
+        self.has_open_port = peers.reaches_open_port();
+        self.judge_own_line(ctx.now, state);
         self.judge_members(ctx, peers);
     }
 
+    /// Notes when a member was last heard on a connection that has ended. That can be some seconds before we noticed the end.
+    pub(crate) fn disconnected(&mut self, now: Now, peer: &Peer) {
+        let Some(member) = peer.key.and_then(|key| self.members.get_mut(&key)) else { return };
+        let heard_at = Timestamp(now.wall.0.saturating_sub(now.mono.since(peer.heard_at)));
+        member.seen_at = Some(heard_at);
+    }
+
+    /// The absences of the members that are not away yet.
+    fn absences_mut(&mut self) -> impl Iterator<Item = &mut Absence> {
+        self.members.values_mut().filter_map(|it| it.absence.as_mut()).filter(|it| !it.is_away)
+    }
+
     /// Checks whether so many active members are missing at once that our own internet connection is the more likely cause.
-    fn judge_own_line(&mut self, now: Now, peers: &Peers, state: &SealedState) {
+    fn judge_own_line(&mut self, now: Now, state: &SealedState) {
+        let mut is_restarting = false;
+        for absence in self.absences_mut() {
+            absence.is_unanswered |= now.mono >= absence.unanswered_at;
+            is_restarting |= absence.is_leaving && !absence.is_unanswered;
+        }
         if self.members.values().all(|member| member.absence.is_none()) {
             // This is the usual case, and saves going through hundreds of members.
             self.cut_off = None;
             return;
         }
-        let absence = |key: &PublicKey| self.members.get(key)?.absence;
-        // Away are those that were reported before. Missing are those that we have searched for, and have not found yet.
-        let is_away = |it: &Absence| it.is_away;
-        let is_missing = |it: &Absence| !it.is_away && now.mono.plus(ANSWER_MS) >= it.away_at;
-        let absences = || state.active().filter_map(|member| absence(&member.public_key));
-        let others = state.active().count().saturating_sub(1 + absences().filter(is_away).count());
-        let missing = absences().filter(is_missing).count();
-        let since = self.cut_off.or(absences().filter(is_missing).map(|it| it.since).min());
+        let members = || state.active().filter_map(|it| self.members.get(&it.public_key));
+        // While the member with the open port restarts, it is no wonder that those behind it are silent.
+        let is_excused = |it: &&Member| is_restarting && it.is_stranded(self.has_open_port);
+        let missing = || {
+            let absences = members().filter(|it| !is_excused(it)).filter_map(|it| it.absence);
+            absences.filter(|it| it.is_unanswered && !it.is_away)
+        };
+        let away = members().filter(|it| it.absence.is_some_and(|it| it.is_away)).count();
+        let others = state.active().count().saturating_sub(1 + away);
+        let since = self.cut_off.or(missing().map(|it| it.since).min());
         let is_long = since.is_some_and(|since| now.wall >= since.plus(CUT_OFF_MS));
-        let is_alone = !peers.ready().any(|peer| peer.masternode);
-        let is_cut_off = missing >= 2 && (is_alone || 2 * missing > others && !is_long);
+        let missing = missing().count();
+        let is_cut_off = missing >= 2 && (self.is_alone || 2 * missing > others && !is_long);
         self.cut_off = since.filter(|_| is_cut_off);
     }
 
@@ -257,7 +356,12 @@ impl Presence {
         let now = ctx.now.mono;
         self.due = now.plus(MINUTE_MS);
         for (key, member) in &mut self.members {
+            let is_stranded = member.is_stranded(self.has_open_port);
             let Some(absence) = member.absence.as_mut().filter(|it| !it.is_away) else { continue };
+            if is_stranded {
+                // When a port is open again, the member needs time to find it. The next search comes before this time is over.
+                absence.postpone(now.plus(SEARCH_AGAIN_MS + GRACE_MS + ANSWER_MS));
+            }
             if self.cut_off.is_some() {
                 // We go on searching. The members that we still reach learn from it who is missing here, and so find out that they are cut off, too.
                 absence.away_at = absence.away_at.max(now.plus(ANSWER_MS));
@@ -271,10 +375,13 @@ impl Presence {
             if absence.search_at <= now {
                 absence.search_at = now.plus(SEARCH_AGAIN_MS);
                 member.passed_on = Some(now);
-                let search = WatchMessage::Search { member: *key, lost_at: absence.since };
+                let search = WatchMessage::Search { member: *key, lost_at: absence.lost_at };
                 send_to_all(ctx, peers, None, search);
             }
-            self.due = self.due.min(absence.search_at).min(absence.away_at);
+            absence.is_overdue = absence.overdue_at <= now;
+            let deadlines = [absence.overdue_at, absence.unanswered_at];
+            let next = deadlines.into_iter().filter(|at| *at > now);
+            self.due = next.fold(self.due.min(absence.search_at).min(absence.away_at), Ord::min);
         }
     }
 
@@ -317,9 +424,11 @@ impl Presence {
         if let Some(peer) = peers.member(&sought) {
             return send(ctx, peer, search);
         }
+        // A hostile member may send any time.
+        let lost_at = lost_at.max(member.seen_at.unwrap_or_default());
         member.absence.get_or_insert(Absence {
-            // A hostile member may send any time.
-            since: lost_at.max(member.seen_at.unwrap_or_default()),
+            since: lost_at,
+            lost_at,
             // We repeat the search ourselves, because a hostile member would not. If the missing member's clock is behind ours, only a later
             // life sign will count.
             search_at: ctx.now.mono.plus(SEARCH_AGAIN_MS),
@@ -367,12 +476,15 @@ impl Presence {
             Some(held) => !says_the_same(held),
             None => sign.is_leaving || sign.can_tell,
         };
-        let is_back = !sign.is_leaving && member.absence.is_some_and(|it| sign.at >= it.since);
+        let is_back = !sign.is_leaving && member.absence.is_some_and(|it| sign.at >= it.lost_at);
         let is_news = member.absence.is_some() || has_changed;
         let passes_on =
             is_sought || is_back || is_news && member.news.count(ctx.now.mono) <= NEWS_MAX;
         member.sign = Some(*sign);
         if !sign.is_leaving {
+            if is_back && peers.member(&sign.member).is_none() {
+                member.way = Some(Way::Hearsay);
+            }
             self.found(ctx, &sign.member, sign.at);
         } else if peers.member(&sign.member).is_none()
             && !member.absence.is_some_and(|it| it.is_away)
@@ -401,7 +513,7 @@ impl Presence {
     fn found(&mut self, ctx: &mut EventContext, key: &PublicKey, at: Timestamp) {
         let Some(member) = self.members.get_mut(key) else { return };
         member.seen_at = member.seen_at.max(Some(at));
-        let Some(absence) = member.absence.filter(|absence| at >= absence.since) else { return };
+        let Some(absence) = member.absence.filter(|absence| at >= absence.lost_at) else { return };
         member.absence = None;
         if absence.is_away {
             ctx.out.note(Note::MemberBack { member: *key, since: absence.since });
@@ -446,7 +558,24 @@ impl PerMinute {
     }
 }
 
+impl Way {
+    fn of(peer: &Peer) -> Way {
+        if peer.relayed.is_some() { Way::Relayed } else { Way::Direct }
+    }
+}
+
 impl Member {
+    /// Whether it has no way to reach us, even if it runs.
+    fn is_stranded(&self, has_open_port: bool) -> bool {
+        !has_open_port && self.way != Some(Way::Direct)
+    }
+
+    /// When an absence that we notice now has begun.
+    fn last_seen(&self, now: Now) -> Timestamp {
+        let is_recent = |at: &Timestamp| *at <= now.wall && now.wall < at.plus(RECENT_MS);
+        self.seen_at.filter(is_recent).unwrap_or(now.wall)
+    }
+
     /// Whether the last that we know of it is its goodbye. Its connection ends a moment later.
     fn is_leaving(&self) -> bool {
         let is_last = |sign: &LifeSign| self.seen_at.is_none_or(|at| at < sign.at.plus(RENEWAL_MS));
@@ -459,8 +588,13 @@ impl Absence {
     fn new(now: Now, grace_ms: u64) -> Absence {
         Absence {
             since: now.wall,
+            lost_at: now.wall,
             is_leaving: false,
             search_at: now.mono.plus(grace_ms),
+            unanswered_at: now.mono.plus(grace_ms + QUICK_ANSWER_MS),
+            is_unanswered: false,
+            overdue_at: now.mono.plus(grace_ms + ANSWER_MS),
+            is_overdue: false,
             away_at: now.mono.plus(grace_ms + ANSWER_MS),
             is_away: false,
         }
@@ -468,8 +602,21 @@ impl Absence {
 
     /// For a member that has just said goodbye.
     fn after_goodbye(now: Now) -> Absence {
-        let at = now.mono.plus(RESTART_MS);
-        Absence { is_leaving: true, search_at: at, away_at: at, ..Absence::new(now, 0) }
+        let absence = Absence::new(now, RESTART_MS - ANSWER_MS);
+        Absence { is_leaving: true, search_at: absence.away_at, ..absence }
+    }
+
+    /// Gives the member as much time as if it went missing now, since it had no chance to answer so far.
+    fn begin_again(&mut self, now: Monotonic, grace_ms: u64) {
+        self.unanswered_at = self.unanswered_at.max(now.plus(grace_ms + QUICK_ANSWER_MS));
+        (self.is_unanswered, self.is_overdue) = (false, false);
+        self.postpone(now.plus(grace_ms + ANSWER_MS));
+    }
+
+    /// Gives the member at least until then to answer.
+    fn postpone(&mut self, until: Monotonic) {
+        self.overdue_at = self.overdue_at.max(until);
+        self.away_at = self.away_at.max(until);
     }
 }
 

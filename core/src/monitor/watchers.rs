@@ -8,6 +8,9 @@
 //! and tells all members so in a signed statement. Each of the others waits a minute longer than the one before it, and writes only if
 //! nobody else has. What the owner has been told is stored on disk, so a watcher that restarts does not write twice.
 //!
+//! A watcher that is cut off cannot know whether the member is down or its own line is. It writes all the same, because the message arrives
+//! only if its line works. But it does not hear what the watchers before it have written, so it leaves them half an hour.
+//!
 //! The core sends no mail. A client of this node does that (`hypernode watch`): it polls the node for messages to send, and reports those
 //! that it has sent. A node without such a client is never chosen as a watcher.
 //!
@@ -38,6 +41,8 @@ mod senders;
 
 /// How much longer each watcher waits than the one before it.
 const TURN_MS: u64 = 60_000;
+/// The same after a watcher that may be running, and whose statement would not reach us.
+const UNHEARD_TURN_MS: u64 = 30 * 60_000;
 /// A client that has not polled for this long counts as stopped, and this node as one that cannot send messages.
 const CLIENT_MS: u64 = 3 * 60_000;
 /// How often we check whether we need other watchers. The first check comes so late that most members are connected.
@@ -114,7 +119,7 @@ impl Watched {
         if now < self.request.muted_until {
             return None;
         }
-        if let Some(away) = presence.away(member) {
+        if let Some(away) = presence.away(member).or_else(|| presence.suspected(member)) {
             let is_news = !self.is_told_away();
             return is_news.then_some((Occasion::Away, away.since, away.is_leaving));
         }
@@ -198,9 +203,7 @@ impl Watchers {
         }
         self.client_until = Some(ctx.now.mono.plus(CLIENT_MS));
         let mut notices = Vec::from_iter(self.own_test(presence, ctx.now.wall));
-        if presence.cut_off().is_none() {
-            notices.extend(self.notices(ctx, presence));
-        }
+        notices.extend(self.notices(ctx, presence));
         notices
     }
 
@@ -227,10 +230,10 @@ impl Watchers {
             let since = self.owed.get(&(*member, occasion)).copied().unwrap_or(now.mono);
             owed.insert((*member, occasion), since);
             let before = watched.request.watchers.iter().take_while(|key| **key != self.own);
-            let turns = before.filter(|key| presence.can_tell(key)).count() as u64;
+            let wait_ms: u64 = before.map(|key| turn_ms(key, presence)).sum();
             let (day, count) = watched.sent;
             let is_too_much = count >= DAILY_MAX && now.wall < day.plus(DAY_MS);
-            if now.mono >= since.plus(turns * TURN_MS) && !is_too_much {
+            if now.mono >= since.plus(wait_ms) && !is_too_much {
                 notices.push(Notice { member: *member, contact, occasion, at, is_leaving });
             }
         }
@@ -372,15 +375,18 @@ impl Watchers {
         if own.contact.is_some() {
             let is_there = |key: &PublicKey| presence.away(key).is_none();
             watchers = own.watchers.iter().copied().filter(is_there).collect();
-            let connected =
-                peers.ready().filter(|peer| peer.masternode).filter_map(|peer| peer.key);
+            let members = || peers.ready().filter(|peer| peer.masternode);
+            let connected = members().filter_map(|peer| peer.key);
+            let is_relayed =
+                |key: &PublicKey| members().any(|it| it.key == Some(*key) && it.relayed.is_some());
             let able = connected
                 .filter(|key| self.reaches_owner(key, presence) && !watchers.contains(key));
             let mut able: Vec<PublicKey> = able.collect();
             able.sort_by_key(|key| hash("watcher", &[&self.own.0, &key.0]));
             watchers.extend(able);
-            // Watchers that cannot reach our owner any more are replaced by others that can.
-            watchers.sort_by_key(|key| !self.reaches_owner(key, presence));
+            // Watchers that cannot reach our owner any more are replaced by others that can. Relayed ones come after the others, since
+            // they know nothing about us while the relay is down.
+            watchers.sort_by_key(|key| (!self.reaches_owner(key, presence), is_relayed(key)));
             watchers.truncate(WATCHERS_MAX);
         }
         if own.watchers == watchers {
@@ -403,5 +409,19 @@ impl Watchers {
             let request = if is_watcher { own.clone() } else { Entrusted::default() };
             ctx.out.send(peer, Message::Watch(Box::new(WatchMessage::Entrust(request))));
         }
+    }
+}
+
+/// How long we leave a watcher that comes before us to write its message.
+fn turn_ms(watcher: &PublicKey, presence: &Presence) -> u64 {
+    if presence.suspected(watcher).is_some() {
+        // If our message arrives, then that watcher is down, too.
+        0
+    } else if presence.is_stranded(watcher) {
+        UNHEARD_TURN_MS
+    } else if presence.can_tell(watcher) {
+        TURN_MS
+    } else {
+        0
     }
 }

@@ -36,9 +36,10 @@ impl Node {
     /// The present IP addresses of a member. The one at which it is connected replaces what it says for that family.
     pub fn ips_of(&self, member: &Registered) -> Vec<IpAddr> {
         let mut ips = self.address_book.ips_of(member);
-        if let Some(peer) = self.peers.ready().find(|peer| peer.address == Some(member.address)) {
-            ips.retain(|ip| ip.is_ipv4() != peer.endpoint.ip.is_ipv4());
-            ips.insert(0, peer.endpoint.ip);
+        let peer = self.peers.ready().find(|peer| peer.address == Some(member.address));
+        if let Some(endpoint) = peer.and_then(Peer::direct_endpoint) {
+            ips.retain(|ip| ip.is_ipv4() != endpoint.ip.is_ipv4());
+            ips.insert(0, endpoint.ip);
         }
         ips
     }
@@ -51,9 +52,17 @@ impl Node {
         let plan = self.chain.plan(round);
         let list = dial_list(state, &plan, &self.own);
         let list: Vec<Target> = list.iter().filter_map(|it| self.dial_target(state, it)).collect();
-        // Only in a small network is there room for them. In a large one, a member that returns finds somebody who has not moved.
-        let room = (state.parameters.dial_count as usize).saturating_sub(list.len());
-        let absentees = self.absentees(state).take(room).collect();
+        let count = state.member(&self.own).map(|_| state.members().count());
+        let absentees = if self.peers.set_member_count(count) {
+            let unlisted = state.active().filter(|it| it.address != self.own);
+            let unlisted = unlisted.filter(|it| list.iter().all(|on| on.key != it.public_key));
+            let unlisted = unlisted.filter_map(|it| self.dial_target(state, &it.address));
+            unlisted.chain(self.absentees(state)).collect()
+        } else {
+            // If the list is full, a member that returns finds somebody who has not moved.
+            let room = (state.parameters.dial_count as usize).saturating_sub(list.len());
+            self.absentees(state).take(room).collect()
+        };
         // Connections of the round before stay open for one more slot, so that nobody is without peers in between.
         self.peers.set_targets(list, absentees, now.mono.plus(self.network.clock.slot_ms));
         self.peers.set_member_ips(state.members().flat_map(|it| self.address_book.ips_of(it)));
@@ -85,6 +94,7 @@ impl Node {
         if self.sealed_state().member(&self.own).is_some() {
             let hosts = self.own_hosts();
             self.reachability.check(ctx, &hosts, &self.peers, &self.address_book);
+            self.peers.set_port(self.reachability.is_open());
             if self.timekeeper.distrust().is_none() {
                 let identity = (&self.key, &*self.network, &self.verifier);
                 self.address_book.announce(ctx, hosts, self.reachability.opened_at(), identity);

@@ -10,6 +10,7 @@ use crate::membership::join_requests::{Invited, JoinRequests};
 use crate::rules::refusal::Refusal;
 use crate::types::clock::Now;
 use crate::types::decision::Decision;
+use crate::types::extension::join::JoinMessage;
 use crate::types::invitation::{
     INVITATION_MS, JoinRequest, JoinVerdict, OpenInvitation, Revocation, Voucher,
 };
@@ -28,6 +29,11 @@ const DEFINITION_MAX: usize = 60_000;
 const REVOCATION_CHECKS_MAX: usize = 16;
 
 impl Node {
+    /// A peer says where a request to join stands.
+    pub(super) fn receive_join(&mut self, _: &mut EventContext, _: PeerId, it: &JoinMessage) {
+        match *it {}
+    }
+
     /// Invites whoever gets the secret half of this one-time key. Nothing if we are no member, or if a PoW ledger says who
     /// is one.
     pub fn invite(&self, invitation: &PublicKey, now: Now) -> Option<Voucher> {

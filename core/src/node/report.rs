@@ -318,6 +318,7 @@ impl Node {
         let (mut here, mut all) = (0, 0);
         for &Voter { public_key: key, weight } in &self.sealed_state().voters {
             let is_missing = self.presence.away(&key).is_some()
+                || self.presence.is_stranded(&key)
                 || self.presence.cut_off().is_some()
                     && key != self.key.public()
                     && !is_connected(key);

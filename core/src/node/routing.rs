@@ -3,12 +3,36 @@
 use super::Node;
 use crate::contract::event::{Event, PeerId};
 use crate::contract::event_context::EventContext;
+use crate::contract::step::Input;
 use crate::finality::certificates::Certificates;
+use crate::types::extension::Extension;
 use crate::types::message::{ByeReason, Message};
 
 impl Node {
-    /// Hands an event to the machine that it is for.
-    pub(super) fn route(&mut self, ctx: &mut EventContext, event: Event) {
+    /// Hands an input to the machine that it is for.
+    pub(super) fn route(&mut self, ctx: &mut EventContext, input: Input) {
+        match input {
+            Input::Event(event) => self.route_event(ctx, event),
+            Input::Received { peer, message, bytes } => {
+                if self.peers.spend_extension(ctx, peer, bytes) {
+                    self.received_extension(ctx, peer, &message);
+                }
+            }
+            Input::Relayed { peer, ticket, channel } => {
+                self.peers.relayed(ctx, peer, ticket, channel)
+            }
+        }
+    }
+
+    fn received_extension(&mut self, ctx: &mut EventContext, from: PeerId, message: &Extension) {
+        match message {
+            Extension::Relay(message) => self.peers.receive_relay(ctx, from, message),
+            Extension::Outage(message) => self.receive_outage(ctx, from, message),
+            Extension::Join(message) => self.receive_join(ctx, from, message),
+        }
+    }
+
+    fn route_event(&mut self, ctx: &mut EventContext, event: Event) {
         match event {
             Event::Wake => {}
             Event::Connected { peer, endpoint, dialled, channel } => {

@@ -8,8 +8,8 @@
 //!
 //! Nothing is written or sent here, and no clock is read. Whoever runs a node does that, for each event:
 //!
-//! 1. Give the event to [`Supervisor::node_mut`], and the effects that come of it to [`Supervisor::perform`].
-//! 2. Carry out what [`Supervisor::next_effect`] returns, one after another until there is nothing more. If the sign state refuses
+//! 1. Give the event to [`Supervisor::node_mut`], and the outputs that come of it to [`Supervisor::queue`].
+//! 2. Carry out what [`Supervisor::next_output`] returns, one after another until there is nothing more. If the sign state refuses
 //!    a signature, call [`Supervisor::refused`]; if any other write fails, [`Supervisor::failed`].
 //! 3. If there is no node any more, close its connections. At [`Supervisor::next_wake`] open a new one for
 //!    [`Supervisor::run`].
@@ -18,6 +18,7 @@ use std::collections::VecDeque;
 
 use super::Node;
 use crate::contract::event::Effect;
+use crate::contract::step::Output;
 use crate::types::clock::Monotonic;
 
 /// Pause before a node is opened again. It doubles with each failure, and begins anew when something was written to the database.
@@ -28,7 +29,7 @@ const RETRY_MS_MAX: u64 = 300_000;
 /// A node and its effects that are not carried out yet, or why there is none.
 pub struct Supervisor<E> {
     node: Result<Box<Node>, E>,
-    effects: VecDeque<Effect>,
+    effects: VecDeque<Output>,
     /// Whether the effect that was handed out last writes to the database.
     is_persisting: bool,
     retry_ms: u64,
@@ -70,18 +71,28 @@ impl<E> Supervisor<E> {
         self.node().map_or(self.retry_at, Node::next_wake)
     }
 
-    /// Takes the effects of an event. Call it only when `next_effect` has nothing more from the event before.
+    /// [`Supervisor::queue`] for a driver that knows only effects.
     pub fn perform(&mut self, effects: Vec<Effect>) {
-        self.effects = effects.into();
+        self.queue(effects.into_iter().map(Output::Effect).collect());
     }
 
-    /// The effect to carry out now. To ask for it says that the one before has happened, unless it was reported as failed.
+    /// [`Supervisor::next_output`] for a driver that knows only effects.
     pub fn next_effect(&mut self) -> Option<Effect> {
+        std::iter::from_fn(|| self.next_output()).find_map(Output::into_effect)
+    }
+
+    /// Takes the outputs of a step. Call it only when `next_output` has nothing more from the step before.
+    pub fn queue(&mut self, outputs: Vec<Output>) {
+        self.effects = outputs.into();
+    }
+
+    /// The output to carry out now. To ask for it says that the one before has happened, unless it was reported as failed.
+    pub fn next_output(&mut self) -> Option<Output> {
         if self.is_persisting {
             self.retry_ms = RETRY_MS;
         }
         let effect = self.effects.pop_front();
-        self.is_persisting = matches!(effect, Some(Effect::Persist(_)));
+        self.is_persisting = matches!(effect, Some(Output::Effect(Effect::Persist(_))));
         effect
     }
 

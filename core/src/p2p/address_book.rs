@@ -226,7 +226,7 @@ impl AddressBook {
     /// Notes that a member is connected at an address of its record. Returns whether that is new.
     fn note_meeting(&mut self, ctx: &mut EventContext, peer: &Peer) -> bool {
         let Some(entry) = peer.key.and_then(|key| self.entries.get_mut(&key)) else { return false };
-        let ip = peer.endpoint.ip;
+        let Some(Endpoint { ip, .. }) = peer.direct_endpoint() else { return false };
         let is_new = !entry.met_at.contains(&ip) && entry.record.ips().any(|said| said == ip);
         if is_new {
             entry.met_at.push(ip);

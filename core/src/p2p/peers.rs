@@ -13,6 +13,7 @@ mod dial_list;
 mod dialler;
 mod disconnect_history;
 mod eviction;
+mod mesh;
 mod peer;
 mod probes;
 mod reliability;
@@ -44,6 +45,7 @@ use dialler::Dialler;
 pub use dialler::Target;
 pub use disconnect_history::{Disconnect, DisconnectHistory};
 pub use eviction::{MemberAddresses, before_identity};
+use mesh::Mesh;
 pub use peer::Peer;
 use probes::Probes;
 use reliability::Reliability;
@@ -76,6 +78,7 @@ pub struct Peers {
     /// Whether a third of the members cannot be reached, not even through others.
     is_split: bool,
     probes: Probes,
+    mesh: Mesh,
     /// With 8 masternodes on the dial list: the fifth lowest and the fifth highest of their clocks (`Peer::clock`), or `None` if
     /// we know fewer than five. If our clock is ahead of the first, it is ahead of more than half of the list. If it is behind
     /// the second, it is behind more than half. Both are stored because they are needed at every event.
@@ -118,6 +121,7 @@ impl Peers {
             dialler: Dialler::default(),
             is_split: false,
             probes: Probes::default(),
+            mesh: Mesh::default(),
             majority_clocks: (None, None),
             round: None,
             members: MemberAddresses::default(),
@@ -185,14 +189,18 @@ impl Peers {
         dialled: bool,
         channel: Hash,
     ) {
-        self.due = Monotonic(0);
         let mut peer = Peer::new(id, endpoint, dialled, channel, ctx.now.mono);
-        let is_probe = dialled && self.probes.has(&endpoint);
-        peer.is_probe = is_probe;
-        self.peers.insert(id, peer);
+        peer.is_probe = dialled && self.probes.has(&endpoint);
         if !dialled {
             self.accepted_at.insert(endpoint.family(), ctx.now.mono);
         }
+        self.add(ctx, peer);
+    }
+
+    fn add(&mut self, ctx: &mut EventContext, peer: Peer) {
+        self.due = Monotonic(0);
+        let Peer { id, is_probe, dialled, .. } = peer;
+        self.peers.insert(id, peer);
         if !is_probe && self.make_room(ctx, id) && !dialled {
             self.send_hello(ctx, id);
         }
@@ -250,10 +258,13 @@ impl Peers {
             peer.budget = self.budgets.came(&hello.key, ctx.now.mono);
         }
         peer.dials_us = dials_us;
-        peer.is_detour = dialled && self.dialler.is_detour(&peer.endpoint, &hello.key);
+        peer.is_detour = peer.is_of_dial() && self.dialler.is_detour(&peer.endpoint, &hello.key);
         peer.on_dial_list = self.dialler.has(&hello.key);
         self.changes += 1;
         self.keys.insert(hello.key, id);
+        if masternode && peer.relayed.is_none() {
+            self.met_directly(&hello.key);
+        }
         if !self.make_room(ctx, id) {
             return false;
         }
@@ -335,6 +346,23 @@ impl Peers {
         true
     }
 
+    /// Like [`Peers::spend`], for the frame of an extension.
+    pub(crate) fn spend_extension(
+        &mut self,
+        ctx: &mut EventContext,
+        id: PeerId,
+        bytes: u32,
+    ) -> bool {
+        let Some(peer) = self.peers.get_mut(&id) else { return false };
+        let reason = match peer.is_ready() {
+            true if peer.spend(ctx.now.mono, bytes) => return true,
+            true => ByeReason::Budget,
+            false => ByeReason::Protocol,
+        };
+        self.close(ctx, id, reason);
+        false
+    }
+
     /// A quick seal is certified: masternodes may send the frames of the next one.
     pub(crate) fn earn_seal(&mut self) {
         self.peers.values_mut().filter(|it| it.masternode).for_each(|it| it.budget.earn_seal());
@@ -409,6 +437,7 @@ impl Peers {
         for id in self.dialler.replaced(ctx.now.mono, &self.peers, &self.keys) {
             self.close(ctx, id, ByeReason::Rotation);
         }
+        due = self.tick_mesh(ctx).map_or(due, |at| due.min(at));
         self.due = due.min(self.dial(ctx));
     }
 
@@ -428,7 +457,7 @@ impl Peers {
         // It has dialled where we have not.
         let connection = (&peer.channel, !peer.dialled);
         let is_signed = hello.is_signed(&self.network.id(), connection, &self.verifier);
-        if is_signed && peer.dialled {
+        if is_signed && peer.is_of_dial() {
             self.dialler.answered(peer.endpoint, hello.key);
         }
         if hello.key == self.own {
@@ -437,7 +466,11 @@ impl Peers {
         if !is_signed {
             return Err(ByeReason::Identity);
         }
-        if peer.dialled && !self.dialler.may_answer(&peer.endpoint, &hello.key) {
+        let is_expected = match peer.relayed {
+            Some(relayed) => relayed.member == hello.key,
+            None => !peer.dialled || self.dialler.may_answer(&peer.endpoint, &hello.key),
+        };
+        if !is_expected {
             return Err(ByeReason::Identity);
         }
         if self.bans.contains(&hello.key) {
@@ -446,8 +479,12 @@ impl Peers {
         // Whoever holds an address that we dial can pass our bytes on to any node. If that node got our hello, it would replace our
         // direct connection by one that the holder can delay or cut.
         let old = self.keys.get(&hello.key).and_then(|id| self.peers.get(id));
-        let is_better =
-            |old: &Peer| old.is_detour && !self.dialler.is_detour(&peer.endpoint, &hello.key);
+        let is_better = |old: &Peer| {
+            old.relayed.is_some()
+                || old.is_detour
+                    && peer.relayed.is_none()
+                    && !self.dialler.is_detour(&peer.endpoint, &hello.key)
+        };
         if peer.dialled && old.is_some_and(|old| !is_better(old)) {
             return Err(ByeReason::Duplicate);
         }
@@ -457,7 +494,12 @@ impl Peers {
     /// Which of two connections to one key is closed. Two nodes may dial each other at the same moment, and see the two hellos in
     /// different order. If each kept the first, both connections could be closed. So both keep the one dialled by the node with
     /// the lower key. If one node has dialled both, the older one is closed: it is a detour, or left over from before a restart.
+    /// Before all that, a direct connection wins over a relayed one.
     fn duplicate(&self, new: PeerId, old: PeerId, key: &PublicKey) -> PeerId {
+        let is_relayed = |id: &PeerId| self.peers.get(id).is_some_and(|it| it.relayed.is_some());
+        if is_relayed(&old) || is_relayed(&new) {
+            return if is_relayed(&old) { old } else { new };
+        }
         let dialled = |id: &PeerId| self.peers.get(id).is_some_and(|peer| peer.dialled);
         if dialled(&old) && !dialled(&new) && self.own < *key { new } else { old }
     }

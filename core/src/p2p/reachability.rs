@@ -137,6 +137,12 @@ impl Reachability {
         self.name_check.as_ref()?.complaint()
     }
 
+    /// Whether our port is open in some family. Nothing as long as that is not known.
+    pub fn is_open(&self) -> Option<bool> {
+        let states = || self.checks.values().filter_map(|check| check.state);
+        states().next().map(|_| states().any(|state| state == PortState::Open))
+    }
+
     /// When a port was last found open that had been closed, or 0.
     pub fn opened_at(&self) -> Timestamp {
         self.checks.values().map(|check| check.opened_at).max().unwrap_or(Timestamp(0))
@@ -225,7 +231,9 @@ impl Reachability {
     /// How many members see us at each address. The router counts as one. Members in private networks count only if there are no others.
     /// If such a member names a public address, it is ignored, because it cannot have seen one.
     fn witnesses(&self, family: Family, peers: &Peers) -> BTreeMap<IpAddr, usize> {
-        let members = || peers.ready().filter(|it| it.masternode && it.endpoint.family() == family);
+        // At the other end of a relayed connection, a member sees only the relay.
+        let is_direct = |it: &Peer| it.direct_endpoint().is_some_and(|it| it.family() == family);
+        let members = || peers.ready().filter(|it| it.masternode && is_direct(it));
         let is_outside = |peer: &Peer| is_public(peer.endpoint.ip);
         let has_outside = members().any(is_outside);
         let said =

@@ -6,6 +6,8 @@ pub const OWN: u32 = pack(env!("CARGO_PKG_VERSION"));
 pub(crate) const FIRST_THAT_JUMPS: u32 = pack("0.2.0");
 /// The first version that knows rules 2.
 pub(crate) const FIRST_WITH_RULES_2: u32 = pack("0.2.0");
+/// The first version that knows the frames of `extension.rs`.
+pub(crate) const FIRST_WITH_EXTENSIONS: u32 = pack("0.3.0");
 
 /// `major.minor.patch` as a number; digits and dots only.
 const fn pack(text: &str) -> u32 {

@@ -11,6 +11,7 @@ use std::path::{Path, PathBuf};
 
 use hypernode_core::contract::event::{Effect, PeerId};
 use hypernode_core::contract::limits::Limits;
+use hypernode_core::contract::step::Output;
 use hypernode_core::retention::policy::Retention;
 use hypernode_core::types::clock::{Now, Timestamp};
 use hypernode_core::types::contact::Contact;
@@ -36,17 +37,20 @@ enum Entry {
     Open(Now, String),
     Retention(Retention, bool),
     /// With its requests. It is written before the core gets it, so that an event that ends the process is there.
-    Event(Now, Input, String),
+    Event(Now, RecordedInput, String),
     /// What the key and the files of snapshots have answered during that event, and its effects.
     Outcome(Vec<KeyResult>, Vec<Option<Vec<u8>>>, Vec<Digest>),
 }
 
 #[derive(Serialize, Deserialize)]
-enum Input {
+enum RecordedInput {
     Wake,
     /// The length that the core was told, and the frame.
     Received(PeerId, u32, Vec<u8>),
+    /// Any other event.
     Other(String),
+    /// An input that is no event.
+    Input(String),
 }
 
 /// The core's `Setup`, without the secret key.
@@ -71,11 +75,25 @@ struct Start {
 struct Digest(String, u64);
 
 /// Notes have none: they change nothing, and differ between versions.
-fn digest(effect: &Effect) -> Option<Digest> {
+fn digest(output: &Output) -> Option<Digest> {
     let mut hasher = Hasher::new("effect");
     let mut add = |bytes: &[u8]| {
         hasher.update(&(bytes.len() as u64).to_be_bytes());
         hasher.update(bytes);
+    };
+    let effect = match output {
+        Output::Effect(effect) => effect,
+        Output::Send { peers, message } => {
+            add(&message.to_frame());
+            add(json(peers).as_bytes());
+            let name = format!("send {}", message.kind());
+            return Some(Digest(name, hasher.finish().leading_u64()));
+        }
+        Output::DialMember { endpoint } => &Effect::Dial { endpoint: *endpoint },
+        other => {
+            add(format!("{other:?}").as_bytes());
+            return Some(Digest("relay".to_owned(), hasher.finish().leading_u64()));
+        }
     };
     let (name, rest) = match effect {
         Effect::Note(_) => return None,

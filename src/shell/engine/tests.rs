@@ -64,6 +64,10 @@ fn failing_persist() -> Effect {
     persist(&[1; 600])
 }
 
+fn perform(engine: &mut Engine, now: Now, effects: Vec<Effect>) -> Step {
+    engine.perform(now, effects.into_iter().map(Output::Effect).collect()).into()
+}
+
 fn send() -> Effect {
     let message = Rc::new(Message::Ping { nonce: 1 });
     Effect::Send { peers: vec![PeerId(1)], message }
@@ -74,7 +78,7 @@ fn outward_effects_are_returned_in_order() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut engine = engine(&dir);
     let close = Effect::Close { peer: PeerId(1), reason: ByeReason::Full };
-    let step = engine.perform(now(1), vec![record(1, 1), persist(b"k"), send(), close]);
+    let step = perform(&mut engine, now(1), vec![record(1, 1), persist(b"k"), send(), close]);
     assert!(!step.is_lost);
     assert!(matches!(step.outward[..], [Outward::Send { .. }, Outward::Close { .. }]));
     let read = engine.read(|db| db.get(Table::Duties, b"k"));
@@ -85,8 +89,8 @@ fn outward_effects_are_returned_in_order() {
 fn failed_write_stops_all_effects_until_core_is_reopened() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut engine = engine(&dir);
-    let step = engine.perform(now(1), vec![failing_persist(), persist(b"k"), send()]);
-    assert_eq!(step, Step::lost());
+    let step = perform(&mut engine, now(1), vec![failing_persist(), persist(b"k"), send()]);
+    assert_eq!(step, Outcome::lost().into());
     assert!(engine.status(now(2)).is_err());
     assert_eq!(engine.next_wake(), Monotonic(30_001));
     engine.handle(now(30_000), Event::Wake);
@@ -104,13 +108,17 @@ fn newest_received_blocks_are_remembered() {
         let point = Point { height: Height(height), hash: BlockHash(Hash::default()) };
         let (round, slot, forger) = (Round(1), Slot(1), PublicKey([1; 32]));
         let note = Note::BlockStored { point, round, slot, forger, messages: 0 };
-        engine.perform(now(1), vec![Effect::Note(note)]);
+        perform(&mut engine, now(1), vec![Effect::Note(note)]);
     }
     let heights: Vec<u64> = engine.recent().map(|block| block.point.height.0).collect();
     assert_eq!(heights, (45..=300).collect::<Vec<u64>>());
     let point = Point { height: Height(301), hash: BlockHash(Hash::default()) };
     let (round, slot) = (Round(1), Slot(2));
-    engine.perform(now(1), vec![Effect::Note(Note::Forged { point, round, slot, messages: 3 })]);
+    perform(
+        &mut engine,
+        now(1),
+        vec![Effect::Note(Note::Forged { point, round, slot, messages: 3 })],
+    );
     let own = engine.recent().last().expect("our own block is one of them");
     assert_eq!((own.point, own.forger, own.messages), (point, engine.parts.key.public(), 3));
 }
@@ -119,19 +127,23 @@ fn newest_received_blocks_are_remembered() {
 fn refused_signature_is_counted_and_never_sent() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let mut engine = engine(&dir);
-    assert_eq!(engine.perform(now(1), vec![record(1, 1), send()]).outward.len(), 1);
-    assert_eq!(engine.perform(now(1), vec![record(1, 1), send()]).outward.len(), 1, "the same");
-    let step = engine.perform(now(2), vec![record(1, 2), send()]);
-    assert_eq!(step, Step::lost());
+    assert_eq!(perform(&mut engine, now(1), vec![record(1, 1), send()]).outward.len(), 1);
+    assert_eq!(
+        perform(&mut engine, now(1), vec![record(1, 1), send()]).outward.len(),
+        1,
+        "the same"
+    );
+    let step = perform(&mut engine, now(2), vec![record(1, 2), send()]);
+    assert_eq!(step, Outcome::lost().into());
     assert_eq!(engine.refused_signature, 1);
-    assert_eq!(engine.handle(now(2), Event::Wake), Step::lost());
+    assert_eq!(engine.handle(now(2), Event::Wake), Outcome::lost().into());
     assert!(engine.node().is_ok(), "a new core knows what was signed");
-    engine.perform(now(3), vec![record(1, 2), send()]);
+    perform(&mut engine, now(3), vec![record(1, 2), send()]);
     assert!(engine.node().is_err(), "one that tries again stands still");
     let hash = BlockHash(Hash([1; 32]));
     let asked = SignRecord::Block(BlockRecord { round: Round(1), slot: Slot(1), hash });
     let note = Note::SignatureRefused { asked };
-    engine.perform(now(3), vec![Effect::Note(note)]);
+    perform(&mut engine, now(3), vec![Effect::Note(note)]);
     assert_eq!(engine.refused_signature, 3, "those that the core refuses itself count too");
 }
 
@@ -141,12 +153,12 @@ fn older_sign_state_written_over_the_file_itself_is_noticed() {
         let dir = tempfile::tempdir().expect("a temporary directory");
         let file = dir.path().join("sign/sign-state");
         let mut first = engine(&dir);
-        first.perform(now(1), vec![Effect::Guard(SignRecord::Vote(vote(1))), persist(b"k")]);
+        perform(&mut first, now(1), vec![Effect::Guard(SignRecord::Vote(vote(1))), persist(b"k")]);
         let backup = std::fs::read(&file).expect("it is there");
-        first.perform(now(2), vec![Effect::Guard(SignRecord::Vote(vote(2)))]);
+        perform(&mut first, now(2), vec![Effect::Guard(SignRecord::Vote(vote(2)))]);
         // A later write brings the vote to the database, or a stop in order does.
         if is_written {
-            first.perform(now(3), vec![persist(b"l")]);
+            perform(&mut first, now(3), vec![persist(b"l")]);
             drop(first);
         } else {
             first.close().expect("the disk is fine");

@@ -10,7 +10,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_net::TcpStream;
-use hypernode_core::contract::event::{Fault, PeerId};
+use hypernode_core::contract::event::{Event, Fault, PeerId};
+use hypernode_core::contract::step::Input;
 use hypernode_core::types::message::{Message, QUORUM_BYTES_MAX};
 use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
@@ -18,7 +19,7 @@ use smol::io::{AsyncReadExt, AsyncWriteExt};
 use smol::{LocalExecutor, Task, Timer};
 
 use super::byte_count;
-use super::frame::{FrameDecoder, Owed};
+use super::frame::{Decoded, FrameDecoder, Owed};
 use super::noise::{Channel, Opener, RECORD_PLAIN_MAX, Sealer};
 use super::read_rate_limit::ReadRateLimit;
 
@@ -46,6 +47,14 @@ pub enum ConnectionEvent {
     End(Fault),
 }
 
+/// Where a connection puts what it receives, and its end.
+pub(super) struct Inbox<T> {
+    pub peer: PeerId,
+    pub events: Sender<(PeerId, T)>,
+    /// Returns nothing for an input that the receiver does not want.
+    pub convert: fn(Input) -> Option<T>,
+}
+
 /// A frame encoded once, however many peers it goes to.
 pub type Frame = Rc<Vec<u8>>;
 
@@ -69,6 +78,18 @@ pub struct Connection {
 /// The peer does not read what we send.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Stuck;
+
+impl<T> Inbox<T> {
+    /// Waits until there is room. Returns false if the driver is gone.
+    async fn put(&self, input: Input) -> bool {
+        let Some(event) = (self.convert)(input) else { return true };
+        self.events.send((self.peer, event)).await.is_ok()
+    }
+
+    async fn end(&self, fault: Fault) {
+        self.put(Event::Disconnected { peer: self.peer, fault }.into()).await;
+    }
+}
 
 impl QueuedBytes {
     /// None yet; `all` is the sum of all peers.
@@ -96,7 +117,7 @@ impl Drop for QueuedBytes {
 }
 
 impl Connection {
-    /// Starts the tasks of a connection. Its events go to `events`, with its number.
+    /// Starts the tasks of a connection. Its events go to `events`, with its number. Extensions are skipped.
     pub fn start(
         executor: &LocalExecutor<'static>,
         peer: PeerId,
@@ -105,26 +126,43 @@ impl Connection {
         waiting: QueuedBytes,
         rate_limit: ReadRateLimit,
     ) -> Connection {
+        let convert = |input| {
+            if let Input::Event(Event::Received { message, bytes, .. }) = input {
+                return Some(ConnectionEvent::Message(message, bytes));
+            }
+            let Input::Event(Event::Disconnected { fault, .. }) = input else { return None };
+            Some(ConnectionEvent::End(fault))
+        };
+        let inbox = Inbox { peer, events, convert };
+        Connection::start_with(executor, (stream, channel), inbox, waiting, rate_limit)
+    }
+
+    /// Starts the tasks of a connection, which report to an inbox.
+    pub(super) fn start_with<T: 'static>(
+        executor: &LocalExecutor<'static>,
+        (stream, channel): (TcpStream, Channel),
+        inbox: Inbox<T>,
+        waiting: QueuedBytes,
+        rate_limit: ReadRateLimit,
+    ) -> Connection {
+        let inbox = Rc::new(inbox);
         let (sender, frames) = smol::channel::unbounded();
         let (waiting, rate_limit) = (Rc::new(waiting), Rc::new(rate_limit));
         let owed = Owed::default();
         let Channel { sealer, opener, hash: _ } = channel;
         let reader = {
-            let (stream, events, owed) = (stream.clone(), events.clone(), owed.clone());
+            let (stream, inbox, owed) = (stream.clone(), Rc::clone(&inbox), owed.clone());
             let rate_limit = Rc::clone(&rate_limit);
             executor.spawn(async move {
-                let fault =
-                    read(peer, stream, (opener, FrameDecoder::new(owed)), &events, &rate_limit)
-                        .await;
-                // The driver is gone when nobody listens.
-                let _ = events.send((peer, ConnectionEvent::End(fault))).await;
+                let decoder = FrameDecoder::new(owed);
+                inbox.end(read(stream, (opener, decoder), &inbox, &rate_limit).await).await;
             })
         };
         let writer = {
             let (stream, waiting) = (stream.clone(), Rc::clone(&waiting));
             executor.spawn(async move {
                 if let Err(fault) = write(stream, sealer, frames, &waiting).await {
-                    let _ = events.send((peer, ConnectionEvent::End(fault))).await;
+                    inbox.end(fault).await;
                 }
             })
         };
@@ -133,11 +171,17 @@ impl Connection {
 
     /// Queues a message, encoded as `frame`.
     pub fn send(&self, message: &Message, frame: &Frame) -> Result<(), Stuck> {
+        self.send_frame(frame)?;
+        self.owed.asked(message);
+        Ok(())
+    }
+
+    /// Queues a frame that asks for no large answer.
+    pub(super) fn send_frame(&self, frame: &Frame) -> Result<(), Stuck> {
         let cost = frame.len() + FRAME_COST;
         if self.waiting() + cost > WAITING_BYTES_MAX {
             return Err(Stuck);
         }
-        self.owed.asked(message);
         self.waiting.add(cost);
         // A writer that has failed has said so: the end of the connection is on its way.
         let _ = self.frames.try_send(Rc::clone(frame));
@@ -152,6 +196,12 @@ impl Connection {
     /// Bytes that wait for the peer.
     pub fn waiting(&self) -> usize {
         self.waiting.bytes.get()
+    }
+
+    /// Has the system send a reset when the socket is closed, and forget the connection at once.
+    pub(super) fn reset_on_close(&self) {
+        // If this fails, the connection is closed in the usual way.
+        let _ = rustix::net::sockopt::set_socket_linger(&self.stream, Some(Duration::ZERO));
     }
 
     /// Closes at once: what waits counts no more from now on.
@@ -179,13 +229,13 @@ impl Connection {
     }
 }
 
-async fn read(
-    peer: PeerId,
+async fn read<T>(
     mut stream: TcpStream,
     (mut opener, mut decoder): (Opener, FrameDecoder),
-    events: &Sender<(PeerId, ConnectionEvent)>,
+    inbox: &Inbox<T>,
     rate_limit: &ReadRateLimit,
 ) -> Fault {
+    let peer = inbox.peer;
     let mut bytes = vec![0; READ_BYTES];
     let mut plain = Vec::new();
     let mut length = 0;
@@ -201,11 +251,18 @@ async fn read(
         plain.shrink_to(KEEP_BYTES);
         let mut messages = 0;
         loop {
-            match decoder.take() {
+            match decoder.take_frame() {
                 Ok(Some((message, bytes))) => {
                     messages += 1;
-                    let event = ConnectionEvent::Message(Rc::new(message), bytes);
-                    if events.send((peer, event)).await.is_err() {
+                    let input = match message {
+                        Decoded::Message(it) => {
+                            Event::Received { peer, message: Rc::new(it), bytes }.into()
+                        }
+                        Decoded::Extension(it) => {
+                            Input::Received { peer, message: Rc::new(it), bytes }
+                        }
+                    };
+                    if !inbox.put(input).await {
                         return Fault::None;
                     }
                 }

@@ -7,6 +7,7 @@ use std::cell::Cell;
 use std::fmt;
 use std::rc::Rc;
 
+use hypernode_core::types::extension::Extension;
 use hypernode_core::types::message::{self, FRAME_HEAD, FrameError, Message};
 
 /// A buffer larger than this is given back when it is empty: large frames are rare.
@@ -40,6 +41,12 @@ pub struct FrameDecoder {
     head: Option<(u8, usize)>,
     /// Bytes still to come of a frame that is skipped.
     skip: usize,
+}
+
+/// The content of a frame.
+pub(super) enum Decoded {
+    Message(Message),
+    Extension(Extension),
 }
 
 /// Why the stream ends here.
@@ -131,8 +138,19 @@ impl FrameDecoder {
         self.buffer.extend_from_slice(plain);
     }
 
-    /// The next message and the bytes of its frame; nothing when more plaintext is needed.
+    /// The next message and the bytes of its frame; nothing when more plaintext is needed. Extensions are skipped.
     pub fn take(&mut self) -> Result<Option<(Message, u32)>, DecodeError> {
+        loop {
+            match self.take_frame()? {
+                Some((Decoded::Message(message), bytes)) => return Ok(Some((message, bytes))),
+                Some((Decoded::Extension(_), _)) => {}
+                None => return Ok(None),
+            }
+        }
+    }
+
+    /// The content and the bytes of the next frame of a known kind; nothing when more plaintext is needed.
+    pub(super) fn take_frame(&mut self) -> Result<Option<(Decoded, u32)>, DecodeError> {
         loop {
             let rest = &self.buffer[self.used..];
             if self.skip > 0 {
@@ -151,14 +169,18 @@ impl FrameDecoder {
                     return Err(DecodeError::Unasked(kind));
                 }
                 self.used += FRAME_HEAD;
-                match Message::is_skipped(kind) {
+                match Message::is_skipped(kind) && !Extension::is_known(kind) {
                     true => self.skip = length,
                     false => self.head = Some((kind, length)),
                 }
                 continue;
             };
             let Some(body) = rest.get(..length) else { return Ok(None) };
-            let message = Message::from_body(kind, body).map_err(DecodeError::Frame)?;
+            let message = match Extension::is_known(kind) {
+                true => Extension::from_body(kind, body).map(|it| it.map(Decoded::Extension)),
+                false => Message::from_body(kind, body).map(|it| it.map(Decoded::Message)),
+            };
+            let message = message.map_err(DecodeError::Frame)?;
             self.used += length;
             self.head = None;
             if let Some(message) = message {

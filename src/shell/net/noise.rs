@@ -5,6 +5,7 @@
 //! the identity is signed over the hash of the handshake. A [`Sealer`] and an [`Opener`] of one channel count their own
 //! records, so that reading and writing need not take turns.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::rc::Rc;
 
@@ -24,6 +25,8 @@ const VERSION_HIGHEST: u16 = 1;
 const PATTERN: &str = "Noise_XX_25519_ChaChaPoly_BLAKE2s";
 /// Longest message of the handshake, the second: two keys and two tags.
 const HANDSHAKE_MESSAGE_MAX: usize = 96;
+/// The first message of the handshake: the ephemeral key of the dialler.
+const FIRST_MESSAGE_BYTES: usize = 32;
 const LENGTH_BYTES: usize = 2;
 const TAG_BYTES: usize = 16;
 /// An empty buffer larger than this is given back: most of the time a channel is idle.
@@ -72,6 +75,12 @@ pub struct Handshake {
     noise: Option<HandshakeState>,
     input: Vec<u8>,
     output: Vec<u8>,
+    /// Whether the other side may turn out to be a dialler, too.
+    may_be_crossed: bool,
+    /// The other side's preamble, once it is here.
+    theirs: Option<Preamble>,
+    /// The last message that we have sent.
+    sent: Vec<u8>,
 }
 
 /// A channel that stands.
@@ -161,7 +170,29 @@ impl Handshake {
     /// Starts one; our preamble is in `output`.
     pub fn new(role: Role, ours: Preamble, key: StaticKey) -> Handshake {
         let output = ours.to_bytes().to_vec();
-        Handshake { role, ours, key, noise: None, input: Vec::new(), output }
+        let (input, sent) = (Vec::new(), Vec::new());
+        Handshake {
+            role,
+            ours,
+            key,
+            noise: None,
+            input,
+            output,
+            may_be_crossed: false,
+            theirs: None,
+            sent,
+        }
+    }
+
+    /// Lets a dialler deal with another dialler. Two dials between the same two ports that cross on the way make one connection,
+    /// and neither side learns that from TCP. Then both send a first message, and the one whose message is lower stays the dialler.
+    pub(super) fn allow_crossed_dials(&mut self) {
+        self.may_be_crossed = self.role == Role::Dialler;
+    }
+
+    /// Our role. After crossed dials it may not be the one with which we began.
+    pub(super) fn role(&self) -> Role {
+        self.role
     }
 
     /// What is to be sent now.
@@ -199,6 +230,14 @@ impl Handshake {
         let Some(theirs) = self.input.first_chunk::<PREAMBLE_BYTES>() else { return Ok(false) };
         let theirs = Preamble::from_bytes(theirs);
         self.ours.accepts(&theirs)?;
+        self.theirs = Some(theirs);
+        self.input.drain(..PREAMBLE_BYTES);
+        self.start_noise();
+        Ok(true)
+    }
+
+    fn start_noise(&mut self) {
+        let theirs = self.theirs.expect("the preambles have met");
         let (dialler, acceptor) = match self.role {
             Role::Dialler => (self.ours, theirs),
             Role::Acceptor => (theirs, self.ours),
@@ -213,8 +252,6 @@ impl Handshake {
             Role::Acceptor => builder.build_responder(),
         };
         self.noise = Some(noise.expect("the pattern needs no more than a static key"));
-        self.input.drain(..PREAMBLE_BYTES);
-        Ok(true)
     }
 
     fn write(&mut self) -> Result<(), NoiseError> {
@@ -222,6 +259,7 @@ impl Handshake {
         let mut message = [0; HANDSHAKE_MESSAGE_MAX];
         let length = noise.write_message(&[], &mut message).map_err(|_| NoiseError::Handshake)?;
         push_record(&message[..length], &mut self.output);
+        self.sent = message[..length].to_vec();
         Ok(())
     }
 
@@ -233,6 +271,18 @@ impl Handshake {
         let Some(message) = self.input.get(LENGTH_BYTES..LENGTH_BYTES + length) else {
             return Ok(false);
         };
+        if std::mem::take(&mut self.may_be_crossed) && length == FIRST_MESSAGE_BYTES {
+            match self.sent[..].cmp(message) {
+                Ordering::Less => drop(self.input.drain(..LENGTH_BYTES + length)),
+                Ordering::Greater => {
+                    self.role = Role::Acceptor;
+                    self.start_noise();
+                }
+                // A socket that dials its own port is connected with itself.
+                Ordering::Equal => return Err(NoiseError::Handshake),
+            }
+            return Ok(true);
+        }
         let noise = self.noise.as_mut().expect("the preambles have met");
         let mut payload = [0; HANDSHAKE_MESSAGE_MAX];
         match noise.read_message(message, &mut payload) {

@@ -6,39 +6,43 @@
 use std::cell::Cell;
 use std::collections::{BTreeMap, VecDeque};
 use std::io;
-use std::net::IpAddr;
+use std::net::SocketAddr;
 use std::rc::Rc;
-use std::time::Duration;
 
-use async_net::{TcpListener, TcpStream};
+use async_net::TcpListener;
 use hypernode_core::contract::discovery::DialFailure;
 use hypernode_core::contract::event::{Event, Fault, PeerId};
+use hypernode_core::contract::step::Input;
 use hypernode_core::p2p::peers::MemberAddresses;
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::extension::Extension;
+use hypernode_core::types::extension::relay::Ticket;
 use hypernode_core::types::hash::Hash;
+use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::message::{BODIES_BYTES_MAX, Message, QUORUM_BYTES_MAX};
 use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
-use smol::io::{AsyncReadExt, AsyncWriteExt};
-use smol::{Async, LocalExecutor, Task, Timer};
+use smol::{Async, LocalExecutor, Task};
 
-use super::connection::{Connection, ConnectionEvent, Frame, QueuedBytes};
-use super::connection_limits::{ConnectionLimits, DialSlot, PendingHandshake, Refused};
-use super::noise::{Channel, Handshake, Preamble, RECORD_PLAIN_MAX, Role, StaticKey};
+use super::connection::{Connection, Frame, Inbox, QueuedBytes, Stuck};
+use super::connection_limits::{ConnectionLimits, DialSlot, Refused};
+use super::noise::{Preamble, RECORD_PLAIN_MAX, Role, StaticKey};
 use super::read_rate_limit::{PeerClass, ReadRateLimit, Strangers};
 use crate::shell::host::bounds::Bounds;
 use crate::shell::host::tasks::{Job, Tasks};
 
+mod relay;
+mod setup;
 mod setup_error;
 mod socket;
 #[cfg(test)]
 mod tests;
 
-use setup_error::SetupError;
+pub(crate) use relay::MEMORY_BYTES as RELAY_BYTES;
+use relay::Relays;
+use setup::{HandshakeContext, Link, SetupEvent, Source};
 pub use socket::bind;
 
-/// A handshake is done within this time.
-const HANDSHAKE_TIME: Duration = Duration::from_secs(5);
 /// Events of connections that wait for the driver: beyond them, reading stops.
 const CONNECTION_EVENTS_MAX: usize = 64;
 /// What these may hold: no answer that was not asked for, which is at most a quorum.
@@ -60,14 +64,14 @@ pub struct Tcp {
     /// Accepts connections, and says whose handshake is next.
     listening: Option<[Task<()>; 2]>,
     limits: Rc<ConnectionLimits>,
-    /// The address from which we dial other nodes on loopback: there the system would take 127.0.0.1 for all nodes of a
-    /// devnet. Elsewhere the system knows best.
-    loopback: Option<IpAddr>,
+    /// Where we listen.
+    listens_at: Option<SocketAddr>,
+    relays: Relays,
     /// Connections being made.
     attempts: Vec<Task<()>>,
     setup_events: Receiver<SetupEvent>,
-    events: Receiver<(PeerId, ConnectionEvent)>,
-    events_sender: Sender<(PeerId, ConnectionEvent)>,
+    events: Receiver<(PeerId, Input)>,
+    events_sender: Sender<(PeerId, Input)>,
     /// Those that we dialled have a slot.
     connections: BTreeMap<PeerId, (Connection, Option<DialSlot>)>,
     strangers: Rc<Strangers>,
@@ -79,32 +83,6 @@ pub struct Tcp {
     /// What is known already and not yet told.
     due: VecDeque<Event>,
     closing: Vec<Task<()>>,
-}
-
-/// What the tasks that make connections share.
-struct HandshakeContext {
-    ours: Preamble,
-    key: StaticKey,
-    setup_events: Sender<SetupEvent>,
-    refused: Refused,
-}
-
-/// A step on the way to a connection.
-enum SetupEvent {
-    Accepted {
-        from: Endpoint,
-        stream: TcpStream,
-    },
-    Connected {
-        endpoint: Endpoint,
-        stream: TcpStream,
-        channel: Box<Channel>,
-        slot: Option<DialSlot>,
-    },
-    Failed {
-        endpoint: Endpoint,
-        why: DialFailure,
-    },
 }
 
 impl Tcp {
@@ -123,7 +101,8 @@ impl Tcp {
             context: Rc::new(context),
             listening: None,
             limits: Rc::new(ConnectionLimits::new(bounds.dialled)),
-            loopback: None,
+            listens_at: None,
+            relays: Relays::default(),
             attempts: Vec::new(),
             setup_events,
             events,
@@ -150,10 +129,11 @@ impl Tcp {
         listener: std::net::TcpListener,
     ) -> io::Result<()> {
         rustix::net::listen(&listener, socket::BACKLOG)?;
-        self.loopback = Some(listener.local_addr()?.ip()).filter(IpAddr::is_loopback);
+        socket::share_port(&listener)?;
+        self.listens_at = Some(listener.local_addr()?);
         let listener = TcpListener::from(Async::new(listener)?);
         let (setup_events, limits) = (self.context.setup_events.clone(), Rc::clone(&self.limits));
-        let accepting = async move || accept(&listener, &setup_events).await;
+        let accepting = async move || setup::accept(&listener, &setup_events).await;
         let turns = async move || {
             Rc::clone(&limits).give_turns().await;
             "it gives no more turns".to_owned()
@@ -184,10 +164,28 @@ impl Tcp {
         self.context.refused.clone()
     }
 
-    /// What happens next. May be dropped while it waits: nothing is lost.
+    /// The next event. Inputs that are no events are skipped. May be dropped while it waits: no event is lost.
     pub async fn next(&mut self) -> Event {
         loop {
-            if let Some(event) = self.try_next() {
+            if let Input::Event(event) = self.next_input().await {
+                return event;
+            }
+        }
+    }
+
+    /// An event that has happened already. Inputs that are no events are skipped.
+    pub fn try_next(&mut self) -> Option<Event> {
+        loop {
+            if let Input::Event(event) = self.try_next_input()? {
+                return Some(event);
+            }
+        }
+    }
+
+    /// What happens next. May be dropped while it waits: nothing is lost.
+    pub(crate) async fn next_input(&mut self) -> Input {
+        loop {
+            if let Some(event) = self.try_next_input() {
                 return event;
             }
             let setup_events = async { Arrival::Setup(self.setup_events.recv().await) };
@@ -206,10 +204,10 @@ impl Tcp {
     }
 
     /// What has happened already.
-    pub fn try_next(&mut self) -> Option<Event> {
+    pub(crate) fn try_next_input(&mut self) -> Option<Input> {
         loop {
             if let Some(event) = self.due.pop_front() {
-                return Some(event);
+                return Some(event.into());
             }
             let event = match self.setup_events.try_recv() {
                 Ok(event) => self.setup_event(event),
@@ -226,23 +224,59 @@ impl Tcp {
 
     /// Opens a connection; `Connected` or `DialFailed` follows.
     pub fn dial(&mut self, endpoint: Endpoint) {
+        self.dial_from(Source { listening: None, ..self.source(endpoint) }, endpoint);
+    }
+
+    /// Like [`Tcp::dial`], but also tries to get through a closed port, by dialling from the port on which we listen.
+    pub(crate) fn dial_member(&mut self, endpoint: Endpoint) {
+        self.dial_from(self.source(endpoint), endpoint);
+    }
+
+    /// Connects with the other holder of a ticket through a relay. `Relayed` follows if that works.
+    pub(crate) fn dial_relay(&mut self, relay: Endpoint, ticket: Ticket, is_dialler: bool) {
+        let Some(slot) = self.limits.dial() else { return };
+        let role = if is_dialler { Role::Dialler } else { Role::Acceptor };
+        let way = (self.source(relay), relay);
+        self.attempt(setup::dial_relay(Rc::clone(&self.context), way, (ticket, role), slot));
+    }
+
+    /// Relays between the two members that show this ticket.
+    pub(crate) fn open_relay(&mut self, pair: [PublicKey; 2], ticket: Ticket) {
+        self.relays.open(&self.executor, pair, ticket);
+    }
+
+    fn dial_from(&mut self, from: Source, endpoint: Endpoint) {
         match self.limits.dial() {
-            Some(slot) => {
-                let from = self.loopback.filter(|ip| {
-                    endpoint.ip.is_loopback() && ip.is_ipv4() == endpoint.ip.is_ipv4()
-                });
-                self.attempt(dial(Rc::clone(&self.context), from, endpoint, slot));
-            }
+            Some(slot) => self.attempt(setup::dial(Rc::clone(&self.context), from, endpoint, slot)),
             None => self.due.push_back(Event::DialFailed { endpoint, why: DialFailure::Busy }),
         }
+    }
+
+    /// On loopback we dial from our own address, since the system would take 127.0.0.1 for all nodes of a devnet, and there is no
+    /// router to get through. Elsewhere the system knows best.
+    fn source(&self, to: Endpoint) -> Source {
+        let ip = self.listens_at.map(|at| at.ip()).filter(|ip| {
+            ip.is_loopback() && to.ip.is_loopback() && ip.is_ipv4() == to.ip.is_ipv4()
+        });
+        Source { ip, listening: self.listens_at.filter(|_| !to.ip.is_loopback()) }
     }
 
     /// Queues a message for these peers. One that does not keep up is dropped, and `Disconnected` follows.
     pub fn send(&mut self, peers: &[PeerId], message: &Message) {
         let frame: Frame = Rc::new(message.to_frame());
+        self.queue(peers, |connection| connection.send(message, &frame));
+    }
+
+    /// Like [`Tcp::send`], for an extension.
+    pub(crate) fn send_extension(&mut self, peers: &[PeerId], message: &Extension) {
+        let frame: Frame = Rc::new(message.to_frame());
+        self.queue(peers, |connection| connection.send_frame(&frame));
+    }
+
+    fn queue(&mut self, peers: &[PeerId], send: impl Fn(&Connection) -> Result<(), Stuck>) {
         for peer in peers {
             let Some((connection, _)) = self.connections.get(peer) else { continue };
-            if connection.send(message, &frame).is_err() {
+            if send(connection).is_err() {
                 self.drop_stuck(*peer);
             }
         }
@@ -273,9 +307,19 @@ impl Tcp {
         }
     }
 
+    /// Like [`Tcp::close`], for a peer that does not answer any more. The connection ends with a reset, or the system and the routers
+    /// would keep it for minutes, and no new one could be made between the same two ports.
+    pub(crate) fn reset(&mut self, peer: PeerId) {
+        if let Some((connection, _)) = self.connections.get(&peer) {
+            connection.reset_on_close();
+        }
+        self.close(peer);
+    }
+
     /// Drops all connections, those being made too, and what they said.
     pub fn clear(&mut self) {
         self.attempts.clear();
+        self.relays = Relays::default();
         while self.setup_events.try_recv().is_ok() {}
         self.connections.clear();
         self.due.clear();
@@ -301,54 +345,63 @@ impl Tcp {
         self.attempts.push(self.executor.spawn(task));
     }
 
-    fn setup_event(&mut self, event: SetupEvent) -> Option<Event> {
-        Some(match event {
+    fn setup_event(&mut self, event: SetupEvent) -> Option<Input> {
+        match event {
             SetupEvent::Accepted { from, stream } => {
                 let pending = self.limits.begin_handshake(from.ip);
-                self.attempt(admit(Rc::clone(&self.context), stream, from, pending));
-                return None;
+                self.attempt(setup::admit(Rc::clone(&self.context), stream, from, pending));
+                None
             }
-            SetupEvent::Connected { endpoint, stream, channel, slot } => {
-                self.last_peer += 1;
-                let peer = PeerId(self.last_peer);
-                let hash = channel.hash;
-                let events = self.events_sender.clone();
-                let waiting = QueuedBytes::new(&self.waiting);
-                let dialled = slot.is_some();
-                let rate_limit = ReadRateLimit::new(&self.strangers, dialled);
-                let connection = Connection::start(
-                    &self.executor,
-                    peer,
-                    (stream, *channel),
-                    events,
-                    waiting,
-                    rate_limit,
-                );
-                self.connections.insert(peer, (connection, slot));
-                Event::Connected { peer, endpoint, dialled, channel: hash }
+            SetupEvent::Ticket { from, ticket, stream } => {
+                if !self.relays.arrive(ticket, stream) {
+                    let why = "it shows a ticket that is unknown, used or too old";
+                    self.context.refused.count("ticket", &why, from, false);
+                }
+                None
             }
-            SetupEvent::Failed { endpoint, why } => Event::DialFailed { endpoint, why },
-        })
+            SetupEvent::Connected { endpoint, link, slot } => {
+                let (dialled, channel) = (slot.is_some(), link.channel.hash);
+                let peer = self.start(link, slot);
+                Some(Event::Connected { peer, endpoint, dialled, channel }.into())
+            }
+            SetupEvent::Relayed { ticket, link, slot } => {
+                let channel = link.channel.hash;
+                Some(Input::Relayed { peer: self.start(link, Some(slot)), ticket, channel })
+            }
+            SetupEvent::Failed { endpoint, why } => {
+                Some(Event::DialFailed { endpoint, why }.into())
+            }
+        }
+    }
+
+    /// Starts the tasks of a new connection, and gives it its number.
+    fn start(&mut self, Link { stream, channel }: Link, slot: Option<DialSlot>) -> PeerId {
+        self.last_peer += 1;
+        let peer = PeerId(self.last_peer);
+        let inbox = Inbox { peer, events: self.events_sender.clone(), convert: Some };
+        let waiting = QueuedBytes::new(&self.waiting);
+        let rate_limit = ReadRateLimit::new(&self.strangers, slot.is_some());
+        let connection =
+            Connection::start_with(&self.executor, (stream, *channel), inbox, waiting, rate_limit);
+        self.connections.insert(peer, (connection, slot));
+        peer
     }
 
     /// Events of a connection that was dropped meanwhile are ignored.
-    fn connection_event(&mut self, peer: PeerId, event: ConnectionEvent) -> Option<Event> {
+    fn connection_event(&mut self, peer: PeerId, input: Input) -> Option<Input> {
         if !self.connections.contains_key(&peer) {
             return None;
         }
-        Some(match event {
-            ConnectionEvent::Message(message, bytes) => Event::Received { peer, message, bytes },
-            ConnectionEvent::End(fault) => {
-                self.connections.remove(&peer);
-                Event::Disconnected { peer, fault }
-            }
-        })
+        if matches!(input, Input::Event(Event::Disconnected { .. })) {
+            self.connections.remove(&peer);
+        }
+        Some(input)
     }
 }
 
 enum Arrival {
     Setup(Result<SetupEvent, smol::channel::RecvError>),
-    Connection(Result<(PeerId, ConnectionEvent), smol::channel::RecvError>),
+    Connection(Result<(PeerId, Input), smol::channel::RecvError>),
 }
 
 fn is_of(event: &Event, of: PeerId) -> bool {
@@ -365,105 +418,7 @@ fn is_of(event: &Event, of: PeerId) -> bool {
     }
 }
 
-/// Returns why it cannot go on.
-async fn accept(listener: &TcpListener, setup_events: &Sender<SetupEvent>) -> String {
-    loop {
-        let event = match listener.accept().await {
-            Ok((stream, from)) => SetupEvent::Accepted { from: from.into(), stream },
-            Err(error) => return error.to_string(),
-        };
-        if let Err(error) = setup_events.send(event).await {
-            return error.to_string();
-        }
-    }
-}
-
 async fn close(connection: Connection, slot: Option<DialSlot>) {
     connection.close().await;
     drop(slot);
-}
-
-async fn admit(
-    context: Rc<HandshakeContext>,
-    stream: TcpStream,
-    endpoint: Endpoint,
-    pending: PendingHandshake,
-) {
-    // It is pending until the driver takes it: then the core counts it.
-    let connected = async {
-        let channel = shake(&context, Role::Acceptor, &stream, Some(&pending)).await?;
-        let event = SetupEvent::Connected { endpoint, stream: stream.clone(), channel, slot: None };
-        // The driver is gone when nobody listens.
-        let _ = context.setup_events.send(event).await;
-        Ok::<(), SetupError>(())
-    };
-    let evicted = async {
-        pending.evicted().await;
-        Err(SetupError::Evicted)
-    };
-    if let Err(error) = connected.or(evicted).await {
-        context.refused.count(error.code(), &error, endpoint, false);
-    }
-}
-
-async fn dial(
-    context: Rc<HandshakeContext>,
-    from: Option<IpAddr>,
-    endpoint: Endpoint,
-    slot: DialSlot,
-) {
-    let event = match socket::connect(from, endpoint).await {
-        Ok(stream) => match shake(&context, Role::Dialler, &stream, None).await {
-            Ok(channel) => SetupEvent::Connected { endpoint, stream, channel, slot: Some(slot) },
-            Err(error) => {
-                context.refused.count(error.code(), &error, endpoint, true);
-                SetupEvent::Failed { endpoint, why: error.dial_failure() }
-            }
-        },
-        Err(error) => {
-            context.refused.count(error.code(), &error, endpoint, true);
-            SetupEvent::Failed { endpoint, why: error }
-        }
-    };
-    // The driver is gone when nobody listens.
-    let _ = context.setup_events.send(event).await;
-}
-
-/// Who comes to us has to wait for its turn, within the time that a handshake may take.
-async fn shake(
-    context: &HandshakeContext,
-    role: Role,
-    stream: &TcpStream,
-    pending: Option<&PendingHandshake>,
-) -> Result<Box<Channel>, SetupError> {
-    stream.set_nodelay(true).map_err(SetupError::Io)?;
-    let late = async {
-        Timer::after(HANDSHAKE_TIME).await;
-        Err(SetupError::Late)
-    };
-    let handshake = Handshake::new(role, context.ours, context.key.clone());
-    exchange(handshake, stream.clone(), pending).or(late).await.map(Box::new)
-}
-
-async fn exchange(
-    mut handshake: Handshake,
-    mut stream: TcpStream,
-    mut pending: Option<&PendingHandshake>,
-) -> Result<Channel, SetupError> {
-    let mut bytes = [0; 512];
-    let mut length = 0;
-    loop {
-        let done = handshake.input(&bytes[..length]);
-        stream.write_all(&handshake.output()).await.map_err(SetupError::Io)?;
-        if let Some(channel) = done.map_err(SetupError::Noise)? {
-            return Ok(channel);
-        }
-        length = stream.read(&mut bytes).await.map_err(SetupError::Io)?;
-        if length == 0 {
-            return Err(SetupError::Io(io::ErrorKind::UnexpectedEof.into()));
-        }
-        if let Some(pending) = pending.take() {
-            pending.turn().await;
-        }
-    }
 }

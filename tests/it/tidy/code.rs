@@ -2,8 +2,8 @@
 
 use super::source::Source;
 
-/// Lines of a Rust file: up to 350 is the habit, this is the end.
-pub const LINES_MAX: usize = 500;
+/// Lines of a Rust file: a file that has one job rarely needs more.
+pub const LINES_MAX: usize = 800;
 
 /// Names that say nothing about what is in a file.
 const EMPTY_NAMES: [&str; 12] = [

@@ -28,7 +28,7 @@ impl Peers {
         self.dialler.set_named(hosts);
     }
 
-    /// A round has begun: sets its dial list, and the inactive members that we dial beside it.
+    /// A round has begun: sets its dial list, and the members that we dial beside it.
     pub(crate) fn set_targets(
         &mut self,
         list: Vec<Target>,
@@ -84,13 +84,15 @@ impl Peers {
     /// Begins the dials that are due. Returns when to call again.
     pub(super) fn dial(&mut self, ctx: &mut EventContext) -> Monotonic {
         let is_dialled =
-            |to: &Endpoint| self.peers.values().any(|it| it.dialled && it.endpoint == *to);
+            |to: &Endpoint| self.peers.values().any(|it| it.is_of_dial() && it.endpoint == *to);
         let present = Connections {
             members: self.peers.values().filter(|peer| peer.masternode).count(),
             is_split: self.is_split,
             is_unwanted: &|key| {
                 let peer = self.keys.get(key).and_then(|id| self.peers.get(id));
-                peer.is_some_and(|it| !it.is_detour) || self.bans.contains(key) || *key == self.own
+                peer.is_some_and(|it| !it.is_detour && it.relayed.is_none())
+                    || self.bans.contains(key)
+                    || *key == self.own
             },
             is_in_use: &|endpoint| is_dialled(endpoint) || self.probes.has(endpoint),
         };
@@ -121,7 +123,7 @@ impl Peers {
     ) {
         if peer.is_probe {
             self.end_probe(ctx, peer.endpoint, |_| None);
-        } else if peer.dialled {
+        } else if peer.is_of_dial() {
             let (ending, ready) = (Ending::Closed(reason), peer.ready_since());
             self.dialler.ended(peer.endpoint, ending, ctx.now.mono, ready, &mut self.rng);
         }

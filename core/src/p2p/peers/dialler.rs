@@ -12,11 +12,12 @@
 //!
 //! | we are connected with | trusted endpoint of a target | other endpoint of a target | entry point |
 //! |---|---|---|---|
-//! | no member, or the network is split | urgent | urgent | urgent |
+//! | no member | eager | urgent | urgent |
+//! | some, and the network is split | urgent | urgent | urgent |
 //! | a minority | urgent | rationed | urgent |
 //! | a majority | fading | rationed | rationed |
 //!
-//! *Urgent* means about every 30 s. *Fading* begins like that, and slows down to four dials a day. *Rationed* means a few dials a day for all
+//! *Eager* means every 10 s, and *urgent* about every 30 s. *Fading* begins like that, and slows down to four dials a day. *Rationed* means a few dials a day for all
 //! endpoints of a member together. An endpoint is *trusted* if it is in [`Target::trusted`], or if the member has answered there.
 //!
 //! The network is *split* if nobody whom we can ask reaches a third of the members. Having few connections does not show that: behind a
@@ -37,6 +38,7 @@ use super::Peer;
 use crate::contract::discovery::DialFailure;
 use crate::contract::event::{Outbox, PeerId};
 use crate::contract::status::TriedHost;
+use crate::contract::step::Output;
 use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::host_port::{HostName, HostPort};
@@ -80,7 +82,7 @@ pub struct Connections<'a> {
     pub members: usize,
     /// Whether a third of the members cannot be reached, not even through others.
     pub is_split: bool,
-    /// Whether we want no new connection with a key: it is connected without a detour, banned, or our own.
+    /// Whether we want no new connection with a key: it is connected without a detour or relay, banned, or our own.
     pub is_unwanted: &'a dyn Fn(&PublicKey) -> bool,
     /// Whether we have a connection to an endpoint, or a probe.
     pub is_in_use: &'a dyn Fn(&Endpoint) -> bool,
@@ -93,7 +95,8 @@ pub struct Dialler {
     list: Vec<Target>,
     /// Members with which we have a test in this slot.
     test_partners: Vec<Target>,
-    /// Members that have been away for so long that they are on no dial list. When one returns, it may know none of our addresses.
+    /// Members that we dial beside the list. In a small network these are all others. In a large one they are some that have been away
+    /// for so long that they are on no dial list: when one returns, it may know none of our addresses.
     absentees: Vec<Target>,
     /// The entry points that our operator has named.
     named: Vec<HostPort>,
@@ -119,7 +122,7 @@ impl Dialler {
         &self.list
     }
 
-    /// The members that we dial although they are on no dial list.
+    /// The members that we dial although they are not on the dial list.
     pub fn absentees(&self) -> &[Target] {
         &self.absentees
     }
@@ -132,6 +135,23 @@ impl Dialler {
     /// Whether a member is on the dial list.
     pub fn has(&self, key: &PublicKey) -> bool {
         self.list.iter().any(|target| target.key == *key)
+    }
+
+    /// The target with this key.
+    pub fn target(&self, key: &PublicKey) -> Option<&Target> {
+        self.targets().find(|target| target.key == *key)
+    }
+
+    /// The endpoints at which we look for a target.
+    pub fn endpoints_of(&self, key: &PublicKey) -> impl Iterator<Item = Endpoint> {
+        self.target(key).into_iter().flat_map(|target| self.endpoints(&target.hosts))
+    }
+
+    /// Has each endpoint of a target dialled once now, whatever its pace and its ration. The target is dialling us at this moment.
+    pub fn dial_at_once(&mut self, key: &PublicKey) {
+        for endpoint in self.endpoints_of(key).collect::<Vec<_>>() {
+            self.attempts.entry(endpoint).or_default().is_agreed = true;
+        }
     }
 
     /// Sets the entry points that our operator has named.
@@ -242,9 +262,7 @@ impl Dialler {
 
     /// The connection with a member has ended, whoever had dialled. Its absence counts from now.
     pub fn lost(&mut self, key: &PublicKey, now: Monotonic) {
-        let Some(target) = self.targets().find(|target| target.key == *key).cloned() else {
-            return;
-        };
+        let Some(target) = self.target(key).cloned() else { return };
         for host in &target.hosts {
             for endpoint in self.lookups.endpoints(host) {
                 self.attempts.entry(endpoint).and_modify(|attempt| attempt.failing_since = None);
@@ -403,6 +421,9 @@ impl Dialler {
             return None;
         }
         let attempt = self.attempts.get(&endpoint);
+        if attempt.is_some_and(|it| it.is_agreed) {
+            return Some(Candidate { due: Monotonic(0), endpoint, pace: Pace::Urgent });
+        }
         let mut due =
             attempt.map_or(Monotonic(0), |it| it.due(pace, owner.is_some(), present.is_unwanted));
         if pace == Pace::Rationed {
@@ -417,7 +438,10 @@ impl Dialler {
             self.rations.spend(owner, dial.endpoint, now);
         }
         self.attempts.entry(dial.endpoint).or_default().begin(now);
-        out.dial(dial.endpoint);
+        match owner {
+            Some(_) => out.push(Output::DialMember { endpoint: dial.endpoint }),
+            None => out.dial(dial.endpoint),
+        }
     }
 
     /// The pace for the endpoint of a target, by the table at the top of this file.
@@ -425,7 +449,12 @@ impl Dialler {
         let has_answered =
             self.attempts.get(endpoint).is_some_and(|it| it.answered == Some(target.key));
         let is_trusted = has_answered || target.trusted.contains(endpoint);
-        if present.members == 0 || present.is_split || is_trusted && self.is_minority(present) {
+        if present.members == 0 && is_trusted {
+            Pace::Eager
+        } else if present.members == 0
+            || present.is_split
+            || is_trusted && self.is_minority(present)
+        {
             Pace::Urgent
         } else if is_trusted {
             Pace::Fading

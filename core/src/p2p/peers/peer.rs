@@ -15,6 +15,7 @@ use crate::types::message::{ByeReason, Hello, Tip};
 use crate::types::version;
 
 use super::budget::Budget;
+use super::mesh::Relayed;
 use super::{GREETING_MS, PONG_MS};
 
 /// Newest blocks that a peer is known to hold.
@@ -24,8 +25,17 @@ const BLOCKS_MAX: usize = 8;
 #[derive(Debug, Clone)]
 pub struct Peer {
     pub id: PeerId,
+    /// The other side of the TCP connection. For a relayed connection that is the relay.
     pub endpoint: Endpoint,
+    /// Whether we had the role of the dialler in the handshake.
     pub dialled: bool,
+    pub(crate) relayed: Option<Relayed>,
+    /// Whether its port is open, as it has said last.
+    pub(super) is_port_open: Option<bool>,
+    /// What we have told it last about our port.
+    pub(super) told_port: Option<bool>,
+    /// When its last frame arrived.
+    pub(crate) heard_at: Monotonic,
     /// We have dialled only to try the port (`probes.rs`).
     pub is_probe: bool,
     /// We have dialled another member, and this one has answered. It may have taken over the address. Or somebody who holds the address
@@ -83,6 +93,10 @@ impl Peer {
             endpoint,
             dialled,
             channel,
+            relayed: None,
+            is_port_open: None,
+            told_port: None,
+            heard_at: now,
             is_probe: false,
             is_detour: false,
             key: None,
@@ -115,7 +129,23 @@ impl Peer {
         self.key.is_some()
     }
 
-    /// Since when.
+    /// Where the peer itself is. Nothing if the connection is relayed.
+    pub(crate) fn direct_endpoint(&self) -> Option<Endpoint> {
+        self.relayed.is_none().then_some(self.endpoint)
+    }
+
+    /// Whether its port is open, if that is known. A node that is too old to say it can be dialled only through an open port.
+    pub(crate) fn has_open_port(&self) -> Option<bool> {
+        let is_old = self.version < Some(version::FIRST_WITH_EXTENSIONS);
+        self.is_port_open.or((is_old && self.is_of_dial()).then_some(true))
+    }
+
+    /// Whether the connection came of a dial of the dialler or of a probe.
+    pub(super) fn is_of_dial(&self) -> bool {
+        self.dialled && self.relayed.is_none()
+    }
+
+    /// When it proved who it is.
     pub fn ready_since(&self) -> Option<Monotonic> {
         self.key.map(|_| self.connected)
     }
@@ -147,6 +177,7 @@ impl Peer {
     /// Takes a frame's cost; false when the budget is spent.
     pub fn spend(&mut self, now: Monotonic, bytes: u32) -> bool {
         self.bytes += u64::from(bytes);
+        self.heard_at = now;
         self.budget.spend(now, bytes, self.masternode)
     }
 

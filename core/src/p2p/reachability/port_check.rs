@@ -105,7 +105,8 @@ impl PortCheck {
         let Some(key) = peer.key.filter(|_| peer.masternode) else { return false };
         let said = book.hosts_of(&key).iter().filter_map(HostPort::endpoint);
         let (ours, family) = (self.endpoint.ip, self.endpoint.family());
-        let theirs = [peer.endpoint].into_iter().chain(said).find(|it| it.family() == family);
+        let theirs =
+            peer.direct_endpoint().into_iter().chain(said).find(|it| it.family() == family);
         theirs.is_some_and(|Endpoint { ip, .. }| match (is_public(ours), family) {
             (false, _) => !is_public(ip) && !is_public(peer.endpoint.ip),
             (true, Family::V4) => is_public(ip) && ip != ours,

@@ -7,7 +7,8 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use hypernode_core::contract::event::{Effect, Event, Request, RequestId};
+use hypernode_core::contract::event::{Event, Request, RequestId};
+use hypernode_core::contract::step::{Input, Output};
 use hypernode_core::contract::tables::{self, Reader, Table};
 use hypernode_core::node::Setup;
 use hypernode_core::retention::policy::Retention;
@@ -16,7 +17,7 @@ use hypernode_core::types::codec;
 use hypernode_core::types::key::KeyResult;
 use hypernode_core::types::message::space::SnapshotPart;
 
-use super::{EXTENSION, Entry, FIRST_LINE, Input, Start, checksum, digest, files, json};
+use super::{EXTENSION, Entry, FIRST_LINE, RecordedInput, Start, checksum, digest, files, json};
 
 const FULL: &str = "it has reached --record-limit";
 
@@ -90,19 +91,23 @@ impl Recorder {
     }
 
     /// The core is about to get this.
-    pub fn event(&mut self, now: Now, event: &Event, requests: &[(RequestId, Request)]) {
-        let input = if let Event::Received { peer, message, bytes } = event {
-            Input::Received(*peer, *bytes, message.to_frame())
-        } else if matches!(event, Event::Wake) {
-            Input::Wake
+    pub fn input(&mut self, now: Now, input: &Input, requests: &[(RequestId, Request)]) {
+        let input = if let Input::Event(Event::Received { peer, message, bytes }) = input {
+            RecordedInput::Received(*peer, *bytes, message.to_frame())
+        } else if let Input::Received { peer, message, bytes } = input {
+            RecordedInput::Received(*peer, *bytes, message.to_frame())
+        } else if matches!(input, Input::Event(Event::Wake)) {
+            RecordedInput::Wake
+        } else if let Input::Event(event) = input {
+            RecordedInput::Other(json(event))
         } else {
-            Input::Other(json(event))
+            RecordedInput::Input(json(input))
         };
         self.write(&Entry::Event(now, input, json(&requests)));
     }
 
     /// What has come of the last event.
-    pub fn outcome(&mut self, results: Vec<KeyResult>, db: Noting<'_>, effects: &[Effect]) {
+    pub fn outcome(&mut self, results: Vec<KeyResult>, db: Noting<'_>, effects: &[Output]) {
         let digests = effects.iter().filter_map(digest).collect();
         self.write(&Entry::Outcome(results, db.1.into_inner(), digests));
     }

@@ -7,19 +7,21 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
-use hypernode_core::contract::event::{Effect, Event};
+use hypernode_core::contract::event::{Effect, Event, PeerId};
 use hypernode_core::contract::status::Status;
+use hypernode_core::contract::step::{Input, Output};
 use hypernode_core::contract::tables::{Reader, Table};
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::{Now, Timestamp};
 use hypernode_core::types::codec;
+use hypernode_core::types::extension::Extension;
 use hypernode_core::types::key::{SecretKey, Verifier};
 use hypernode_core::types::message::space::SnapshotPart;
 use hypernode_core::types::message::{FRAME_HEAD, Message, parse_head};
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
-use super::{Digest, Entry, FIRST_LINE, Input, Start, checksum, digest, files};
+use super::{Digest, Entry, FIRST_LINE, RecordedInput, Start, checksum, digest, files};
 
 /// The characters of an event that are shown.
 const SHOWN_MAX: usize = 400;
@@ -156,7 +158,7 @@ impl Replay {
     fn handle(
         &mut self,
         now: Now,
-        (input, requests): (&Input, &str),
+        (input, requests): (&RecordedInput, &str),
         next: Option<&mut Entry>,
     ) -> io::Result<()> {
         let (Some((node, before)), Some(verifier)) = (&mut self.node, &self.verifier) else {
@@ -172,12 +174,14 @@ impl Replay {
         };
         self.events += 1;
         self.recorded_ms += now.mono.since(std::mem::replace(before, now).mono);
-        let effects =
-            node.handle_with(now, event(input)?, serde_json::from_str(requests)?, &self.disk);
+        let effects = node.step(now, decode(input)?, serde_json::from_str(requests)?, &self.disk);
         let replayed: Vec<Digest> = effects.iter().filter_map(digest).collect();
         if let Some(recorded) = recorded.filter(|it| **it != replayed) {
             let names = |all: &[Digest]| all.iter().map(|it| it.0.clone()).collect();
-            let input = format!("{:?} {requests}", event(input)?);
+            let input = match decode(input)? {
+                Input::Event(event) => format!("{event:?} {requests}"),
+                input => format!("{input:?} {requests}"),
+            };
             self.difference = Some(Difference {
                 event: self.events,
                 at: now.wall,
@@ -192,16 +196,24 @@ impl Replay {
     }
 }
 
-fn event(input: &Input) -> io::Result<Event> {
+fn decode(input: &RecordedInput) -> io::Result<Input> {
     Ok(match input {
-        Input::Wake => Event::Wake,
-        Input::Other(json) => serde_json::from_str(json)?,
-        Input::Received(peer, bytes, frame) => {
-            let message = frame.split_first_chunk::<FRAME_HEAD>().and_then(|(head, body)| {
-                Message::from_body(parse_head(*head).ok()?.0, body).ok()?
-            });
-            let message = message.ok_or_else(|| damaged("it has a message of a newer program"))?;
-            Event::Received { peer: *peer, message: Rc::new(message), bytes: *bytes }
+        RecordedInput::Wake => Event::Wake.into(),
+        RecordedInput::Other(json) => Input::Event(serde_json::from_str(json)?),
+        RecordedInput::Input(json) => serde_json::from_str(json)?,
+        RecordedInput::Received(peer, bytes, frame) => decode_frame(*peer, *bytes, frame)
+            .ok_or_else(|| damaged("it has a message of a newer program"))?,
+    })
+}
+
+fn decode_frame(peer: PeerId, bytes: u32, frame: &[u8]) -> Option<Input> {
+    let (head, body) = frame.split_first_chunk::<FRAME_HEAD>()?;
+    let (kind, _) = parse_head(*head).ok()?;
+    Some(match Extension::from_body(kind, body).ok()? {
+        Some(message) => Input::Received { peer, message: Rc::new(message), bytes },
+        None => {
+            let message = Rc::new(Message::from_body(kind, body).ok()??);
+            Event::Received { peer, message, bytes }.into()
         }
     })
 }
@@ -238,8 +250,8 @@ fn damaged(why: impl ToString) -> io::Error {
 }
 
 impl Disk {
-    fn perform(&mut self, effect: Effect) {
-        let Effect::Persist(batch) = effect else { return };
+    fn perform(&mut self, output: Output) {
+        let Output::Effect(Effect::Persist(batch)) = output else { return };
         for ((table, key), value) in batch.0 {
             let rows = self.tables.entry(table).or_default();
             match value {

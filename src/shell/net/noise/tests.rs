@@ -172,3 +172,20 @@ proptest! {
         let _ = pair().1.opener.open(&bytes, &mut plain);
     }
 }
+
+#[test]
+fn two_diallers_agree_on_their_roles_only_if_their_dials_may_cross() {
+    let dialler = |may_cross: bool| {
+        let mut handshake = Handshake::new(Role::Dialler, preamble(), StaticKey::generate());
+        if may_cross {
+            handshake.allow_crossed_dials();
+        }
+        handshake
+    };
+    // Which side stays the dialler is drawn anew each time.
+    for size in (1..40).chain([usize::MAX]) {
+        let (one, other) = join(dialler(true), dialler(true), size).expect("both are honest");
+        assert_eq!(one.hash, other.hash);
+    }
+    assert_eq!(join(dialler(false), dialler(false), 9).err(), Some(NoiseError::Handshake));
+}

@@ -3,6 +3,7 @@
 use std::io;
 use std::net::{IpAddr, SocketAddr, TcpListener};
 use std::os::fd::OwnedFd;
+use std::pin::pin;
 use std::time::Duration;
 
 use async_net::TcpStream;
@@ -15,6 +16,8 @@ use smol::{Async, Timer};
 
 /// A dialled node accepts within this time.
 const CONNECT_TIME: Duration = Duration::from_secs(5);
+/// How long a dial waits for an answer until it also goes out from the listening port.
+const PUNCH_DELAY: Duration = Duration::from_secs(1);
 /// Connections that the system accepts before we look at them: a flood that comes at once must not fill this list.
 pub const BACKLOG: i32 = 1024;
 
@@ -34,8 +37,56 @@ pub fn bind(at: Endpoint) -> io::Result<TcpListener> {
     Ok(socket.into())
 }
 
+/// Lets our own dials use the port of a listener. This is set only after the port is bound, so a second node still cannot listen there.
+pub fn share_port(listener: &TcpListener) -> io::Result<()> {
+    Ok(sockopt::set_socket_reuseport(listener, true)?)
+}
+
 /// Connects to a node, from this address if one is given.
 pub async fn connect(from: Option<IpAddr>, to: Endpoint) -> Result<TcpStream, DialFailure> {
+    connect_from(from.map(|ip| SocketAddr::new(ip, 0)), to, CONNECT_TIME).await
+}
+
+/// Like [`connect`], but if that does not work at once, also dials from the port on which we listen.
+///
+/// Most routers keep the port of an outgoing connection, and then let the answers of its destination in for a minute or two, even
+/// if the dial fails. If the other node dials our listening port from its own in that time, its packets look like such answers.
+/// An ordinary dial comes first, since only one connection can exist between two ports, and an old one may still be in the way.
+pub async fn connect_or_punch(
+    from: Option<IpAddr>,
+    listening: SocketAddr,
+    to: Endpoint,
+) -> Result<TcpStream, DialFailure> {
+    let is_bound = !listening.ip().is_unspecified() && listening.is_ipv4() == to.ip.is_ipv4();
+    let ip = if is_bound { listening.ip() } else { to.family().unspecified() };
+    let source = Some(SocketAddr::new(ip, listening.port()));
+    let punch = connect_from(source, to, CONNECT_TIME - PUNCH_DELAY);
+    let mut ordinary = pin!(connect(from, to));
+    let delay = async {
+        Timer::after(PUNCH_DELAY).await;
+        None
+    };
+    match async { Some(ordinary.as_mut().await) }.or(delay).await {
+        // Some routers refuse a connection instead of ignoring it.
+        Some(Err(why @ (DialFailure::Refused | DialFailure::Silent))) => punch.await.or(Err(why)),
+        Some(result) => result,
+        None => {
+            let punched = async {
+                match punch.await {
+                    Ok(stream) => Ok(stream),
+                    Err(_) => smol::future::pending().await,
+                }
+            };
+            ordinary.or(punched).await
+        }
+    }
+}
+
+async fn connect_from(
+    from: Option<SocketAddr>,
+    to: Endpoint,
+    time: Duration,
+) -> Result<TcpStream, DialFailure> {
     // The errors of this step come from our own kernel, before any packet has left.
     let socket = begin_connecting(from, to).map_err(|error| match error {
         Errno::CONNREFUSED => DialFailure::Refused,
@@ -45,7 +96,7 @@ pub async fn connect(from: Option<IpAddr>, to: Endpoint) -> Result<TcpStream, Di
     let stream =
         Async::new_nonblocking(std::net::TcpStream::from(socket)).map_err(|_| DialFailure::Busy)?;
     let late = async {
-        Timer::after(CONNECT_TIME).await;
+        Timer::after(time).await;
         Err(io::ErrorKind::TimedOut.into())
     };
     match stream.writable().or(late).await.and_then(|()| stream.get_ref().take_error()) {
@@ -57,10 +108,15 @@ pub async fn connect(from: Option<IpAddr>, to: Endpoint) -> Result<TcpStream, Di
     }
 }
 
-fn begin_connecting(from: Option<IpAddr>, to: Endpoint) -> Result<OwnedFd, Errno> {
+fn begin_connecting(from: Option<SocketAddr>, to: Endpoint) -> Result<OwnedFd, Errno> {
     let socket = socket(to.family())?;
-    if let Some(ip) = from {
-        net::bind(&socket, &SocketAddr::new(ip, 0))?;
+    if let Some(from) = from {
+        if from.port() != 0 {
+            sockopt::set_socket_reuseport(&socket, true)?;
+            // Without this, a node that restarts could not listen while the system still remembers this connection.
+            sockopt::set_socket_reuseaddr(&socket, true)?;
+        }
+        net::bind(&socket, &from)?;
     }
     match net::connect(&socket, &SocketAddr::from(to)) {
         Ok(()) | Err(Errno::INPROGRESS) => Ok(socket),

@@ -3,11 +3,17 @@
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
 
+use async_net::TcpStream;
 use hypernode_core::contract::event::Fault;
+use hypernode_core::types::extension::relay::RelayMessage;
 use hypernode_core::types::network::Network;
+
+use smol::Timer;
+use smol::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;
 use crate::shell::memory::MemoryClass;
+use crate::shell::net::noise::{Channel, Handshake};
 
 /// A network that differs from others by its name, and a node's end on it that listens.
 struct End {
@@ -60,8 +66,8 @@ async fn stranger(to: &mut End, name: &str) -> (TcpStream, Channel, PeerId) {
         let stream = TcpStream::connect(address).await.expect("they listen");
         let preamble = Preamble::of(network(name).id());
         let handshake = Handshake::new(Role::Dialler, preamble, StaticKey::generate());
-        let channel = exchange(handshake, stream.clone(), None).await.expect("they are honest");
-        (stream, channel)
+        let (link, _) = setup::shake_as_guest(handshake, stream).await.expect("they are honest");
+        (link.stream, *link.channel)
     };
     let ((stream, channel), event) = smol::future::zip(theirs, to.tcp.next()).await;
     (stream, channel, connected(event).0)
@@ -251,5 +257,66 @@ fn failed_dial_is_listed_with_its_reason() {
         let ended = one.tcp.refused().ended(&network("a"));
         let ended: Vec<_> = ended.iter().map(|it| (it.dialled, it.code.as_str())).collect();
         assert_eq!(ended, [(true, "refused")]);
+    });
+}
+
+/// Has two ends show a ticket at a relay that expects the ticket `[1; 32]`. Returns what they are told next.
+async fn meet(ends: [&mut End; 3], ticket: Ticket) -> (Input, Input) {
+    let [relay, one, other] = ends;
+    one.tcp.dial_relay(relay.at, ticket, true);
+    other.tcp.dial_relay(relay.at, ticket, false);
+    let relaying = async { panic!("the relay's core is told {:?}", relay.tcp.next_input().await) };
+    smol::future::zip(one.tcp.next_input(), other.tcp.next_input()).or(relaying).await
+}
+
+const PAIR: [PublicKey; 2] = [PublicKey([1; 32]), PublicKey([2; 32])];
+
+#[test]
+fn relayed_nodes_share_a_channel_that_ends_with_the_relay() {
+    run(|executor| async move {
+        let [mut relay, mut one, mut other] = [(); 3].map(|()| end(&executor, "a"));
+        let ticket = Ticket::from_bytes([1; 32]);
+        relay.tcp.open_relay(PAIR, ticket);
+        let met = meet([&mut relay, &mut one, &mut other], ticket).await;
+        let (Input::Relayed { peer, channel, .. }, Input::Relayed { channel: same, .. }) = met
+        else {
+            panic!("not relayed: {met:?}");
+        };
+        assert_eq!(channel, same, "the handshake is between the two ends");
+        let port = Extension::Relay(RelayMessage::Port { is_open: false });
+        one.tcp.send_extension(&[peer], &port);
+        let input = other.tcp.next_input().await;
+        assert!(
+            matches!(&input, Input::Received { message, .. } if **message == port),
+            "{input:?}"
+        );
+        drop(relay);
+        let (left, right) = both(&mut one.tcp, &mut other.tcp).await;
+        assert_eq!([ended(&left), ended(&right)], [Some(Fault::None); 2]);
+    });
+}
+
+#[test]
+fn ticket_that_is_unknown_or_used_is_refused() {
+    run(|executor| async move {
+        let [mut relay, mut one, mut other] = [(); 3].map(|()| end(&executor, "a"));
+        let ticket = Ticket::from_bytes([1; 32]);
+        relay.tcp.open_relay(PAIR, ticket);
+        meet([&mut relay, &mut one, &mut other], ticket).await;
+        for ticket in [ticket, Ticket::from_bytes([2; 32])] {
+            one.tcp.dial_relay(relay.at, ticket, true);
+        }
+        while relay.tcp.refused().counts().get("ticket") != Some(&2) {
+            assert!(relay.tcp.try_next_input().is_none() && one.tcp.try_next_input().is_none());
+            smol::future::yield_now().await;
+        }
+    });
+}
+
+#[test]
+fn second_node_cannot_listen_on_the_port_that_dials_share() {
+    run(|executor| async move {
+        let first = end(&executor, "a");
+        assert_eq!(bind(first.at).map_err(|it| it.kind()).err(), Some(io::ErrorKind::AddrInUse));
     });
 }

@@ -9,6 +9,8 @@ use crate::types::rng::Rng;
 /// After a failure we wait. The wait doubles within these bounds, with jitter.
 const WAIT_MIN_MS: u64 = 500;
 pub const WAIT_MAX_MS: u64 = 30_000;
+/// The longest wait of a node that has lost all members. The end of an outage of its line is known only this precisely.
+const EAGER_MS: u64 = 10_000;
 /// A connection that stood for this long was a success. One that ends sooner, as with a peer that has banned us, is one more failure.
 const STOOD_MS: u64 = 60_000;
 /// If the driver has not said after this time what became of a dial, it is over.
@@ -23,6 +25,8 @@ const OCCUPIED_FIRST_MS: u64 = 60_000;
 /// How often an endpoint is tried. `dialler.rs` says which pace is for what.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
+    /// At least every 10 s.
+    Eager,
     /// At least every 30 s.
     Urgent,
     /// Like that at first, and less often the longer it fails.
@@ -50,6 +54,8 @@ pub struct Attempt {
     repeats: u32,
     /// How often we have dialled since the endpoint was last announced to us.
     pub dials: u32,
+    /// Whether the next dial comes at once, since the member dials us at the same time (`mesh.rs`).
+    pub is_agreed: bool,
     pub ending: Option<Ending>,
     pub failing_since: Option<Monotonic>,
     ended_at: Monotonic,
@@ -67,6 +73,7 @@ impl Attempt {
     /// A dial begins.
     pub fn begin(&mut self, now: Monotonic) {
         (self.dialled_at, self.dials) = (Some(now), self.dials.saturating_add(1));
+        self.is_agreed = false;
     }
 
     /// Whether a dial is under way, or its connection waits for the hello.
@@ -133,6 +140,7 @@ impl Attempt {
         let faded_ms =
             self.failing_since.map_or(0, |since| faded_wait_ms(self.ended_at.since(since)));
         self.ended_at.plus(match pace {
+            Pace::Eager => self.jittered_ms.min(EAGER_MS),
             Pace::Urgent => self.jittered_ms,
             Pace::Fading => faded_ms.max(self.jittered_ms),
             // A ration has few dials, and they should not all be gone after four seconds.

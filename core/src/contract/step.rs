@@ -1,0 +1,78 @@
+//! What goes into [`Node::step`](crate::node::Node::step), and what comes out.
+//!
+//! Programs match on [`Event`] and [`Effect`], so those enums cannot grow. [`Input`] and [`Output`] wrap them, and carry all that
+//! is newer than release 0.2.0. A driver skips an output that it does not know. Its node then behaves like one of an older
+//! version, and no rule of consensus depends on the difference.
+
+use std::rc::Rc;
+
+use serde::{Deserialize, Serialize};
+
+use super::event::{Effect, Event, PeerId};
+use crate::types::endpoint::Endpoint;
+use crate::types::extension::Extension;
+use crate::types::extension::relay::Ticket;
+use crate::types::hash::Hash;
+use crate::types::key::PublicKey;
+
+/// How long a ticket is good after [`Output::OpenRelay`].
+pub const TICKET_MS: u64 = 10_000;
+
+/// What happened.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Input {
+    /// Something that release 0.2.0 knows, too.
+    Event(Event),
+    /// A peer has sent an extension; `bytes` is the length of its frame.
+    #[serde(skip)]
+    Received { peer: PeerId, message: Rc<Extension>, bytes: u32 },
+    /// [`Output::DialRelay`] has led to an encrypted connection with the other holder of the ticket. `channel` is the hash of its
+    /// handshake. From now on it is a connection like any other.
+    Relayed { peer: PeerId, ticket: Ticket, channel: Hash },
+}
+
+/// What the driver is to do.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub enum Output {
+    /// Something that release 0.2.0 knows, too.
+    Effect(Effect),
+    /// Queue an extension for these peers.
+    Send { peers: Vec<PeerId>, message: Rc<Extension> },
+    /// Like [`Effect::Dial`], but if nothing answers at once, also dial from the port on which we listen. Our router then lets that
+    /// endpoint's packets in for a while, so two nodes with closed ports get through when both do this (hole punching).
+    ///
+    /// `Connected` or `DialFailed` follows. If both nodes dial at the same moment, they get one connection, and one of them is
+    /// told `DialFailed` with `Silent` and then `Connected` with `dialled: false`.
+    DialMember { endpoint: Endpoint },
+    /// If two connections show this ticket at our port within [`TICKET_MS`], pass the bytes of each on to the other until one ends.
+    /// The core hears nothing of them. They replace the earlier connections of this pair of members, and use its budget.
+    OpenRelay { ticket: Ticket, pair: [PublicKey; 2] },
+    /// Dial a relay, show it this ticket, and do the handshake with the other holder of the ticket, as the dialler or as the
+    /// acceptor. [`Input::Relayed`] follows if that works, and nothing if it does not.
+    DialRelay { endpoint: Endpoint, ticket: Ticket, is_dialler: bool },
+}
+
+impl From<Event> for Input {
+    fn from(event: Event) -> Input {
+        Input::Event(event)
+    }
+}
+
+impl From<Effect> for Output {
+    fn from(effect: Effect) -> Output {
+        Output::Effect(effect)
+    }
+}
+
+impl Output {
+    /// What a driver that knows only effects does for this output, if anything.
+    pub fn into_effect(self) -> Option<Effect> {
+        match self {
+            Output::Effect(effect) => Some(effect),
+            Output::DialMember { endpoint } => Some(Effect::Dial { endpoint }),
+            Output::Send { .. } | Output::OpenRelay { .. } | Output::DialRelay { .. } => None,
+        }
+    }
+}

@@ -1,0 +1,140 @@
+//! Tells people how this node reaches the other members, and what that depends on.
+
+use serde::{Deserialize, Serialize};
+
+use super::Node;
+use crate::monitor::health::{Health, Reason, Verdict};
+use crate::types::key::PublicKey;
+use crate::types::name::title;
+
+/// How this node reaches the members with which it should be connected. Each is given by its name, or by its address if it has none.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Reach {
+    /// Connected directly.
+    pub direct: Vec<String>,
+    pub relayed: Vec<RelayedMember>,
+    /// They do not answer, and this node cannot tell whether they run.
+    pub unknown: Vec<String>,
+    /// Those among this node and the connected members whose ports are known to be open.
+    pub open_ports: Vec<String>,
+}
+
+/// A member that is connected through another one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RelayedMember {
+    pub member: String,
+    pub through: String,
+    /// The number of the connection.
+    pub peer: u64,
+}
+
+impl Node {
+    /// How this node reaches the other members.
+    pub fn reach(&self) -> Reach {
+        let mut reach = Reach::default();
+        for peer in self.peers.ready().filter(|peer| peer.masternode) {
+            let Some(member) = peer.key.map(|key| self.title_of(&key)) else { continue };
+            match peer.relayed.map(|it| self.title_of(&it.relay)) {
+                Some(through) => {
+                    reach.relayed.push(RelayedMember { member, through, peer: peer.id.0 })
+                }
+                None => reach.direct.push(member),
+            }
+        }
+        reach.unknown = self.titles_where(|key| self.presence.is_unknown(key));
+        let open = self.ports().filter(|(_, is_open)| *is_open == Some(true));
+        reach.open_ports = open.map(|(key, _)| self.title_of(&key)).collect();
+        reach
+    }
+
+    /// Adds to a verdict what the owner should know about the open ports of the network. A status cannot express that.
+    pub fn explain_reach(&self, verdict: &mut Verdict) {
+        let hint =
+            |code: &str, text| Reason { code: code.to_owned(), health: Health::Healthy, text };
+        let Some(text) = self.lost_port() else {
+            return verdict.reasons.extend(self.single_port().map(|text| hint("one_port", text)));
+        };
+        // The usual text would send the owner to a line and a firewall that may be in order.
+        for reason in verdict.reasons.iter_mut().filter(|it| it.code == "no_peers") {
+            reason.text = "no other member is connected: either the only open port has failed, or this node's line has. If you \
+                           reach the internet from here, tell the owner of that port"
+                .to_owned();
+        }
+        verdict.reasons.push(hint("port_lost", text));
+    }
+
+    /// Says why members are silent whom we reached through an open port that is gone.
+    fn lost_port(&self) -> Option<String> {
+        let stranded = self.titles_where(|key| self.presence.is_stranded(key));
+        let presence = &self.presence;
+        let silent = self.titles_where(|key| {
+            presence.away(key).is_some() || presence.is_unknown(key) && !presence.is_stranded(key)
+        });
+        (!stranded.is_empty() && !silent.is_empty()).then(|| {
+            format!(
+                "there is no answer from {}, and so no open port is within reach. This node cannot reach {} without one, and does \
+                 not know whether they run. With a second open port the network would stay together",
+                silent.join(", "),
+                stranded.join(", ")
+            )
+        })
+    }
+
+    /// Warns while at most one port is open. Two members need no more: when one of them is gone, there is nobody left to reach.
+    fn single_port(&self) -> Option<String> {
+        let ports: Vec<_> = self.ports().collect();
+        if ports.len() < 3 || ports.iter().any(|(_, is_open)| is_open.is_none()) {
+            return None;
+        }
+        let mut open = ports.iter().filter(|(_, is_open)| *is_open == Some(true));
+        let relayed: Vec<String> = self.reach().relayed.into_iter().map(|it| it.member).collect();
+        let (fact, risk) = match (open.next(), open.next()) {
+            (Some(_), Some(_)) => return None,
+            (Some((key, _)), None) if *key == self.key.public() => (
+                "only this node has an open port".to_owned(),
+                "if it fails, members that cannot connect directly lose each other",
+            ),
+            (Some((key, _)), None) if !relayed.is_empty() => {
+                let (owner, relayed) = (self.title_of(key), relayed.join(", "));
+                let fact = format!(
+                    "only {owner} has an open port, and this node reaches {relayed} through it"
+                );
+                (fact, "if it fails, the network falls apart")
+            }
+            (Some((key, _)), None) => {
+                let fact = format!("only {} has an open port", self.title_of(key));
+                (
+                    fact,
+                    "while it is down, nobody can join, and a member whose address changes stays out",
+                )
+            }
+            (None, _) => (
+                "no member that is connected has an open port".to_owned(),
+                "nobody can join, and a member whose address changes stays out",
+            ),
+        };
+        Some(format!(
+            "{fact}: {risk}. Another member should open its port; `hypernode status` there says how"
+        ))
+    }
+
+    /// Whether the ports of this node and of the connected members are open, where that is known.
+    fn ports(&self) -> impl Iterator<Item = (PublicKey, Option<bool>)> {
+        let members = self.peers.ready().filter(|peer| peer.masternode);
+        let others = members.filter_map(|peer| Some((peer.key?, peer.has_open_port())));
+        let own = (self.key.public(), self.peers.is_port_open());
+        self.is_masternode().then_some(own).into_iter().chain(others)
+    }
+
+    fn titles_where(&self, is_meant: impl Fn(&PublicKey) -> bool) -> Vec<String> {
+        let keys = self.sealed_state().heard.iter().map(|heard| &heard.public_key);
+        keys.filter(|key| is_meant(key)).map(|key| self.title_of(key)).collect()
+    }
+
+    fn title_of(&self, key: &PublicKey) -> String {
+        let (address, name) = self.names().of(key);
+        title(name, &address)
+    }
+}

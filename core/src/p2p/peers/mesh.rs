@@ -1,0 +1,332 @@
+//! Connects every two members of a small network, also if both have closed ports (`docs/protocol.md` §18).
+//!
+//! Blocks and votes find their way through any member with an open port. But fresh reads, watchers and presence work best between
+//! members that are connected, and a network that hangs on one port falls apart when that home loses its power.
+//!
+//! The dialler does most of the work: it dials members from the listening port, and two closed nodes that do so within a minute or
+//! two get through most routers. This file handles the pairs for which that has not worked after a few seconds:
+//!
+//! 1. One of the two asks a member with an open port, the *relay*, to connect them.
+//! 2. The relay sends both a ticket. Both dial the relay and show it, and the relay's driver passes their bytes on. They do the usual
+//!    handshake and hello with each other, so the relay can neither read nor change what they say.
+//! 3. From time to time, counted from the start of that connection, both dial each other at the same moment. A direct connection
+//!    replaces the relayed one, and outlives the relay.
+//!
+//! Members also tell each other whether their ports are open. So they know whom to ask, and whether a silent member has any way to
+//! reach them.
+
+use std::collections::BTreeMap;
+
+use super::{Peer, Peers};
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::step::{Output, TICKET_MS};
+use crate::types::clock::Monotonic;
+use crate::types::endpoint::Endpoint;
+use crate::types::extension::Extension;
+use crate::types::extension::relay::{MESH_MAX, RelayMessage, Ticket};
+use crate::types::hash::{Hash, hash};
+use crate::types::key::PublicKey;
+use crate::types::message::ByeReason;
+use crate::types::version::FIRST_WITH_EXTENSIONS;
+
+/// How long a member may be missing until the one with the lower key asks a relay. The other one waits twice as long, so that they
+/// seldom ask at once.
+const ASK_MS: u64 = 3_000;
+/// The wait between two requests doubles up to this. A member that returns after a long time asks at once itself.
+const ASK_MAX_MS: u64 = 5 * 60_000;
+/// A relay makes one offer for a pair in this time. The second request of a pair would only replace the connection of the first.
+const OFFER_MS: u64 = 5_000;
+/// When a relayed pair tries a direct connection, counted from the start of the relayed one. After that it tries once an hour.
+const PUNCH_AFTER_MS: [u64; 4] = [0, 20_000, 2 * 60_000, 10 * 60_000];
+const HOUR_MS: u64 = 3_600_000;
+/// A member could name the address of a victim, and have itself relayed again and again. So it has this many tries, and regains one
+/// an hour.
+const PUNCHES_MAX: u64 = 12;
+
+/// What a node remembers to keep the members of a small network connected. Each map has at most one entry for each member, or for
+/// each pair of members.
+#[derive(Default)]
+pub struct Mesh {
+    /// Whether we are a member, and there are at most [`MESH_MAX`]. Then all others are targets of the dialler.
+    is_small: bool,
+    /// Whether our port is open; nothing while that is not known.
+    is_port_open: Option<bool>,
+    /// Whether our owner pays for traffic. Then we relay for nobody.
+    is_metered: bool,
+    /// Tickets are made from this secret and a counter.
+    seed: Hash,
+    tickets_made: u64,
+    missing: BTreeMap<PublicKey, Missing>,
+    /// The relays that we are dialling.
+    expected: BTreeMap<Ticket, Expected>,
+    /// When we last made an offer for a pair.
+    offered: BTreeMap<[PublicKey; 2], Monotonic>,
+    /// When a member has all its tries for a direct connection again.
+    punches_full_at: BTreeMap<PublicKey, Monotonic>,
+}
+
+/// How a connection runs through a relay.
+#[derive(Debug, Clone, Copy)]
+pub struct Relayed {
+    pub relay: PublicKey,
+    /// The member that must say hello at the other end.
+    pub member: PublicKey,
+    /// How often we have tried a direct connection since this one began.
+    punches: usize,
+}
+
+/// A member with which we have no connection.
+struct Missing {
+    ask_at: Monotonic,
+    asks: usize,
+}
+
+/// A relayed connection that is being made.
+struct Expected {
+    relayed: Relayed,
+    endpoint: Endpoint,
+    until: Monotonic,
+}
+
+impl Peers {
+    /// Sets the secret from which tickets are made, and whether our owner pays for traffic.
+    pub(crate) fn set_up_relay(&mut self, seed: Hash, is_metered: bool) {
+        (self.mesh.seed, self.mesh.is_metered) = (seed, is_metered);
+    }
+
+    /// Says how many members there are, or nothing if we are none of them. Returns whether all of them should be connected.
+    pub(crate) fn set_member_count(&mut self, count: Option<usize>) -> bool {
+        self.mesh.is_small = count.is_some_and(|count| count <= MESH_MAX);
+        self.mesh.is_small
+    }
+
+    /// Says whether our port is open, if that is known.
+    pub(crate) fn set_port(&mut self, is_open: Option<bool>) {
+        if std::mem::replace(&mut self.mesh.is_port_open, is_open) != is_open {
+            self.changes += 1;
+            self.due = Monotonic(0);
+        }
+    }
+
+    /// Whether our port is open; nothing while that is not known.
+    pub(crate) fn is_port_open(&self) -> Option<bool> {
+        self.mesh.is_port_open
+    }
+
+    /// The members with which we should be connected: all others in a small network, and the dial list in a large one.
+    pub(crate) fn wanted_members(&self) -> impl Iterator<Item = PublicKey> {
+        let others = self.dialler.absentees().iter().filter(|_| self.mesh.is_small);
+        self.dial_list().chain(others.map(|target| target.key))
+    }
+
+    /// Whether a running member with a closed port may have a way to us: our port is open, or that of a connected member may be.
+    pub(crate) fn reaches_open_port(&self) -> bool {
+        self.mesh.is_port_open == Some(true) || self.possible_relays().next().is_some()
+    }
+
+    /// Whether we know an endpoint at which we have met this member, or that the registry or the network file names.
+    pub(crate) fn knows_way_to(&self, member: &PublicKey) -> bool {
+        self.dialler.target(member).is_some_and(|target| !target.trusted.is_empty())
+    }
+
+    /// A peer says something about relays.
+    pub(crate) fn receive_relay(
+        &mut self,
+        ctx: &mut EventContext,
+        from: PeerId,
+        message: &RelayMessage,
+    ) {
+        match *message {
+            RelayMessage::Want { member } => self.offer(ctx, from, member),
+            RelayMessage::Offer { member, ticket } => self.take_offer(ctx, from, member, ticket),
+            // A node that is catching up takes members for strangers. What they say counts as soon as it knows better.
+            RelayMessage::Port { is_open } => {
+                if let Some(peer) = self.peer_mut(from) {
+                    peer.is_port_open = Some(is_open);
+                }
+            }
+        }
+    }
+
+    /// The driver has made a connection through a relay.
+    pub(crate) fn relayed(
+        &mut self,
+        ctx: &mut EventContext,
+        id: PeerId,
+        ticket: Ticket,
+        channel: Hash,
+    ) {
+        let Some(Expected { relayed, endpoint, .. }) = self.mesh.expected.remove(&ticket) else {
+            return ctx.out.close(id, ByeReason::Timeout);
+        };
+        let mut peer = Peer::new(id, endpoint, self.own < relayed.member, channel, ctx.now.mono);
+        peer.relayed = Some(relayed);
+        self.add(ctx, peer);
+    }
+
+    /// A member is connected directly. It may be a relay for those that we miss, so we do not wait long to ask it.
+    pub(super) fn met_directly(&mut self, member: &PublicKey) {
+        self.mesh.punches_full_at.remove(member);
+        self.mesh.missing.clear();
+    }
+
+    /// Tells members about our port, asks for relays, and tries direct connections. Returns when to call again.
+    pub(super) fn tick_mesh(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
+        self.announce_port(ctx);
+        let now = ctx.now.mono;
+        self.mesh.expected.retain(|_, expected| now < expected.until);
+        [self.ask_for_relays(ctx), self.punch(now)].into_iter().flatten().min()
+    }
+
+    fn announce_port(&mut self, ctx: &mut EventContext) {
+        let Some(is_open) = self.mesh.is_port_open else { return };
+        let mut untold = Vec::new();
+        for peer in self.peers.values_mut().filter(|peer| peer.masternode) {
+            if peer.told_port.replace(is_open) != Some(is_open) {
+                untold.push(peer.id);
+            }
+        }
+        ctx.out.send_extension(untold, Extension::Relay(RelayMessage::Port { is_open }));
+    }
+
+    /// The members that are connected directly, and have not said that their ports are closed.
+    fn possible_relays(&self) -> impl Iterator<Item = &Peer> {
+        let direct = self.ready().filter(|peer| peer.masternode && peer.relayed.is_none());
+        direct.filter(|peer| peer.is_port_open != Some(false))
+    }
+
+    /// Asks one relay after the other for each missing member. Returns when the next request is due.
+    fn ask_for_relays(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
+        let now = ctx.now.mono;
+        let wanted = self.wanted_members().filter(|_| self.mesh.is_small);
+        let missing: Vec<PublicKey> = wanted.filter(|key| self.needs_relay(key)).collect();
+        self.mesh.missing.retain(|key, _| missing.contains(key));
+        let relays = self.possible_relays().filter(|peer| knows_relays(peer));
+        let relays: Vec<PeerId> = relays.map(|peer| peer.id).collect();
+        if relays.is_empty() {
+            return None;
+        }
+        for member in missing {
+            let first_ms = if self.own < member { ASK_MS } else { 2 * ASK_MS };
+            let first = Missing { ask_at: now.plus(first_ms), asks: 0 };
+            let it = self.mesh.missing.entry(member).or_insert(first);
+            if it.ask_at <= now {
+                let relay = relays[it.asks % relays.len()];
+                ctx.out
+                    .send_extension(vec![relay], Extension::Relay(RelayMessage::Want { member }));
+                it.asks += 1;
+                let turns = (it.asks / relays.len()).min(16);
+                it.ask_at = now.plus((ASK_MS << turns).min(ASK_MAX_MS));
+            }
+        }
+        self.mesh.missing.values().map(|it| it.ask_at).min()
+    }
+
+    fn needs_relay(&self, member: &PublicKey) -> bool {
+        !self.keys.contains_key(member) && !self.bans.contains(member)
+    }
+
+    /// A member asks us to connect it with another one. If we cannot, it gets no answer.
+    fn offer(&mut self, ctx: &mut EventContext, from: PeerId, member: PublicKey) {
+        let mesh = &self.mesh;
+        if !mesh.is_small || mesh.is_metered || mesh.is_port_open == Some(false) {
+            return;
+        }
+        let other = self.member(&member).filter(|other| *other != from);
+        let other = other.filter(|id| self.direct_member(*id).is_some());
+        let other = other.filter(|id| self.get(*id).is_some_and(knows_relays));
+        let (Some(asker), Some(other)) = (self.direct_member(from), other) else { return };
+        let (now, pair) = (ctx.now.mono, [asker.min(member), asker.max(member)]);
+        self.mesh.offered.retain(|_, at| now < at.plus(OFFER_MS));
+        if self.mesh.offered.contains_key(&pair) {
+            return;
+        }
+        self.mesh.offered.insert(pair, now);
+        self.mesh.tickets_made += 1;
+        let secret = hash("ticket", &[&self.mesh.seed.0, &self.mesh.tickets_made.to_be_bytes()]);
+        let ticket = Ticket::from_bytes(secret.0);
+        ctx.out.push(Output::OpenRelay { ticket, pair });
+        for (to, member) in [(from, member), (other, asker)] {
+            let offer = RelayMessage::Offer { member, ticket };
+            ctx.out.send_extension(vec![to], Extension::Relay(offer));
+        }
+    }
+
+    /// A relay offers a connection. We take it only if we have none with that member: a hostile relay must not get between two
+    /// members that reach each other without it.
+    fn take_offer(
+        &mut self,
+        ctx: &mut EventContext,
+        from: PeerId,
+        member: PublicKey,
+        ticket: Ticket,
+    ) {
+        let Some(relay) = self.direct_member(from).filter(|_| self.mesh.is_small) else { return };
+        // If the other side asks our relay again, it has lost the connection, and we have not noticed yet.
+        let present = self.keys.get(&member).and_then(|id| self.peers.get(id)?.relayed);
+        let is_needed = self.needs_relay(&member) || present.is_some_and(|it| it.relay == relay);
+        let is_dialling = self.mesh.expected.values().any(|it| {
+            (it.relayed.relay, it.relayed.member) == (relay, member) && ctx.now.mono < it.until
+        });
+        let is_wanted = self.wanted_members().any(|key| key == member);
+        if !is_wanted || !is_needed || is_dialling || self.mesh.expected.contains_key(&ticket) {
+            return;
+        }
+        let Some(endpoint) = self.listening_endpoint(from) else { return };
+        let relayed = Relayed { relay, member, punches: 0 };
+        let until = ctx.now.mono.plus(TICKET_MS);
+        self.mesh.expected.insert(ticket, Expected { relayed, endpoint, until });
+        ctx.out.push(Output::DialRelay { endpoint, ticket, is_dialler: self.own < member });
+    }
+
+    /// The key of a peer, if it is a member and connected directly.
+    fn direct_member(&self, id: PeerId) -> Option<PublicKey> {
+        self.get(id).filter(|peer| peer.masternode && peer.relayed.is_none())?.key
+    }
+
+    /// Where a connected member listens. It is always at the IP address of its connection, so that it cannot send us to a victim.
+    fn listening_endpoint(&self, id: PeerId) -> Option<Endpoint> {
+        let peer = self.get(id)?;
+        if peer.dialled {
+            return Some(peer.endpoint);
+        }
+        self.dialler.endpoints_of(&peer.key?).find(|it| it.ip == peer.endpoint.ip)
+    }
+
+    /// Has the dialler try the relayed members whose time has come. Returns when the next one is due.
+    fn punch(&mut self, now: Monotonic) -> Option<Monotonic> {
+        self.mesh.punches_full_at.retain(|_, full_at| now < *full_at);
+        let mut next: Option<Monotonic> = None;
+        for peer in self.peers.values_mut() {
+            let (Some(since), Some(relayed)) = (peer.ready_since(), &mut peer.relayed) else {
+                continue;
+            };
+            if since.plus(relayed.next_punch_ms()) <= now {
+                while since.plus(relayed.next_punch_ms()) <= now {
+                    relayed.punches += 1;
+                }
+                let full_at = self.mesh.punches_full_at.entry(relayed.member).or_insert(now);
+                if full_at.since(now) < PUNCHES_MAX * HOUR_MS {
+                    *full_at = full_at.plus(HOUR_MS);
+                    self.dialler.dial_at_once(&relayed.member);
+                }
+            }
+            let due = since.plus(relayed.next_punch_ms());
+            next = Some(next.map_or(due, |next| next.min(due)));
+        }
+        next
+    }
+}
+
+impl Relayed {
+    /// When the next direct connection is tried, counted from the start of this one.
+    fn next_punch_ms(&self) -> u64 {
+        let hours = (self.punches + 1).saturating_sub(PUNCH_AFTER_MS.len()) as u64;
+        PUNCH_AFTER_MS.get(self.punches).copied().unwrap_or(hours * HOUR_MS)
+    }
+}
+
+fn knows_relays(peer: &Peer) -> bool {
+    peer.version >= Some(FIRST_WITH_EXTENSIONS)
+}

@@ -1,0 +1,86 @@
+//! The frames that are newer than release 0.2.0 (`docs/protocol.md` §11).
+//!
+//! Programs match on [`Message`](super::message::Message), so that enum cannot grow. Each later kind of frame is a variant of
+//! [`Extension`]. Older nodes skip these frames, so nothing may depend on an answer to one.
+
+pub mod join;
+pub mod outage;
+pub mod relay;
+
+use super::codec::{self, CodecError};
+use super::message::{FRAME_HEAD, FrameError, body_max};
+
+use join::JoinMessage;
+use outage::OutageMessage;
+use relay::RelayMessage;
+
+const RELAY: u8 = 104;
+const OUTAGE: u8 = 105;
+const JOIN: u8 = 106;
+
+/// What one peer says to another in a frame that release 0.2.0 does not know.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Extension {
+    /// Connects two members through a third.
+    Relay(RelayMessage),
+    /// Says when a member was away, and why.
+    Outage(OutageMessage),
+    /// Says where a request to join stands.
+    Join(JoinMessage),
+}
+
+impl Extension {
+    /// Whether frames of this kind are extensions that this version knows.
+    pub fn is_known(kind: u8) -> bool {
+        matches!(kind, RELAY | OUTAGE | JOIN)
+    }
+
+    /// The number that stands for this kind of message in a frame.
+    pub fn kind(&self) -> u8 {
+        match self {
+            Extension::Relay(_) => RELAY,
+            Extension::Outage(_) => OUTAGE,
+            Extension::Join(_) => JOIN,
+        }
+    }
+
+    /// The whole frame.
+    pub fn to_frame(&self) -> Vec<u8> {
+        let body = match self {
+            Extension::Relay(message) => codec::encode(message),
+            Extension::Outage(message) => codec::encode(message),
+            Extension::Join(message) => codec::encode(message),
+        };
+        let length = u32::try_from(body.len()).expect("limits are far below 4 GiB");
+        let mut frame = Vec::with_capacity(FRAME_HEAD + body.len());
+        frame.push(self.kind());
+        frame.extend(length.to_be_bytes());
+        frame.extend(body);
+        frame
+    }
+
+    /// Decodes the body of a frame. Returns nothing if its kind is not a known extension.
+    pub fn from_body(kind: u8, body: &[u8]) -> Result<Option<Extension>, FrameError> {
+        let max = body_max(kind)?;
+        let decoded = match kind {
+            RELAY => codec::decode(body, max).map(Extension::Relay),
+            OUTAGE => codec::decode(body, max).map(Extension::Outage),
+            JOIN => codec::decode(body, max).map(Extension::Join),
+            _ => return Ok(None),
+        };
+        match decoded {
+            Ok(message) if message.is_within_limits() => Ok(Some(message)),
+            Ok(_) => Err(FrameError::Body { kind, error: CodecError::TooLong }),
+            Err(error) => Err(FrameError::Body { kind, error }),
+        }
+    }
+
+    fn is_within_limits(&self) -> bool {
+        match self {
+            Extension::Relay(_) => true,
+            Extension::Outage(message) => message.is_within_limits(),
+            Extension::Join(message) => message.is_within_limits(),
+        }
+    }
+}

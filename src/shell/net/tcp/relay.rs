@@ -1,0 +1,144 @@
+//! Passes bytes between two members that cannot reach each other (`docs/protocol.md` §18).
+//!
+//! The core decides for whom we do that, and gives both members a ticket. Each dials our port and sends the ticket in place of a
+//! preamble. When both are there, each gets one byte, and from then on what the other sends. They do their own handshake, so we
+//! see only ciphertext.
+
+use std::cell::RefCell;
+use std::collections::BTreeMap;
+use std::io;
+use std::net::Shutdown;
+use std::rc::Rc;
+use std::time::Duration;
+
+use async_net::TcpStream;
+use hypernode_core::contract::step::TICKET_MS;
+use hypernode_core::types::extension::relay::{MESH_MAX, Ticket};
+use hypernode_core::types::key::PublicKey;
+use smol::channel::{Receiver, Sender};
+use smol::future::FutureExt;
+use smol::io::{AsyncReadExt, AsyncWriteExt};
+use smol::{LocalExecutor, Task, Timer};
+
+use crate::shell::net::byte_count;
+use crate::shell::net::noise::PREAMBLE_BYTES;
+use crate::shell::net::token_bucket::{self, Rate, TokenBucket};
+
+/// What stands before a ticket. Together they are as long as a preamble.
+const MAGIC: [u8; 8] = *b"hnrelay1";
+/// Tells a member that the other one is there.
+const PAIRED: [u8; 1] = [1];
+/// Every pair of the other members of a small network.
+const PAIRS_MAX: usize = (MESH_MAX - 1) * (MESH_MAX - 2) / 2;
+const BUFFER_BYTES: usize = 8 * 1024;
+/// What all relayed connections hold.
+pub const MEMORY_BYTES: usize = PAIRS_MAX * 2 * BUFFER_BYTES;
+/// The bytes that a pair may send through us, both directions together: about 1.3 GiB a day. Beyond that, reading waits.
+const BUDGET: Rate = Rate { units_per_second: 16 * 1024, burst: 64 * 1024 * 1024 };
+/// Members ping each other much more often, so a connection that carries nothing for so long is dead.
+const IDLE_TIME: Duration = Duration::from_secs(60);
+/// When one side has closed, the other has this long to read the rest and close, too.
+const CLOSE_TIME: Duration = Duration::from_secs(1);
+
+/// The pairs of members for which we relay.
+#[derive(Default)]
+pub struct Relays(BTreeMap<[PublicKey; 2], Relay>);
+
+struct Relay {
+    ticket: Ticket,
+    arrivals: Sender<TcpStream>,
+    /// It belongs to the pair, so that a new connection gains nothing.
+    budget: Rc<RefCell<TokenBucket>>,
+    task: Task<()>,
+}
+
+impl Relays {
+    /// Waits for the two holders of a ticket. The earlier connection of this pair ends.
+    pub fn open(
+        &mut self,
+        executor: &LocalExecutor<'static>,
+        pair: [PublicKey; 2],
+        ticket: Ticket,
+    ) {
+        let before = self.0.remove(&pair);
+        if self.0.len() >= PAIRS_MAX {
+            // Only pairs with former members can fill the map.
+            self.0.retain(|_, relay| !relay.task.is_finished());
+        }
+        if self.0.len() >= PAIRS_MAX {
+            return;
+        }
+        let full = || Rc::new(RefCell::new(TokenBucket::new(token_bucket::now(), BUDGET.burst)));
+        let budget = before.map_or_else(full, |relay| relay.budget);
+        let (arrivals, arrived) = smol::channel::bounded(2);
+        let task = executor.spawn(run(arrived, Rc::clone(&budget)));
+        self.0.insert(pair, Relay { ticket, arrivals, budget, task });
+    }
+
+    /// Somebody shows a ticket. Returns false, and closes the connection, if the ticket is unknown, used or too old.
+    pub fn arrive(&self, ticket: Ticket, stream: TcpStream) -> bool {
+        let relay = self.0.values().find(|relay| relay.ticket == ticket);
+        relay.is_some_and(|relay| relay.arrivals.try_send(stream).is_ok())
+    }
+}
+
+/// The ticket in the first bytes of a connection, if they show one.
+pub fn parse_ticket(bytes: &[u8]) -> Option<Ticket> {
+    Some(Ticket::from_bytes(bytes.strip_prefix(&MAGIC)?.try_into().ok()?))
+}
+
+/// Shows a relay our ticket, and waits until the other member is there.
+pub async fn enter(stream: &mut TcpStream, ticket: Ticket) -> io::Result<()> {
+    stream.write_all(&[&MAGIC[..], &ticket.to_bytes()].concat()).await?;
+    // The relay greets everybody with its preamble, before it knows what they want.
+    let mut greeting = [0; PREAMBLE_BYTES + PAIRED.len()];
+    stream.read_exact(&mut greeting).await
+}
+
+async fn run(arrived: Receiver<TcpStream>, budget: Rc<RefCell<TokenBucket>>) {
+    let both = async { Some((arrived.recv().await.ok()?, arrived.recv().await.ok()?)) };
+    let late = async {
+        Timer::after(Duration::from_millis(TICKET_MS)).await;
+        None
+    };
+    let both = both.or(late).await;
+    arrived.close();
+    while arrived.try_recv().is_ok() {}
+    let Some((first, second)) = both else { return };
+    // However it ends, both members notice, and ask again.
+    let _ = pass(first.clone(), second.clone(), &budget).or(pass(second, first, &budget)).await;
+}
+
+/// Passes the bytes of one direction on.
+async fn pass(
+    mut from: TcpStream,
+    mut to: TcpStream,
+    budget: &RefCell<TokenBucket>,
+) -> io::Result<()> {
+    to.write_all(&PAIRED).await?;
+    let mut bytes = vec![0; BUFFER_BYTES];
+    loop {
+        let copied = async {
+            let count = byte_count::received(from.read(&mut bytes).await?);
+            to.write_all(&bytes[..count]).await?;
+            Ok(byte_count::sent(count))
+        };
+        let idle = async {
+            Timer::after(IDLE_TIME).await;
+            Err(io::Error::from(io::ErrorKind::TimedOut))
+        };
+        let count = u32::try_from(copied.or(idle).await?).expect("the buffer is small");
+        if count == 0 {
+            // Closing with unread bytes makes a reset, which would overtake what we just sent.
+            to.shutdown(Shutdown::Write)?;
+            Timer::after(CLOSE_TIME).await;
+            return Ok(());
+        }
+        let wait = budget.borrow_mut().spend(token_bucket::now(), count, BUDGET);
+        match wait.is_zero() {
+            // A pair that always has more to send must not keep the node from its work.
+            true => smol::future::yield_now().await,
+            false => drop(Timer::after(wait).await),
+        }
+    }
+}

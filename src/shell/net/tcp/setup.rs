@@ -1,0 +1,243 @@
+//! The way from a socket to an encrypted connection: accepting, dialling and the handshake. Each attempt is a task, which reports
+//! its result to [`Tcp`](super::Tcp).
+
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::rc::Rc;
+use std::time::Duration;
+
+use async_net::{TcpListener, TcpStream};
+use hypernode_core::contract::discovery::DialFailure;
+use hypernode_core::contract::step::TICKET_MS;
+use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::extension::relay::Ticket;
+use smol::Timer;
+use smol::channel::Sender;
+use smol::future::FutureExt;
+use smol::io::{AsyncReadExt, AsyncWriteExt};
+
+use super::setup_error::SetupError;
+use super::{relay, socket};
+use crate::shell::net::connection_limits::{DialSlot, PendingHandshake, Refused};
+use crate::shell::net::noise::{Channel, Handshake, Preamble, Role, StaticKey};
+
+/// A handshake is done within this time.
+const HANDSHAKE_TIME: Duration = Duration::from_secs(5);
+
+/// What the tasks that make connections share.
+pub struct HandshakeContext {
+    pub ours: Preamble,
+    pub key: StaticKey,
+    pub setup_events: Sender<SetupEvent>,
+    pub refused: Refused,
+}
+
+/// A step on the way to a connection.
+pub enum SetupEvent {
+    Accepted {
+        from: Endpoint,
+        stream: TcpStream,
+    },
+    /// Somebody who has connected to us shows a ticket.
+    Ticket {
+        from: Endpoint,
+        ticket: Ticket,
+        stream: TcpStream,
+    },
+    /// There is a slot if we have the role of the dialler.
+    Connected {
+        endpoint: Endpoint,
+        link: Link,
+        slot: Option<DialSlot>,
+    },
+    Relayed {
+        ticket: Ticket,
+        link: Link,
+        slot: DialSlot,
+    },
+    Failed {
+        endpoint: Endpoint,
+        why: DialFailure,
+    },
+}
+
+/// A socket whose handshake is done.
+pub struct Link {
+    pub stream: TcpStream,
+    pub channel: Box<Channel>,
+}
+
+/// Where a dial goes out from.
+#[derive(Clone, Copy)]
+pub struct Source {
+    /// Our address, unless the system is to choose it.
+    pub ip: Option<IpAddr>,
+    /// Where we listen, if the dial may also go out from that port.
+    pub listening: Option<SocketAddr>,
+}
+
+/// How a handshake ends that has not failed.
+enum Shaken {
+    Link(Link, Role),
+    /// The other side wants no handshake with us, but to be relayed.
+    Ticket(Ticket),
+}
+
+/// Accepts connections. Returns why it cannot go on.
+pub async fn accept(listener: &TcpListener, setup_events: &Sender<SetupEvent>) -> String {
+    loop {
+        let event = match listener.accept().await {
+            Ok((stream, from)) => SetupEvent::Accepted { from: from.into(), stream },
+            Err(error) => return error.to_string(),
+        };
+        if let Err(error) = setup_events.send(event).await {
+            return error.to_string();
+        }
+    }
+}
+
+/// Does the handshake of an accepted connection.
+pub async fn admit(
+    context: Rc<HandshakeContext>,
+    stream: TcpStream,
+    endpoint: Endpoint,
+    pending: PendingHandshake,
+) {
+    // It is pending until the driver takes it: then the core counts it.
+    let connected = async {
+        let handshake = context.handshake(Role::Acceptor);
+        let event = match shake(handshake, stream.clone(), Some(&pending)).await? {
+            Shaken::Link(link, _) => SetupEvent::Connected { endpoint, link, slot: None },
+            Shaken::Ticket(ticket) => SetupEvent::Ticket { from: endpoint, ticket, stream },
+        };
+        context.report(event).await;
+        Ok::<(), SetupError>(())
+    };
+    let evicted = async {
+        pending.evicted().await;
+        Err(SetupError::Evicted)
+    };
+    if let Err(error) = connected.or(evicted).await {
+        context.refused.count(error.code(), &error, endpoint, false);
+    }
+}
+
+/// Dials a node, and does the handshake.
+pub async fn dial(context: Rc<HandshakeContext>, from: Source, endpoint: Endpoint, slot: DialSlot) {
+    let connected = match from.listening {
+        Some(listening) => socket::connect_or_punch(from.ip, listening, endpoint).await,
+        None => socket::connect(from.ip, endpoint).await,
+    };
+    let stream = match connected {
+        Ok(stream) => stream,
+        Err(why) => {
+            context.refused.count(why.code(), &why, endpoint, true);
+            return context.report(SetupEvent::Failed { endpoint, why }).await;
+        }
+    };
+    let mut handshake = context.handshake(Role::Dialler);
+    if from.listening.is_some() {
+        handshake.allow_crossed_dials();
+    }
+    match shake_as_guest(handshake, stream).await {
+        Ok((link, Role::Dialler)) => {
+            context.report(SetupEvent::Connected { endpoint, link, slot: Some(slot) }).await;
+        }
+        Ok((link, Role::Acceptor)) => {
+            // The other side has dialled us at the same moment. For the core, it is the other's dial that has worked.
+            context.report(SetupEvent::Failed { endpoint, why: DialFailure::Silent }).await;
+            context.report(SetupEvent::Connected { endpoint, link, slot: None }).await;
+        }
+        Err(error) => {
+            context.refused.count(error.code(), &error, endpoint, true);
+            context.report(SetupEvent::Failed { endpoint, why: error.dial_failure() }).await;
+        }
+    }
+}
+
+/// Dials a relay, and does the handshake with the other holder of the ticket.
+pub async fn dial_relay(
+    context: Rc<HandshakeContext>,
+    (from, relay): (Source, Endpoint),
+    (ticket, role): (Ticket, Role),
+    slot: DialSlot,
+) {
+    let mut stream = match socket::connect(from.ip, relay).await {
+        Ok(stream) => stream,
+        Err(why) => return context.refused.count(why.code(), &why, relay, true),
+    };
+    let shaken = async {
+        relay::enter(&mut stream, ticket).await.map_err(SetupError::Io)?;
+        shake_as_guest(context.handshake(role), stream).await
+    };
+    match within(Duration::from_millis(TICKET_MS), shaken).await {
+        Ok((link, _)) => context.report(SetupEvent::Relayed { ticket, link, slot }).await,
+        Err(error) => context.refused.count(error.code(), &error, relay, true),
+    }
+}
+
+impl HandshakeContext {
+    fn handshake(&self, role: Role) -> Handshake {
+        Handshake::new(role, self.ours, self.key.clone())
+    }
+
+    async fn report(&self, event: SetupEvent) {
+        // The driver is gone when nobody listens.
+        let _ = self.setup_events.send(event).await;
+    }
+}
+
+/// Does the handshake on a connection that we have opened. Returns the role that we have in the end.
+pub async fn shake_as_guest(
+    handshake: Handshake,
+    stream: TcpStream,
+) -> Result<(Link, Role), SetupError> {
+    match shake(handshake, stream, None).await? {
+        Shaken::Link(link, role) => Ok((link, role)),
+        Shaken::Ticket(_) => unreachable!("tickets are read only from accepted connections"),
+    }
+}
+
+/// An accepted connection is `pending`. It has to wait for its turn, within the time that a handshake may take.
+async fn shake(
+    mut handshake: Handshake,
+    mut stream: TcpStream,
+    mut pending: Option<&PendingHandshake>,
+) -> Result<Shaken, SetupError> {
+    stream.set_nodelay(true).map_err(SetupError::Io)?;
+    let exchange = async move {
+        let mut bytes = [0; 512];
+        let mut length = 0;
+        loop {
+            let done = handshake.input(&bytes[..length]);
+            stream.write_all(&handshake.output()).await.map_err(SetupError::Io)?;
+            if let Some(channel) = done.map_err(SetupError::Noise)? {
+                let link = Link { stream, channel: Box::new(channel) };
+                return Ok(Shaken::Link(link, handshake.role()));
+            }
+            length = stream.read(&mut bytes).await.map_err(SetupError::Io)?;
+            if length == 0 {
+                return Err(SetupError::Io(io::ErrorKind::UnexpectedEof.into()));
+            }
+            if let Some(pending) = pending.take() {
+                // A ticket is written at once and is short, so it arrives in one piece.
+                if let Some(ticket) = relay::parse_ticket(&bytes[..length]) {
+                    return Ok(Shaken::Ticket(ticket));
+                }
+                pending.turn().await;
+            }
+        }
+    };
+    within(HANDSHAKE_TIME, exchange).await
+}
+
+async fn within<T>(
+    time: Duration,
+    work: impl Future<Output = Result<T, SetupError>>,
+) -> Result<T, SetupError> {
+    let late = async {
+        Timer::after(time).await;
+        Err(SetupError::Late)
+    };
+    work.or(late).await
+}
