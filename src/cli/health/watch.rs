@@ -27,11 +27,12 @@ use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{NoticeDocument, SentNotice, WatchDocument, WatchOrder};
 
 mod condition;
+mod line;
 mod memory;
 mod outbox;
 mod tell;
 
-use condition::Facts;
+use condition::{Event, Facts, Isolation};
 use memory::Memory;
 use tell::Program;
 
@@ -59,7 +60,7 @@ pub struct Watch {
     #[argh(option)]
     pub on_change: Option<PathBuf>,
 
-    /// the program also answers `PROGRAM --check`: whether it can send to what HN_TO begins with, mailto: or https://
+    /// the program also answers `PROGRAM --check`: whether it can send to what HN_TO begins with, mailto: or https://, and with HN_CONNECT=1 whether it reaches that server now
     #[argh(switch)]
     pub check_program: bool,
 
@@ -111,6 +112,7 @@ impl Watch {
             config: self.config.clone(),
             sent: Vec::new(),
             is_gone: false,
+            isolation: Isolation::None,
             program,
             api,
             json: self.json,
@@ -132,6 +134,8 @@ struct Watching {
     sent: Vec<SentNotice>,
     /// The node did not answer at the last look.
     is_gone: bool,
+    /// What the last look has found.
+    isolation: Isolation,
     has_looked: bool,
     json: bool,
 }
@@ -171,30 +175,56 @@ impl Watching {
             out.line(if self.json { message.json() } else { message.line() })?;
         }
         out.flush()?;
+        // The node may have reconnected between two of our questions, so the look before counts, too.
+        let isolation =
+            facts.isolation.max(std::mem::replace(&mut self.isolation, facts.isolation));
         if let Some(watch) = &watch {
             if self.memory.contact != watch.contact {
                 self.memory.outbox.try_at_once();
             }
             (self.memory.contact, self.memory.muted_until) =
                 (watch.contact.clone(), watch.muted_until);
-            self.write_to_others(now, &watch.notices);
+            self.write_to_others(now, &watch.notices, isolation);
         }
+        let doubted = self.doubted(now, isolation, watch.as_ref());
         let Memory { outbox, contact, muted_until, .. } = &mut self.memory;
         let is_muted = muted_until.is_some_and(|until| Timestamp::from_secs(now) < until);
         // Without a program, to print a message is all that is asked.
         let send = |message: &_| {
             self.program.as_ref().map_or(Ok(()), |it| it.send(message, contact.as_ref(), true))
         };
-        outbox.send(now, is_muted, send);
+        outbox.send(now, is_muted, doubted, send);
         self.memory.write();
         Ok(())
     }
 
+    /// The kinds of messages to our own owner that must wait, since a dead line of ours may be all that is wrong.
+    fn doubted(
+        &mut self,
+        now: u64,
+        isolation: Isolation,
+        watch: Option<&WatchDocument>,
+    ) -> &'static [Event] {
+        // Watchers tell our owner of a dead line. Without any, the owner learns of it from us when the line is back.
+        let kinds: &[Event] = match watch.is_some_and(|watch| watch.watchers.is_empty()) {
+            true => &[Event::MemberAway],
+            false => &[Event::MemberAway, Event::CutOff],
+        };
+        let is_doubtful = isolation != Isolation::None || watch.is_none();
+        let (Some(program), Some(contact)) = (&mut self.program, &self.memory.contact) else {
+            return &[];
+        };
+        let must_wait = is_doubtful
+            && self.memory.outbox.has_condition(kinds)
+            && program.has_steady_line(now, contact, true) == Some(false);
+        if must_wait { kinds } else { &[] }
+    }
+
     /// Writes to the owners of other members, and reports each message at once: or another member would write as well.
-    fn write_to_others(&mut self, now: u64, notices: &[NoticeDocument]) {
+    fn write_to_others(&mut self, now: u64, notices: &[NoticeDocument], isolation: Isolation) {
         for notice in notices {
             let Some(program) = &mut self.program else { return };
-            match program.send_once(now, notice) {
+            match program.send_once(now, notice, isolation) {
                 None => {}
                 Some(Ok(())) => {
                     let (public_key, event) = (notice.public_key, notice.event);

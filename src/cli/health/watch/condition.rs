@@ -25,7 +25,7 @@ const TOLD_HINTS: [&str; 3] = ["voters_leaving", "disk_fills", "upgrade_ready"];
 pub enum Event {
     MemberAway,
     MemberBack,
-    /// This node reaches at most half of the others: its own line is down.
+    /// This node reaches at most half of the others.
     CutOff,
     /// What was wrong is right again.
     Over,
@@ -53,6 +53,16 @@ pub struct Condition {
     pub is_certain: bool,
 }
 
+/// How far the node is from the other members. The further, the more likely is it that its own line makes them seem away.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Isolation {
+    #[default]
+    None,
+    /// No member is connected, and only one is missing, as in a network of two.
+    Alone,
+    CutOff,
+}
+
 /// Everything that one look has found.
 #[derive(Debug, Default)]
 pub struct Facts {
@@ -66,6 +76,7 @@ pub struct Facts {
     pub reasons: Vec<(Event, String)>,
     /// Whether the node starts or fetches blocks. Then it does not know yet how the network is.
     pub is_settling: bool,
+    pub isolation: Isolation,
     /// Whether the node has answered. If it has not, nobody knows what is over.
     pub is_complete: bool,
 }
@@ -146,9 +157,16 @@ impl Facts {
         self.there.clone_from(&watch.there);
         let title = |member: &MemberDocument| title(member.name, &member.address);
         self.members = members.members.iter().map(title).collect();
+        if status.status.as_ref().is_some_and(|it| it.peers.masternodes == 0) {
+            self.isolation = Isolation::Alone;
+        }
         if let Some(since) = watch.cut_off {
-            let text = "This node reaches hardly any other member. Its own line is down, or most of the others are.";
-            let condition = Condition::new(Event::CutOff, None, text.to_owned());
+            self.isolation = Isolation::CutOff;
+            let cause = status.verdict.reasons.iter().find(|it| it.code == "port_lost");
+            let cause =
+                cause.map_or("its own line is down, or most of the others are", |it| &it.text);
+            let text = format!("This node reaches hardly any other member. {}", sentence(cause));
+            let condition = Condition::new(Event::CutOff, None, text);
             self.conditions.push(Condition {
                 since: Some(since.0 / 1000),
                 is_certain: true,

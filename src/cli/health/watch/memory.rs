@@ -269,7 +269,7 @@ mod tests {
         )
         .unwrap();
         let mut sent = Vec::new();
-        Memory::read(Some(&file)).unwrap().outbox.send(8, false, |message| {
+        Memory::read(Some(&file)).unwrap().outbox.send(8, false, &[], |message| {
             sent.push(message.text.clone());
             Ok(())
         });

@@ -1,8 +1,8 @@
 //! Messages to the owner of this node that have not arrived yet.
 //!
 //! A message leaves only when it was sent. One that has failed is tried again, so that the owner learns afterwards that the line was down.
-//! One that is *held back*, because the owner has muted messages, has no contact, or has had too many like it today, is sent later if what
-//! it says still holds.
+//! One that is *held back* is sent later if what it says still holds. That happens when the owner has muted messages, has no contact, or
+//! has had too many like it today, and while we are not sure that the message is true.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -82,6 +82,11 @@ impl Outbox {
         }
     }
 
+    /// Whether a message waits about a condition of one of these kinds.
+    pub fn has_condition(&self, events: &[Event]) -> bool {
+        self.waiting.iter().any(|it| it.condition.is_some() && events.contains(&it.message.event))
+    }
+
     /// Why the message that is to go next has not arrived.
     pub fn error(&self) -> Option<&String> {
         self.error.as_ref().filter(|_| !self.waiting.is_empty())
@@ -93,11 +98,12 @@ impl Outbox {
     }
 
     /// Sends the oldest message that may go. Only one, because sending blocks: a node that is not polled for three minutes assumes that we
-    /// have stopped.
+    /// have stopped. Messages about conditions of the `doubted` kinds are held back.
     pub fn send(
         &mut self,
         now: u64,
         is_muted: bool,
+        doubted: &[Event],
         mut send: impl FnMut(&Message) -> Result<(), NotSent>,
     ) {
         self.counts.retain(|_, (day, _)| now < *day + DAY);
@@ -106,7 +112,10 @@ impl Outbox {
             let sent = counts.get(&kind(message)).map_or(0, |(_, count)| *count);
             daily_max(message.event).saturating_sub(sent)
         };
-        let is_held = |it: &Waiting| is_muted || left(&it.message) == 0;
+        let is_held = |it: &Waiting| {
+            let is_doubted = it.condition.is_some() && doubted.contains(&it.message.event);
+            is_muted || is_doubted || left(&it.message) == 0
+        };
         self.waiting.iter_mut().for_each(|it| it.is_held |= is_held(it));
         self.waiting.retain(|it| !(it.is_held && it.message.event == Event::SlotMissed));
         let next = self.waiting.iter().position(|it| !is_held(it));
@@ -169,7 +178,7 @@ mod tests {
     fn sent(outbox: &mut Outbox, now: u64) -> Vec<u64> {
         let mut times = Vec::new();
         for _ in 0..5 {
-            outbox.send(now, false, |message| {
+            outbox.send(now, false, &[], |message| {
                 times.push(message.at);
                 Ok(())
             });
@@ -182,7 +191,7 @@ mod tests {
         let (mut outbox, mut tries) = (Outbox::default(), Vec::new());
         outbox.begun("line", message(Event::CutOff, 7));
         for now in 0..1_000 {
-            outbox.send(now, false, |_| {
+            outbox.send(now, false, &[], |_| {
                 tries.push(now);
                 Err(NotSent::Failed("no line".to_owned()))
             });
@@ -201,12 +210,26 @@ mod tests {
             outbox.begun("passes", message(Event::MemberAway, 2));
             outbox.begun("stays", message(Event::Disk, 3));
             outbox.happened(message(Event::SlotMissed, 4));
-            outbox.send(10, is_muted, |_| if is_muted { Ok(()) } else { Err(NotSent::NoContact) });
+            outbox.send(
+                10,
+                is_muted,
+                &[],
+                |_| if is_muted { Ok(()) } else { Err(NotSent::NoContact) },
+            );
             outbox.ended("passes", Some(message(Event::MemberBack, 5)));
             outbox.ended("told", Some(message(Event::Over, 6)));
             outbox.try_at_once();
             assert_eq!(sent(&mut outbox, 100), [3, 6]);
         }
+    }
+
+    #[test]
+    fn doubted_message_is_dropped_when_its_condition_ends() {
+        let mut outbox = Outbox::default();
+        outbox.begun("ben", message(Event::MemberAway, 1));
+        outbox.send(2, false, &[Event::MemberAway], |_| panic!("our line may be the cause"));
+        outbox.ended("ben", Some(message(Event::MemberBack, 3)));
+        assert!(sent(&mut outbox, 4).is_empty());
     }
 
     #[test]

@@ -16,8 +16,9 @@ use hypernode_core::types::watch::{Occasion, SendingReport};
 use rustix::fs::{Access, MemfdFlags, access, memfd_create};
 use serde::{Deserialize, Serialize};
 
-use super::condition::{Condition, Event};
+use super::condition::{Condition, Event, Isolation};
 use super::date;
+use super::line::Line;
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
 use crate::shell::http::document::NoticeDocument;
@@ -57,6 +58,7 @@ pub struct Program {
     failed: BTreeMap<(PublicKey, Occasion), (Retry, String)>,
     /// Why it cannot send mail, and pages; and when to ask it again. Nothing if it is not asked.
     lacks: Option<([Option<String>; 2], u64)>,
+    line: Line,
 }
 
 /// Why a message has not arrived.
@@ -97,8 +99,8 @@ impl Message {
         Message { event: condition.event, member, at, text: condition.text.clone() }
     }
 
-    /// To the owner of another member.
-    fn about(notice: &NoticeDocument) -> Message {
+    /// To the owner of another member. `is_isolated` says that we could not ask the other members about it.
+    fn about(notice: &NoticeDocument, is_isolated: bool) -> Message {
         let NoticeDocument { member, at, .. } = notice;
         let (event, text) = match notice.event {
             Occasion::Away if notice.switched_off => {
@@ -107,8 +109,9 @@ impl Message {
             }
             Occasion::Away => {
                 let since = date::in_words(*at);
+                let whom = if is_isolated { "" } else { " anybody" };
                 let text = format!(
-                    "Your board {member} has not answered anybody since {since}. It may have lost its power or its line."
+                    "Your board {member} has not answered{whom} since {since}. It may have lost its power or its line."
                 );
                 (Event::MemberAway, text)
             }
@@ -145,7 +148,21 @@ impl Program {
                 "name its whole path, such as /usr/lib/hypernode/tell, and `chmod +x` it",
             ));
         };
-        Ok(Program { path, failed: BTreeMap::new(), lacks: is_asked.then(Default::default) })
+        let lacks = is_asked.then(Default::default);
+        Ok(Program { path, failed: BTreeMap::new(), lacks, line: Line::default() })
+    }
+
+    /// Whether our line to the server of a contact has worked for long enough (`line.rs`). Nothing if the program does not answer
+    /// `--check`, and so cannot tell.
+    pub fn has_steady_line(&mut self, now: u64, to: &Contact, is_own: bool) -> Option<bool> {
+        self.lacks.as_ref()?;
+        let mut line = std::mem::take(&mut self.line);
+        let is_steady = line.is_steady(now, to, || {
+            self.command_for(Some(to), is_own)
+                .is_ok_and(|mut it| self.run(it.arg("--check").env("HN_CONNECT", "1")).is_ok())
+        });
+        self.line = line;
+        Some(is_steady)
     }
 
     /// What it can send. `own` is the contact of our own owner, and why the last message there has failed.
@@ -179,14 +196,10 @@ impl Program {
         to: Option<&Contact>,
         is_own: bool,
     ) -> Result<(), NotSent> {
-        let mut command = self.command();
+        let mut command = self.command_for(to, is_own).map_err(NotSent::Failed)?;
         command.env("HN_EVENT", message.event.name());
         command.env("HN_MEMBER", message.member.as_deref().unwrap_or_default());
         command.env("HN_TIME", message.at.to_string()).env("HN_TEXT", &*plain(&message.text));
-        command.env("HN_TO", to.map(Contact::as_str).unwrap_or_default());
-        if let Some(host) = to.and_then(Contact::web_host) {
-            command.env("HN_ADDRESS", address(host, is_own).map_err(NotSent::Failed)?.to_string());
-        }
         self.run(&mut command).map_err(|(code, why)| match code {
             Some(NO_CONTACT) if to.is_none() => NotSent::NoContact,
             _ => NotSent::Failed(why),
@@ -194,13 +207,24 @@ impl Program {
     }
 
     /// Sends a message that the node asks for, unless that has just failed. The node asks again and again until it is sent.
-    pub fn send_once(&mut self, now: u64, notice: &NoticeDocument) -> Option<Result<(), String>> {
+    pub fn send_once(
+        &mut self,
+        now: u64,
+        notice: &NoticeDocument,
+        isolation: Isolation,
+    ) -> Option<Result<(), String>> {
         let key = (notice.public_key, notice.event);
         if self.failed.get(&key).is_some_and(|(retry, _)| !retry.is_due(now)) {
             return None;
         }
+        let is_isolated = isolation != Isolation::None && notice.event == Occasion::Away;
+        if is_isolated {
+            // A program that cannot check the line might only put the message into a queue, from which it would leave late.
+            let is_steady = self.has_steady_line(now, &notice.contact, notice.own);
+            is_steady.unwrap_or(isolation != Isolation::CutOff).then_some(())?;
+        }
         let Err(NotSent::Failed(why)) =
-            self.send(&Message::about(notice), Some(&notice.contact), notice.own)
+            self.send(&Message::about(notice, is_isolated), Some(&notice.contact), notice.own)
         else {
             self.failed.retain(|(member, _), _| *member != notice.public_key);
             return Some(Ok(()));
@@ -209,6 +233,16 @@ impl Program {
         retry.failed(now);
         *said = format!("to the owner of {}: {why}", notice.member);
         Some(Err(why))
+    }
+
+    /// The program, told where to send.
+    fn command_for(&self, to: Option<&Contact>, is_own: bool) -> Result<Command, String> {
+        let mut command = self.command();
+        command.env("HN_TO", to.map(Contact::as_str).unwrap_or_default());
+        if let Some(host) = to.and_then(Contact::web_host) {
+            command.env("HN_ADDRESS", address(host, is_own)?.to_string());
+        }
+        Ok(command)
     }
 
     fn command(&self) -> Command {
