@@ -375,7 +375,8 @@ fn failed_dial_is_tried_again_with_growing_delay() {
         test.at(ms, |_, peers, ctx| {
             peers.dial_failed(ctx, fixture::endpoint(2), DialFailure::Silent)
         });
-        let wait = 500_u64.saturating_mul(1 << failures.min(20)).min(30_000);
+        // No member is connected, so the wait ends at 10 s.
+        let wait = 500_u64.saturating_mul(1 << failures.min(20)).min(10_000);
         let mut next = ms;
         while next < ms + 2 * wait && test.dialled(next).is_empty() {
             next = test.peers.due().0;

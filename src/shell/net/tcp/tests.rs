@@ -8,7 +8,6 @@ use hypernode_core::contract::event::Fault;
 use hypernode_core::types::extension::relay::RelayMessage;
 use hypernode_core::types::network::Network;
 
-use smol::Timer;
 use smol::io::{AsyncReadExt, AsyncWriteExt};
 
 use super::*;

@@ -25,7 +25,7 @@ const OCCUPIED_FIRST_MS: u64 = 60_000;
 /// How often an endpoint is tried. `dialler.rs` says which pace is for what.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
-    /// At least every 10 s.
+    /// About every 10 s.
     Eager,
     /// At least every 30 s.
     Urgent,
@@ -140,7 +140,7 @@ impl Attempt {
         let faded_ms =
             self.failing_since.map_or(0, |since| faded_wait_ms(self.ended_at.since(since)));
         self.ended_at.plus(match pace {
-            Pace::Eager => self.jittered_ms.min(EAGER_MS),
+            Pace::Eager => self.jittered_ms * EAGER_MS / self.wait_ms.max(EAGER_MS),
             Pace::Urgent => self.jittered_ms,
             Pace::Fading => faded_ms.max(self.jittered_ms),
             // A ration has few dials, and they should not all be gone after four seconds.
