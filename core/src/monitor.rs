@@ -1,9 +1,10 @@
 //! How members watch over each other. It owns who is online, who tells an owner that a node is
-//! away, the tests between members, and the health of this node.
+//! away, the record of outages, the tests between members, and the health of this node.
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `membership`.
 
 pub mod health;
 pub(crate) mod member_tests;
+pub mod outages;
 pub mod presence;
 pub mod watchers;

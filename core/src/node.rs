@@ -70,6 +70,7 @@ use crate::membership::join_requests::JoinRequests;
 use crate::membership::ledger::LedgerFollower;
 use crate::membership::versions::Versions;
 use crate::monitor::member_tests::MemberTests;
+use crate::monitor::outages::Outages;
 use crate::monitor::presence::Presence;
 use crate::monitor::watchers::Watchers;
 use crate::p2p::address_book::AddressBook;
@@ -139,6 +140,7 @@ pub struct Node {
     spaces: Spaces,
     past: Past,
     presence: Presence,
+    outages: Outages,
     watchers: Watchers,
     member_tests: MemberTests,
     evidence: EvidenceKeeper,
@@ -217,6 +219,7 @@ impl Node {
             has_caught_up: false,
             forges_alone_after: None,
             presence: Presence::default(),
+            outages: Outages::open(own, now.mono, outages::newest_block(&network, &chain), db),
             watchers: Watchers::open(key.public(), setup.contact, now.mono, db),
             member_tests: MemberTests::new(own, setup.is_metered, seed),
             evidence: EvidenceKeeper::open(db),
@@ -295,6 +298,7 @@ impl Node {
             (node.peers.standing(now), node.consensus.due(), node.signed, node.spaces.reads.due())
         };
         let before = (is_quiet && is_routine).then(|| standing(self));
+        let is_stopping = matches!(input, Input::Stopping);
         self.begin_round(&mut ctx);
         self.route(&mut ctx, input);
         for (id, request) in requests {
@@ -302,7 +306,7 @@ impl Node {
         }
         if before.is_some_and(|before| before == standing(self)) {
             self.next_wake = self.quiet_until.min(now.mono.plus(WAKE_MS));
-        } else {
+        } else if !is_stopping {
             self.settle(&mut ctx);
         }
         self.spare_old_peers(&mut ctx);
@@ -359,6 +363,7 @@ impl Node {
         for closed in self.peers.take_closed() {
             let peer = closed.peer.id;
             self.presence.disconnected(ctx.now, &closed.peer);
+            self.note_loss(ctx.now, &closed);
             self.relay.disconnected(ctx.now.mono, peer);
             self.consensus.disconnected(peer);
             self.requests.disconnected(peer);
@@ -368,6 +373,7 @@ impl Node {
             let owes = self.sync.disconnected(peer) | self.certificates.disconnected(peer);
             self.peers.left(&closed, owes);
         }
+        self.record_outages(ctx);
         self.track_progress(ctx.now.mono);
         self.plan_wake(ctx.now);
     }
@@ -381,6 +387,7 @@ impl Node {
         due = self.relay.due().map_or(due, |at| due.min(at));
         due = self.addresses_due().map_or(due, |at| due.min(at));
         due = self.presence_due().map_or(due, |at| due.min(at.max(now.mono)));
+        due = self.outages_due().map_or(due, |at| due.min(at.max(now.mono)));
         due =
             self.record_index.due(self.chain.sealed()).map_or(due, |at| due.min(at.max(now.mono)));
         let asked = [self.requests.due(), self.spaces.reads.due(), self.spaces.parts.due()];

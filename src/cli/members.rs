@@ -1,8 +1,9 @@
-//! The commands of the group "Members". They show who is a member and what each has earned, and
-//! cast votes.
+//! The commands of the group "Members". They show who is a member, when each was out and what each
+//! has earned, and cast votes.
 //!
 //! May import: `exit`, `failure`, `text`, `input`.
 
 pub(super) mod command;
+pub(super) mod outages;
 pub(super) mod registry;
 pub(super) mod rewards;

@@ -450,8 +450,9 @@ impl Driver {
         self.waiting.clear();
     }
 
-    async fn stop(self) {
+    async fn stop(mut self) {
         self.service.stopping();
+        self.give(Input::Stopping);
         let Driver { clock, engine, mut tcp, api, ledger, .. } = self;
         if let (Some(watch), Ok(node)) = (&ledger, engine.borrow().node()) {
             watch.keep_summary(node.ledger());

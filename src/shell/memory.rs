@@ -7,6 +7,7 @@
 use hypernode_core::blocks::chain;
 use hypernode_core::consensus;
 use hypernode_core::contract::limits::Limits;
+use hypernode_core::monitor::outages;
 use hypernode_core::rules::sealed::STATE_BYTES_MAX;
 use hypernode_core::types::message::SEALS_BYTES_MAX;
 use rustix::system::sysinfo;
@@ -112,7 +113,7 @@ impl Bounds {
             ("verified signatures", count(limits.verified * 100)),
             ("headers without bodies", count(chain::INCOMPLETE_BYTES)),
             ("votes and seals", count(consensus::VERIFICATION_QUEUE_BYTES + 2 * SEALS_BYTES_MAX)),
-            ("sealed states", count(STATE_BYTES_MAX)),
+            ("sealed states and outages", count(STATE_BYTES_MAX + outages::MEMORY_BYTES)),
             ("PoW ledger", ledger::MEMORY_BYTES),
             ("clients and database", count(api::MEMORY_BYTES + store::MEMORY_BYTES)),
         ]

@@ -30,6 +30,8 @@ pub enum Input {
     /// [`Output::DialRelay`] has led to an encrypted connection with the other holder of the ticket. `channel` is the hash of its
     /// handshake. From now on it is a connection like any other.
     Relayed { peer: PeerId, ticket: Ticket, channel: Hash },
+    /// The driver is about to end this node in order. A node that ends without this takes it for a power cut at its next start.
+    Stopping,
 }
 
 /// What the driver is to do.

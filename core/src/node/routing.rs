@@ -21,6 +21,7 @@ impl Node {
             Input::Relayed { peer, ticket, channel } => {
                 self.peers.relayed(ctx, peer, ticket, channel)
             }
+            Input::Stopping => self.outages.stop(ctx),
         }
     }
 

@@ -86,7 +86,7 @@ impl Node {
     }
 
     /// While we are catching up with the seals, we do not know whom to expect.
-    fn is_watching(&self) -> bool {
+    pub(super) fn is_watching(&self) -> bool {
         self.is_masternode() && !self.chain.is_behind()
     }
 

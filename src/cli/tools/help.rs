@@ -37,6 +37,7 @@ pub const GROUPS: [Group; 7] = [
         title: "Members",
         commands: &[
             ("members", "list the members, or vote to change them"),
+            ("outages", "list when members were out, and why"),
             ("rewards", "share a sum among the members"),
             ("registry", "show who is registered in a PoW ledger"),
         ],

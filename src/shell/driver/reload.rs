@@ -2,6 +2,7 @@
 
 use std::rc::Rc;
 
+use hypernode_core::contract::step::Input;
 use hypernode_core::types::network::Network;
 use log::LevelFilter;
 
@@ -47,6 +48,8 @@ impl Driver {
             log::info!("reloaded: the network is as it was, the log is {log}");
             return;
         }
+        // A new core takes the place of this one.
+        self.give(Input::Stopping);
         let renewed = self.engine.borrow_mut().renew(Rc::new(network), now);
         match renewed {
             Ok(step) => {

@@ -36,6 +36,7 @@ mod history;
 mod invitations;
 mod members;
 mod metrics;
+mod outages;
 mod overview;
 mod past;
 mod port;

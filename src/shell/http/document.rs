@@ -27,6 +27,7 @@ mod invitation;
 mod listing;
 mod members;
 mod names;
+mod outages;
 mod outlook;
 mod overview;
 mod presence;
@@ -51,6 +52,7 @@ pub use members::{
     ColdKeyDocument, DecisionDocument, MemberDocument, MemberState, MembersDocument,
     RequestDocument,
 };
+pub(crate) use outages::{OutageDocument, OutagesDocument, UndecidedDocument};
 pub(crate) use overview::{OverviewDocument, Sighting, TrafficKind, without_places};
 pub(crate) use presence::DaysDocument;
 pub(crate) use record::WrittenDocument;

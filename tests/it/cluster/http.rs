@@ -11,7 +11,7 @@ use super::village::Village;
 use super::*;
 
 /// Every route that reads, and whether it is open to all.
-const READS: [(&str, bool); 28] = [
+const READS: [(&str, bool); 29] = [
     ("/", true),
     ("/page/index.html", true),
     ("/health", true),
@@ -23,6 +23,7 @@ const READS: [(&str, bool); 28] = [
     ("/v1/peers", false),
     ("/v1/members", false),
     ("/v1/figures", false),
+    ("/v1/outages", false),
     ("/v1/watch", false),
     ("/v1/halt", false),
     ("/v1/mempool", false),

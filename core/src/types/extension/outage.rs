@@ -1,15 +1,84 @@
-//! What members tell each other about outages.
+//! What members tell each other about outages (`docs/protocol.md` §21).
+//!
+//! Each member keeps a [`Log`] of what it has seen itself, and gives it to the members that it is connected with. Nobody passes on
+//! the log of another member, so the connection proves who wrote it.
 
 use serde::{Deserialize, Serialize};
+
+use crate::types::address::Address;
+use crate::types::clock::Timestamp;
+use crate::types::hash::Hash;
+
+/// The most entries of a log. The longest log then takes 24 KiB.
+pub(crate) const ENTRIES_MAX: usize = 200;
+/// The most members that [`Fact::Alone`] names.
+pub(crate) const LINKS_MAX: usize = 4;
 
 /// What members tell each other about outages.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
-pub enum OutageMessage {}
+pub enum OutageMessage {
+    /// The digest of the sender's log. It is sent on a new connection, and whenever the log has changed.
+    Offer(Hash),
+    /// Asks for the log that was offered.
+    Want,
+    /// The sender's log.
+    Log(Log),
+}
+
+/// What one member knows at first hand. Where no entry says otherwise, it ran, reached some member, and missed nobody.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Log {
+    /// The log says nothing about the time before this.
+    pub(crate) since: Timestamp,
+    /// Sorted, so that equal logs have equal digests.
+    pub(crate) entries: Vec<Entry>,
+}
+
+/// A span of time in which something was not as usual.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Entry {
+    pub from: Timestamp,
+    /// Nothing while it lasts.
+    pub to: Option<Timestamp>,
+    pub fact: Fact,
+}
+
+/// What the writer of a log says about a span of time.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) enum Fact {
+    /// The writer has started at the end of the span, without a clean stop before. The span begins at the last time at which its
+    /// database shows it running, which may be long before it went off.
+    Off,
+    /// The writer was stopped in order.
+    Stopped,
+    /// The writer ran and was connected with no member. `links` are the members whose direct connections it had just lost.
+    Alone { links: Vec<Address> },
+    /// The writer knows nothing about this time.
+    Unrecorded,
+    /// The writer missed a member. `was_heard` says that the span begins when the member was last heard, and not merely when the
+    /// writer began to look for it.
+    Missed { member: Address, was_heard: bool, said_goodbye: bool },
+    /// The writer does not know whether this member was there.
+    Unsure { member: Address },
+}
 
 impl OutageMessage {
     /// Whether no list in the message is longer than it may be.
     pub(super) fn is_within_limits(&self) -> bool {
-        match *self {}
+        let OutageMessage::Log(Log { entries, .. }) = self else { return true };
+        let is_long =
+            |it: &Entry| matches!(&it.fact, Fact::Alone { links } if links.len() > LINKS_MAX);
+        entries.len() <= ENTRIES_MAX && !entries.iter().any(is_long)
+    }
+}
+
+impl Fact {
+    /// The member that this is about. Nothing if it is about the writer.
+    pub(crate) fn subject(&self) -> Option<Address> {
+        match self {
+            Fact::Missed { member, .. } | Fact::Unsure { member } => Some(*member),
+            Fact::Off | Fact::Stopped | Fact::Alone { .. } | Fact::Unrecorded => None,
+        }
     }
 }

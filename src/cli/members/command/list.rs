@@ -14,8 +14,7 @@ use crate::cli::text::rules;
 use crate::cli::text::table::Table;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{
-    DecisionDocument, FiguresDocument, MemberDocument, MemberState, MembersDocument,
-    RequestDocument,
+    DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument,
 };
 
 /// The members and what they are deciding.
@@ -26,7 +25,7 @@ pub fn text(api: &Api, config: Option<&Path>, json: bool, out: &Output) -> Resul
     }
     let mut answer: MembersDocument = api::parse(&text)?;
     answer.members.sort_by_key(|member| member.name);
-    let mut text = members(&answer.members, work::of_month(api).as_ref(), out);
+    let mut text = members(&answer.members, &work::Month::read(api), out);
     if let Some(rules) = &answer.rules {
         text += &format!("\n\nRules {}.", rules::sentence(rules, None));
     }
@@ -83,14 +82,14 @@ fn ways_to_admit(answer: &MembersDocument, config: Option<&Path>) -> String {
     answer.requests.iter().filter(|request| !request.voted).map(way).collect()
 }
 
-fn members(list: &[MemberDocument], work: Option<&FiguresDocument>, out: &Output) -> String {
+fn members(list: &[MemberDocument], month: &work::Month, out: &Output) -> String {
     let heads = [
         "name", "address", ">weight", "votes", ">present", ">blocks", ">tests", ">ping", "state",
         "version",
     ];
     let mut table = Table::new(&heads);
     for MemberDocument { name, address, weight, votes, state, since, version, .. } in list {
-        let [present, blocks, tests, ping] = work::columns(work, address);
+        let [present, blocks, tests, ping] = month.columns(address);
         table.row(vec![
             name.map_or_else(|| "-".to_owned(), |name| name.to_string()),
             out.address(address),

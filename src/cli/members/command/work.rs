@@ -9,12 +9,16 @@ use serde::Serialize;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::api::Api;
+use crate::cli::members::outages::{self, Since};
 use crate::cli::text::output::Output;
-use crate::shell::http::document::{FigureDocument, FiguresDocument};
+use crate::shell::http::document::{FigureDocument, FiguresDocument, OutagesDocument};
 
 const DAYS: u64 = 30;
+const A_MONTH_AGO: Since = Since::Ago(DAYS * DAY_MS / 1000);
 /// A member that was there in so many percent of the rounds of a day was there all day: a restart costs a round.
 const ALL_DAY: u64 = 90;
+/// A day of which the record of outages covers less than this keeps the mark of the sealed figures.
+const KNOWN_MIN_MS: u64 = 60_000;
 
 /// What a member did in the last 30 days.
 #[derive(Serialize)]
@@ -32,10 +36,42 @@ struct Day {
     there: u64,
 }
 
-/// The figures of the last 30 days; nothing before the first seal.
-pub fn of_month(api: &Api) -> Option<FiguresDocument> {
-    let status = api.status().ok()?;
-    of_days(api, &status, (DAYS, 0))
+/// What the node knows about the members' last 30 days.
+pub struct Month {
+    /// The sealed figures. Nothing before the first seal.
+    figures: Option<FiguresDocument>,
+    /// Nothing if the node is too old to keep outages.
+    outages: Option<OutagesDocument>,
+}
+
+impl Month {
+    /// Asks the node.
+    pub fn read(api: &Api) -> Month {
+        Month {
+            figures: api.status().ok().and_then(|status| of_days(api, &status, (DAYS, 0))),
+            outages: api.value(&outages::path(None, Some(A_MONTH_AGO))).ok(),
+        }
+    }
+
+    /// For the list: how much of the time a member was there, how many of its slots it has used, how many tests it has passed, and its
+    /// latency.
+    pub fn columns(&self, address: &str) -> [String; 4] {
+        let present = self.present(address).map_or_else(|| "-".to_owned(), outages::percent);
+        let mut members = self.figures.iter().flat_map(|it| &it.members);
+        let Some(member) = members.find(|member| member.address == address) else {
+            return [present, "-".to_owned(), "-".to_owned(), "-".to_owned()];
+        };
+        [
+            present,
+            format!("{} of {}", member.blocks, member.slots),
+            percent(member.tests_passed, times_tested(member)),
+            member.median_latency_ms.map_or_else(|| "-".to_owned(), latency),
+        ]
+    }
+
+    fn present(&self, address: &str) -> Option<f32> {
+        self.outages.as_ref()?.members.iter().find(|it| it.address == address)?.present
+    }
 }
 
 /// The figures from so many days ago to so many days ago. Nothing for days before the network began.
@@ -46,18 +82,6 @@ fn of_days(api: &Api, status: &Status, (from, to): (u64, u64)) -> Option<Figures
     // The first of these days may begin before the network.
     let from = (last + 1).saturating_sub(rounds(from));
     api.value(&format!("/v1/figures?from={}&to={to}", from.min(to))).ok()
-}
-
-/// For the list: how much of the time a member was there, how many of its slots it has used, how many tests it has passed, and its latency.
-pub fn columns(figures: Option<&FiguresDocument>, address: &str) -> [String; 4] {
-    let found = figures.and_then(|it| it.members.iter().find(|member| member.address == address));
-    let Some(member) = found else { return ["-"; 4].map(str::to_owned) };
-    [
-        percent(member.rounds, member.of_rounds),
-        format!("{} of {}", member.blocks, member.slots),
-        percent(member.tests_passed, times_tested(member)),
-        member.median_latency_ms.map_or_else(|| "-".to_owned(), latency),
-    ]
 }
 
 fn times_tested(member: &FigureDocument) -> u64 {
@@ -122,17 +146,53 @@ pub fn print(api: &Api, who: &str, json: bool, out: &mut Output) -> Outcome {
         out.json("member", &History { member, days: days.collect() })?;
         return Ok(Exit::Done);
     }
-    let marks: String = days.into_iter().map(mark).collect();
+    let mut marks: Vec<char> = days.into_iter().map(mark).collect();
+    correct_marks(&mut marks, api, &member.address);
+    let marks: String = marks.into_iter().collect();
+    let presence = describe_presence(api, &member.address).unwrap_or_default();
     let called = title(member.name, &member.address);
     let FigureDocument { rounds, blocks, slots, .. } = member;
     let all = member.of_rounds;
     out.line(format_args!(
         "{called} in the last {DAYS} days\n\n{marks}  today\n■ there all day  ▪ a part of it  · away\n\n\
-         It was there in {rounds} of {all} rounds ({}), and has forged {blocks} blocks in its {slots} slots.",
-        percent(*rounds, all)
+         {presence}\
+         For rewards, it was there in {rounds} of {all} rounds, and has forged {blocks} blocks in its {slots} slots."
     ))?;
     out.line(describe_tests(member))?;
     Ok(Exit::Done)
+}
+
+/// How much of the time a member was there, as a line. Nothing if the node does not know.
+fn describe_presence(api: &Api, address: &str) -> Option<String> {
+    let answer: OutagesDocument =
+        api.value(&outages::path(Some(address), Some(A_MONTH_AGO))).ok()?;
+    let present = outages::percent(answer.members.first()?.present?);
+    let outages = match answer.outages.len() {
+        0 => "no outage".to_owned(),
+        1 => "1 outage: `hypernode outages` shows it".to_owned(),
+        count => format!("{count} outages: `hypernode outages` lists them"),
+    };
+    Some(format!("It was present {present} of the known time, with {outages}.\n"))
+}
+
+/// Takes the marks from the record of outages, for the days that it covers. The sealed figures know only whole rounds.
+fn correct_marks(marks: &mut [char], api: &Api, address: &str) {
+    // The milliseconds in which the member was there, and all that are known, in so many days up to now.
+    let sums = |days: u64| {
+        let since = Some(Since::Ago(days * DAY_MS / 1000));
+        let answer: OutagesDocument = api.value(&outages::path(Some(address), since)).ok()?;
+        answer.members.first().map(|it| (it.present_ms, it.present_ms + it.out_ms))
+    };
+    let mut later = (0, 0);
+    for (days, old) in (1..).zip(marks.iter_mut().rev()) {
+        let Some((there, known)) = sums(days) else { return };
+        let day = (known.saturating_sub(later.1), there.saturating_sub(later.0));
+        // Each answer ends a moment later than the one before.
+        if day.0 >= KNOWN_MIN_MS || days == 1 && day.0 > 0 {
+            *old = mark(Some(day));
+        }
+        later = (there, known);
+    }
 }
 
 /// The mark of a day, of which these are all rounds, and those in which the member was there.

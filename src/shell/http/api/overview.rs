@@ -64,8 +64,8 @@ pub fn read(service: &Service, access: Access, query: &str) -> Answered {
 pub fn days(service: &Service, query: &str) -> Answered {
     no_query(query)?;
     let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
-    let state = engine.node().map_err(|failure| hidden(failed(failure)))?.sealed_state();
-    let days = engine.read(|db| DaysDocument::read(db, (engine.network(), state), now.wall));
+    let node = engine.node().map_err(|failure| hidden(failed(failure)))?;
+    let days = engine.read(|db| DaysDocument::read(db, (node, engine.network()), now));
     ok("hypernode.days/1", days.map_err(|error| hidden(unreadable(error)))?)
 }
 

@@ -22,7 +22,7 @@ use super::super::document::{
 };
 use super::answer::{Answered, ask, failed, no_storage, ok, status_code, unreadable};
 use super::query::{count, no_query, number, numbers};
-use super::{ApiContext, ApiError, figures, invitations, members, past, records, watch};
+use super::{ApiContext, ApiError, figures, invitations, members, outages, past, records, watch};
 use crate::shell::engine::trace::TraceStep;
 use crate::shell::host::tasks::TaskReport;
 
@@ -59,6 +59,7 @@ pub fn method(path: &str) -> Option<&'static str> {
         "/v1/kv/records" | "/v1/spaces" | "/v1/snapshots" => Some("GET, POST"),
         "/v1/records" | "/v1/watch" | "/v1/tokens" => Some("GET, POST"),
         "/metrics" | "/overview" | "/overview/days" | "/v1/history" | "/v1/stream" => Some("GET"),
+        "/v1/outages" => Some("GET"),
         "/health" | "/v1/status" | "/v1/peers" | "/v1/mempool" | "/v1/headers" | "/v1/halt"
         | "/v1/checkpoint" | "/v1/blocks" | "/v1/round" | "/v1/members" | "/v1/figures" => {
             Some("GET")
@@ -86,6 +87,7 @@ pub fn read(context: &ApiContext, path: &str, query: &str) -> Answered {
         "/v1/round" => round(context, query),
         "/v1/records" => records::list(context, query),
         "/v1/figures" => figures::read(context, query),
+        "/v1/outages" => outages::read(context, query),
         _ => match path.rsplit_once('/') {
             Some(("/v1/blocks", height)) => no_query(query).and_then(|()| block(context, height)),
             Some(("/v1/seals", index)) => no_query(query).and_then(|()| seal(context, index)),

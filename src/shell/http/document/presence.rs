@@ -1,13 +1,18 @@
-//! When each member was there in the last 30 days, from the sealed figures.
+//! When each member was there in the last 30 days.
+//!
+//! This comes from the record of outages. For the time before that begins, it comes from the sealed figures, which know only whole rounds.
 
 use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::monitor::outages::{self, Cause};
+use hypernode_core::node::Node;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
-use hypernode_core::types::clock::{Round, Slot, Timestamp};
+use hypernode_core::types::clock::{Now, Round, Slot, Timestamp};
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
 use super::figures::FiguresDocument;
+use super::outages::fraction;
 use super::overview::{MEMBERS_MAX, label};
 
 const DAYS: u64 = 30;
@@ -30,8 +35,10 @@ pub(crate) struct DaysDocument {
 #[derive(Debug, Serialize)]
 struct MemberDays {
     name: String,
-    /// For each day the part of the rounds in which it was heard; null where no round counts.
+    /// For each day the part of the known time in which it was there; null where none is known.
     present: Vec<Option<f32>>,
+    /// The same for all these days, as far as the record of outages covers them.
+    present_month: Option<f32>,
     /// The newest first.
     outages: Vec<Outage>,
     median_latency_ms: Option<u16>,
@@ -40,7 +47,14 @@ struct MemberDays {
 #[derive(Debug, Serialize)]
 struct Outage {
     from: Timestamp,
+    /// The present time while it lasts.
     to: Timestamp,
+    cause: Cause,
+    is_ongoing: bool,
+    /// Whether somebody saw both its ends.
+    is_exact: bool,
+    /// False if only one other member says so.
+    confirmed: bool,
 }
 
 /// The counters of one member at the seal of a round.
@@ -55,10 +69,11 @@ impl DaysDocument {
     /// Up to today.
     pub(crate) fn read(
         db: &dyn Reader,
-        (network, state): (&Network, &SealedState),
-        now: Timestamp,
+        (node, network): (&Node, &Network),
+        now: Now,
     ) -> DaysDocument {
-        let first_day = (now.0 / DAY_MS + 1).saturating_sub(DAYS);
+        let state = node.sealed_state();
+        let first_day = (now.wall.0 / DAY_MS + 1).saturating_sub(DAYS);
         let days: Vec<Timestamp> =
             (first_day..first_day + DAYS).map(|day| Timestamp(day * DAY_MS)).collect();
         let first_of = |time: Timestamp| network.clock.first_round_from(time);
@@ -68,29 +83,31 @@ impl DaysDocument {
                 .then(|| FiguresDocument::read(db, (network, state), (from, next.previous())))?
         };
         let by_day: Vec<_> = days.iter().map(|day| figures(*day, day.plus(DAY_MS))).collect();
-        let month = figures(days[0], now);
+        let month = figures(days[0], now.wall);
         let shown = state.figures.members.len().clamp(1, MEMBERS_MAX);
         let lookups = FIGURES_MAX / shown / state.figures.members.len().max(1);
-        let members = state.figures.members.iter().take(MEMBERS_MAX).map(|member| {
+        let histories = node.outages(now, state.members().take(MEMBERS_MAX));
+        let members = histories.map(|(member, history)| {
             let address = member.address.to_string();
             let of = |figures: &Option<FiguresDocument>| {
                 figures.as_ref()?.members.iter().find(|it| it.address == address).cloned()
             };
-            let present =
-                by_day.iter().map(|day| of(day).and_then(|it| part(it.rounds, it.of_rounds)));
-            // A new member cannot be heard at once.
-            let from = first_of(days[0]).max(member.since.next());
-            let read = |round: Round| reading(db, &member.address, round);
-            let gaps = read(from).zip(read(state.round)).map(|ends| gaps(ends, lookups, read));
-            let start = |round: Round| network.clock.start_of(round.next(), Slot(0));
-            let outages = gaps
-                .into_iter()
-                .flatten()
-                .map(|(before, last)| Outage { from: start(before), to: start(last) });
+            let known_since = history.known_since().unwrap_or(now.wall);
+            let recorded = |from, to| history.tally(from, to).per_mille().map(fraction);
+            let present = days.iter().zip(&by_day).map(|(day, figures)| {
+                match day.plus(DAY_MS) <= known_since {
+                    true => of(figures).and_then(|it| part(it.rounds, it.of_rounds)),
+                    false => recorded(*day, day.plus(DAY_MS)),
+                }
+            });
+            let newer = history.outages().into_iter().rev().map(|it| Outage::new(it, now.wall));
+            let older = sealed_outages(db, (network, state), &member.address, (days[0], lookups));
+            let outages = newer.chain(older.filter(|it| it.to <= known_since));
             MemberDays {
-                name: label(state.name_of(&member.address), &address),
+                name: label(member.name, &address),
                 present: present.collect(),
-                outages: outages.collect(),
+                present_month: recorded(days[0], now.wall),
+                outages: outages.filter(|it| it.to >= days[0]).take(OUTAGES_MAX).collect(),
                 median_latency_ms: of(&month).and_then(|it| it.median_latency_ms),
             }
         });
@@ -98,9 +115,45 @@ impl DaysDocument {
     }
 }
 
+impl Outage {
+    fn new(outage: outages::Outage, now: Timestamp) -> Outage {
+        Outage {
+            from: outage.from,
+            to: outage.to.unwrap_or(now),
+            cause: outage.cause,
+            is_ongoing: outage.to.is_none(),
+            is_exact: outage.from_known && outage.to_known,
+            confirmed: outage.confirmed,
+        }
+    }
+}
+
+/// The outages since a time that the sealed figures show, the newest first. They begin and end with whole rounds.
+fn sealed_outages(
+    db: &dyn Reader,
+    (network, state): (&Network, &SealedState),
+    member: &Address,
+    (since, lookups): (Timestamp, usize),
+) -> impl Iterator<Item = Outage> {
+    // A new member cannot be heard at once.
+    let joined = state.figures.of(member).map_or(state.round, |it| it.since).next();
+    let read = |round: Round| reading(db, member, round);
+    let ends = read(network.clock.first_round_from(since).max(joined)).zip(read(state.round));
+    let start = |round: Round| network.clock.start_of(round.next(), Slot(0));
+    let gaps = ends.map(|ends| gaps(ends, lookups, read)).unwrap_or_default();
+    gaps.into_iter().map(move |(before, last)| Outage {
+        from: start(before),
+        to: start(last),
+        cause: Cause::Unknown,
+        is_ongoing: false,
+        is_exact: false,
+        confirmed: true,
+    })
+}
+
 /// Rounded down to thousandths, so that only a whole day is 1.
 fn part(heard: u64, all: u64) -> Option<f32> {
-    Some(f32::from(u16::try_from((heard * 1000).checked_div(all)?).ok()?) / 1000.0)
+    u16::try_from((heard * 1000).checked_div(all)?).ok().map(fraction)
 }
 
 fn reading(db: &dyn Reader, member: &Address, round: Round) -> Option<Reading> {

@@ -24,28 +24,35 @@ function tone(present) {
   return present >= 0.99 ? "good" : present >= 0.8 ? "warn" : "bad";
 }
 
+/** @type {Record<string, string>} */
+const CAUSES = { off: "off", stopped: "stopped", cut_off: "line down" };
+
+/** @param {{outage: Past["outages"][number]}} props */
+function Outage({ outage }) {
+  const length = `${outage.is_exact ? "" : "about "}${duration(outage.to - outage.from)}${outage.is_ongoing ? " so far" : ""}`;
+  const cause = outage.confirmed ? (CAUSES[outage.cause] ?? "cause unknown") : "only one member says so";
+  return html`<li class="spread"><span>${moment(outage.from)} · ${cause}</span><span>${length}</span></li>`;
+}
+
 /** @param {{past: Past, days: number[], isAway: boolean}} props */
 function Month({ past, days, isAway }) {
-  const known = past.present.filter((part) => part !== null);
-  const mean = known.reduce((sum, part) => sum + part, 0) / known.length;
-  const present = known.length > 0 ? `${percent(mean)} present` : "no figures yet";
+  const isKnown = past.present_month !== null;
+  const present = past.present_month === null ? "presence unknown" : `${percent(past.present_month)} present`;
   const median = past.median_latency_ms;
   const ping = median === null ? "" : ` · ping ${median === SLOW ? "> 500" : `≤ ${median}`} ms`;
   const outages = past.outages.length;
   return html`
     <div class="days" role="img" aria-label="Last ${days.length} days: ${present}">
       ${past.present.map(
-        (part, index) => html`<span class=${tone(part)} title="${day(days[index], "UTC")}: ${part === null ? "no figures" : percent(part)}" />`,
+        (part, index) => html`<span class=${tone(part)} title="${day(days[index], "UTC")}: ${part === null ? "unknown" : percent(part)}" />`,
       )}
     </div>
     ${outages === 0
-      ? html`<p class="spread soft small"><span>${present}${ping}</span><span>${!isAway && "no outages"}</span></p>`
+      ? html`<p class="spread soft small"><span>${present}${ping}</span><span>${isKnown && !isAway && "no outages"}</span></p>`
       : html`<details class="soft small">
           <summary class="spread"><span>${present}${ping}</span><span class="opens">${outages < 10 ? count(outages, "outage") : "last 10 outages"}</span></summary>
           <ul>
-            ${past.outages.map(
-              ({ from, to }) => html`<li class="spread"><span>${moment(from)}</span><span>${duration(to - from)}</span></li>`,
-            )}
+            ${past.outages.map((outage) => html`<${Outage} outage=${outage} />`)}
           </ul>
         </details>`}
   `;
@@ -54,9 +61,9 @@ function Month({ past, days, isAway }) {
 /** @param {{overview: Overview}} props */
 export function Members({ overview }) {
   const { members, member_count: total } = overview;
-  /** @type {Days | null} */
-  const month = useAnswer("overview/days", `${every(overview, 60)} ${total} ${overview.seal?.index ? 1 : 0}`).answer;
   const up = members.filter((member) => member.state === "up").length;
+  /** @type {Days | null} */
+  const month = useAnswer("overview/days", `${every(overview, 30)} ${total} ${up} ${overview.seal?.index ? 1 : 0}`).answer;
   const aside = members.length > 0 && html`<span class="soft small">${up} of ${members.length} up · last 30 days</span>`;
   return html`<${Card} id="members" title="Members" aside=${aside}>
     <ul class="rows">

@@ -31,7 +31,8 @@
  * @typedef {{slot: number, starts_at: number, state: "forged" | "missed" | "now" | "to_come", juror: string | null,
  *   own: boolean, height: number | null, messages: number | null}} Slot
  * @typedef {{id: number, at: number, kind: "block" | "vote" | "seal", from: string, to: string}} Traffic
- * @typedef {{name: string, present: (number | null)[], outages: {from: number, to: number}[],
+ * @typedef {{name: string, present: (number | null)[], present_month: number | null,
+ *   outages: {from: number, to: number, cause: string, is_ongoing: boolean, is_exact: boolean, confirmed: boolean}[],
  *   median_latency_ms: number | null}} Past
  * @typedef {{days: number[], members: Past[]}} Days
  * @typedef {{at: number, seconds: number, cpu_ms: number, memory_bytes: number | null, database_bytes: number | null,

@@ -1,0 +1,91 @@
+//! A value that changes over time.
+
+use crate::types::clock::Timestamp;
+
+/// A value for every moment.
+#[derive(Debug, Clone)]
+pub(super) struct Timeline<T> {
+    /// Each value holds from its time until that of the next one. The first time is 0, times ascend, and neighbours differ.
+    steps: Vec<(Timestamp, T)>,
+}
+
+/// A longest span with one value. It includes `from` and not `to`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Piece<T> {
+    pub from: Timestamp,
+    pub to: Timestamp,
+    pub value: T,
+}
+
+impl<T: Copy + PartialEq> Timeline<T> {
+    /// The same value at all times.
+    pub fn new(value: T) -> Timeline<T> {
+        Timeline { steps: vec![(Timestamp(0), value)] }
+    }
+
+    pub fn at(&self, time: Timestamp) -> T {
+        self.steps[self.steps.partition_point(|(from, _)| *from <= time) - 1].1
+    }
+
+    /// The value just before this time.
+    pub fn before(&self, time: Timestamp) -> T {
+        self.at(Timestamp(time.0.saturating_sub(1)))
+    }
+
+    /// Sets the value for a span. An empty or reversed span changes nothing.
+    pub fn set(&mut self, from: Timestamp, to: Timestamp, value: T) {
+        if from >= to {
+            return;
+        }
+        let after = self.at(to);
+        let first = self.steps.partition_point(|(time, _)| *time < from);
+        let end = self.steps.partition_point(|(time, _)| *time <= to);
+        let continues = first > 0 && self.steps[first - 1].1 == value;
+        let new = [(!continues).then_some((from, value)), (after != value).then_some((to, after))];
+        self.steps.splice(first..end, new.into_iter().flatten());
+    }
+
+    /// The times at which the value changes.
+    pub fn changes(&self) -> impl Iterator<Item = Timestamp> {
+        self.steps.iter().map(|(time, _)| *time)
+    }
+
+    /// The pieces within a span, the oldest first. The first and the last are cut off at its ends.
+    pub fn pieces(&self, from: Timestamp, to: Timestamp) -> Vec<Piece<T>> {
+        let ends = self.changes().skip(1).chain([to]);
+        let pieces = self.steps.iter().zip(ends).map(|(&(start, value), end)| Piece {
+            from: start.max(from),
+            to: end.min(to),
+            value,
+        });
+        pieces.filter(|piece| piece.from < piece.to).collect()
+    }
+}
+
+impl<T> Piece<T> {
+    pub fn ms(&self) -> u64 {
+        self.to.since(self.from)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::types::hash::Hash;
+    use crate::types::rng::Rng;
+
+    #[test]
+    fn timeline_agrees_with_an_array_and_merges_equal_neighbours() {
+        let mut rng = Rng::new(&Hash::default());
+        let (mut timeline, mut array) = (Timeline::new(0), [0; 20]);
+        for _ in 0..2_000 {
+            let [from, to, value] = [21, 21, 3].map(|bound| rng.next_u64() % bound);
+            timeline.set(Timestamp(from), Timestamp(to), value);
+            (from..to).for_each(|at| array[usize::try_from(at).unwrap()] = value);
+            let pieces = timeline.pieces(Timestamp(0), Timestamp(20));
+            let values = pieces.iter().flat_map(|it| (0..it.ms()).map(|_| it.value));
+            assert_eq!(values.collect::<Vec<_>>(), array);
+            assert_eq!(pieces.len(), array.chunk_by(|a, b| a == b).count());
+        }
+    }
+}

@@ -1,0 +1,262 @@
+//! `outages`: lists when members were out, and why.
+
+use std::path::PathBuf;
+
+use argh::{ArgsInfo, FromArgs};
+use hypernode_core::monitor::outages::{Cause, Outage};
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::name::title;
+
+use crate::cli::exit::Exit;
+use crate::cli::failure::{Failure, Outcome};
+use crate::cli::input::api::Api;
+use crate::cli::text::date::{self, to_second};
+use crate::cli::text::duration::{self, words};
+use crate::cli::text::output::{Output, note};
+use crate::cli::text::table::Table;
+use crate::shell::host::clock::SystemClock;
+use crate::shell::http::document::{OutageDocument, OutagesDocument, UndecidedDocument};
+
+const CSV_HEAD: &str = "name,address,from,to,seconds,cause,from_known,to_known,confirmed";
+
+/// List when members were out in the last 90 days, and whether each was off, stopped or cut off.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "outages")]
+pub struct Outages {
+    /// configuration of the node
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// socket of the node or http://HOST:PORT, instead
+    #[argh(option)]
+    pub api: Option<PathBuf>,
+
+    /// only the time since a day or moment in UTC, as in 2026-12-01, or the last 6h or 7d
+    #[argh(option, from_str_fn(since))]
+    pub since: Option<Since>,
+
+    /// print lines with commas, for spreadsheets
+    #[argh(switch)]
+    pub csv: bool,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+
+    /// name or address of a member; all members otherwise
+    #[argh(positional)]
+    pub member: Option<String>,
+}
+
+/// Where the list begins, in seconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Since {
+    UnixTime(u64),
+    Ago(u64),
+}
+
+impl Outages {
+    /// Prints the outages, the newest first.
+    pub fn run(self, out: &mut Output) -> Outcome {
+        if self.csv && self.json {
+            return Err(Failure::usage("--csv and --json exclude each other"));
+        }
+        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+        let path = path(self.member.as_deref(), self.since);
+        if self.json {
+            return api.print(&path, out);
+        }
+        let mut answer: OutagesDocument = api.value(&path)?;
+        if answer.left_out > 0 {
+            note(format_args!(
+                "{} older outages are left out: ask for one member",
+                answer.left_out
+            ));
+        }
+        answer.members.sort_by_key(|member| member.name);
+        let text = if self.csv { csv(&answer) } else { report(&answer, out.columns()) };
+        out.line(text).map(|()| Exit::Done)
+    }
+}
+
+/// The request for these outages.
+pub(super) fn path(member: Option<&str>, since: Option<Since>) -> String {
+    let seconds = match since {
+        None => 0,
+        Some(Since::UnixTime(seconds)) => seconds,
+        Some(Since::Ago(seconds)) => {
+            (SystemClock::start().now().wall.0 / 1000).saturating_sub(seconds)
+        }
+    };
+    let mut query = form_urlencoded::Serializer::new(String::new());
+    query.append_pair("since", &seconds.to_string());
+    query.extend_pairs(member.map(|member| ("member", member)));
+    format!("/v1/outages?{}", query.finish())
+}
+
+/// A part of the time as people read it.
+pub(super) fn percent(part: f32) -> String {
+    format!("{} %", format!("{:.1}", part * 100.0).trim_end_matches(".0"))
+}
+
+fn since(text: &str) -> Result<Since, String> {
+    let time = date::span(text).map(|(start, _)| Since::UnixTime(start));
+    time.or_else(|| duration::parse(text).ok().map(|ago| Since::Ago(ago.as_secs()))).ok_or_else(
+        || format!("{text:?} is no day such as 2026-12-01, and no duration such as 6h or 7d"),
+    )
+}
+
+fn report(answer: &OutagesDocument, columns: usize) -> String {
+    if answer.members.iter().all(|it| it.present_ms + it.out_ms + it.unknown_ms == 0) {
+        return "This node knows nothing about that time. Only members keep a record of outages."
+            .to_owned();
+    }
+    let mut outages = Table::new(&["member", "from", "to", ">for", "why"]);
+    for OutageDocument { name, address, outage } in &answer.outages {
+        let bound = |is_known: bool, word: &'static str| if is_known { "" } else { word };
+        let to = outage.to.map_or_else(|| "not back yet".to_owned(), to_second);
+        outages.row(vec![
+            title(*name, address),
+            format!("{}{}", to_second(outage.from), bound(outage.from_known, "?")),
+            format!("{to}{}", bound(outage.to_known, "?")),
+            length(outage.to.unwrap_or(answer.time).since(outage.from)),
+            why(outage),
+        ]);
+    }
+    let mut text = match answer.outages.is_empty() {
+        true => "No outage is known.".to_owned(),
+        false => outages.text_within(columns),
+    };
+    if answer.outages.iter().any(|it| !it.outage.from_known || !it.outage.to_known) {
+        text += "\n\n? No member saw this moment. It is the nearest one that is known.";
+    }
+    for undecided in &answer.undecided {
+        text += &format!("\n\n{}", describe_undecided(undecided));
+    }
+    let mut members = Table::new(&["member", ">present", ">there", ">out", ">unknown"]);
+    for member in &answer.members {
+        let present = member.present.map_or_else(|| "unknown".to_owned(), percent);
+        let mut row = vec![title(member.name, &member.address), present];
+        let sums = [member.present_ms, member.out_ms, member.unknown_ms];
+        row.extend(sums.map(|ms| if ms == 0 { "-".to_owned() } else { length(ms) }));
+        members.row(row);
+    }
+    format!("{text}\n\n{}", members.text_within(columns))
+}
+
+fn describe_undecided(it: &UndecidedDocument) -> String {
+    let (who, other) = (title(it.name, &it.address), title(it.other_name, &it.other_address));
+    let from = to_second(it.from);
+    match it.to.map(to_second) {
+        None => format!(
+            "{who} has reached nobody since {from}. Either its own line is down, or {other} is out."
+        ),
+        Some(to) => format!(
+            "{who} reached nobody from {from} to {to}. Either its own line was down, or {other} was out."
+        ),
+    }
+}
+
+/// To the second below an hour.
+fn length(ms: u64) -> String {
+    match ms.div_ceil(1000) {
+        seconds @ 0..60 => format!("{seconds} s"),
+        seconds @ 60..3600 => format!("{} min {} s", seconds / 60, seconds % 60),
+        _ => words(ms),
+    }
+}
+
+fn why(outage: &Outage) -> String {
+    let cause = match outage.cause {
+        Cause::Off => "off: no power, or a crash",
+        Cause::CutOff => "cut off: it ran, and reached nobody",
+        other => other.name(),
+    };
+    if outage.confirmed { cause.to_owned() } else { format!("{cause}; only one member says so") }
+}
+
+fn csv(answer: &OutagesDocument) -> String {
+    let lines = answer.outages.iter().map(|OutageDocument { name, address, outage }| {
+        let seconds = |to: Timestamp| to.since(outage.from).div_ceil(1000).to_string();
+        let cells = [
+            name.map(|name| name.to_string()).unwrap_or_default(),
+            address.clone(),
+            to_second(outage.from),
+            outage.to.map(to_second).unwrap_or_default(),
+            outage.to.map(seconds).unwrap_or_default(),
+            outage.cause.name().to_owned(),
+            outage.from_known.to_string(),
+            outage.to_known.to_string(),
+            outage.confirmed.to_string(),
+        ];
+        format!("\n{}", cells.map(csv_cell).join(","))
+    });
+    std::iter::once(CSV_HEAD.to_owned()).chain(lines).collect()
+}
+
+/// Members choose their own names, and a spreadsheet runs a cell as a formula if it begins with `=`, `+`, `-` or `@`. An apostrophe
+/// in front makes it text.
+fn csv_cell(text: String) -> String {
+    let is_safe = text.chars().next().is_none_or(char::is_alphanumeric);
+    let text = if is_safe { text } else { format!("'{text}") };
+    match text.contains([',', ';', '"', '\t', '\n', '\r']) {
+        true => format!("\"{}\"", text.replace('"', "\"\"")),
+        false => text,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn answer() -> OutagesDocument {
+        let outage = |name: &str, from: u64, to: Option<u64>, cause: &str, is_sure: bool| {
+            serde_json::json!({"name": name, "address": "tAddress", "from": from, "to": to, "cause": cause,
+                "from_known": is_sure, "to_known": true, "confirmed": is_sure})
+        };
+        let document = serde_json::json!({
+            "time": 1_000_000, "left_out": 0, "undecided": [],
+            "outages": [outage("bob", 900_000, None, "later", false), outage("anna", 1_000, Some(372_000), "off", true)],
+            "members": [{"name": "anna", "address": "tAddress", "present": 0.629, "present_ms": 629_000, "out_ms": 371_000, "unknown_ms": 0}],
+        });
+        serde_json::from_value(document).unwrap()
+    }
+
+    #[test]
+    fn report_marks_what_is_not_certain() {
+        let expected = "\
+member  from                   to                           for  why
+bob     1970-01-01 00:15:00Z?  not back yet          1 min 40 s  unknown; only one member says so
+anna    1970-01-01 00:00:01Z   1970-01-01 00:06:12Z  6 min 11 s  off: no power, or a crash
+
+? No member saw this moment. It is the nearest one that is known.
+
+member  present        there         out  unknown
+anna     62.9 %  10 min 29 s  6 min 11 s        -";
+        assert_eq!(report(&answer(), usize::MAX), expected);
+    }
+
+    #[test]
+    fn csv_has_a_line_for_each_outage_and_no_formula() {
+        let lines = [
+            CSV_HEAD,
+            "bob,tAddress,1970-01-01 00:15:00Z,,,unknown,false,true,false",
+            "anna,tAddress,1970-01-01 00:00:01Z,1970-01-01 00:06:12Z,371,off,true,true,true",
+        ];
+        assert_eq!(csv(&answer()), lines.join("\n"));
+        let cells = ["-a1", "=1+1", "\t@x", "a,\"b\""].map(|text| csv_cell(text.to_owned()));
+        assert_eq!(cells, ["'-a1", "'=1+1", "\"'\t@x\"", "\"a,\"\"b\"\"\""]);
+    }
+
+    #[test]
+    fn since_is_a_day_or_a_duration() {
+        assert_eq!(since("1970-01-02"), Ok(Since::UnixTime(86_400)));
+        assert_eq!(since("7d"), Ok(Since::Ago(7 * 86_400)));
+        assert!(since("yesterday").is_err() && since("7").is_err());
+    }
+
+    #[test]
+    fn only_a_whole_is_100_percent() {
+        assert_eq!([1.0, 0.999, 0.5, 0.0].map(percent), ["100 %", "99.9 %", "50 %", "0 %"]);
+    }
+}

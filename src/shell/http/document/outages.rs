@@ -1,0 +1,106 @@
+//! When members were out, and why.
+
+use std::cmp::Reverse;
+
+use hypernode_core::monitor::outages::{History, Outage};
+use hypernode_core::rules::sealed::SealedState;
+use hypernode_core::types::checkpoint::Registered;
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::name::Name;
+use serde::{Deserialize, Serialize};
+
+/// The most outages in one answer, 400 KiB of them. The same for times that are undecided.
+const OUTAGES_MAX: usize = 2_000;
+
+/// `hypernode.outages/1`.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct OutagesDocument {
+    pub time: Timestamp,
+    /// The newest first.
+    pub outages: Vec<OutageDocument>,
+    /// How many older outages did not fit into the answer.
+    pub left_out: usize,
+    /// The newest first.
+    pub undecided: Vec<UndecidedDocument>,
+    pub members: Vec<PresenceDocument>,
+}
+
+/// A time in which a member was out.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct OutageDocument {
+    pub name: Option<Name>,
+    pub address: String,
+    #[serde(flatten)]
+    pub outage: Outage,
+}
+
+/// A time in which a member reached nobody, and either its own line or the other member was the cause.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct UndecidedDocument {
+    pub name: Option<Name>,
+    pub address: String,
+    pub other_name: Option<Name>,
+    pub other_address: String,
+    pub from: Timestamp,
+    pub to: Option<Timestamp>,
+}
+
+/// How much of the time a member was there.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct PresenceDocument {
+    pub name: Option<Name>,
+    pub address: String,
+    /// The part of the known time; null if none is known.
+    pub present: Option<f32>,
+    pub present_ms: u64,
+    pub out_ms: u64,
+    pub unknown_ms: u64,
+}
+
+impl OutagesDocument {
+    /// Lists what has not ended before `since`.
+    pub(crate) fn new<'a>(
+        histories: impl Iterator<Item = (&'a Registered, History)>,
+        state: &SealedState,
+        (since, now): (Timestamp, Timestamp),
+    ) -> OutagesDocument {
+        let (mut outages, mut undecided, mut members) = (Vec::new(), Vec::new(), Vec::new());
+        let is_listed = |to: Option<Timestamp>| to.unwrap_or(now) >= since;
+        for (member, history) in histories {
+            let (name, address) = (member.name, member.address.to_string());
+            for outage in history.outages().into_iter().filter(|it| is_listed(it.to)) {
+                outages.push(OutageDocument { name, address: address.clone(), outage });
+            }
+            for it in history.undecided().into_iter().filter(|it| is_listed(it.to)) {
+                undecided.push(UndecidedDocument {
+                    name,
+                    address: address.clone(),
+                    other_name: state.name_of(&it.other),
+                    other_address: it.other.to_string(),
+                    from: it.from,
+                    to: it.to,
+                });
+            }
+            let tally = history.tally(since, now);
+            members.push(PresenceDocument {
+                name,
+                address,
+                present: tally.per_mille().map(fraction),
+                present_ms: tally.present_ms,
+                out_ms: tally.out_ms,
+                unknown_ms: tally.unknown_ms,
+            });
+        }
+        outages.sort_by_key(|it| Reverse(it.outage.from));
+        undecided.sort_by_key(|it| Reverse(it.from));
+        let left_out = outages.len().saturating_sub(OUTAGES_MAX);
+        outages.truncate(OUTAGES_MAX);
+        undecided.truncate(OUTAGES_MAX);
+        OutagesDocument { time: now, outages, left_out, undecided, members }
+    }
+}
+
+/// Thousandths as a number from 0 to 1.
+pub(super) fn fraction(per_mille: u16) -> f32 {
+    f32::from(per_mille) / 1000.0
+}
