@@ -37,12 +37,13 @@ python_tools() {
     echo "$tools"
 }
 
-# Runs each argument as a line of shell, all at once, and then shows what each has said. Fails if one has failed.
+# Runs each argument as a line of shell, all at once, and then shows what each has said. Fails if one has failed,
+# or has taken longer than TIME_LIMIT.
 side_by_side() {
     local logs at failed=0 jobs=() lines=("$@")
     logs=$(mktemp -d)
     for at in "${!lines[@]}"; do
-        timeout 30m bash -ec "${lines[at]}"$'\necho "took $SECONDS s"' >"$logs/$at" 2>&1 &
+        timeout "${TIME_LIMIT:-30m}" bash -ec "${lines[at]}"$'\necho "took $SECONDS s"' >"$logs/$at" 2>&1 &
         jobs+=($!)
     done
     for at in "${!lines[@]}"; do

@@ -111,7 +111,8 @@ class Network:
     def log(self, text):
         """Prints a line of the test's story, and keeps it beside the logs."""
         line = f"{time.strftime('%H:%M:%S', time.gmtime())} {time.time() - self.began:5.0f} s  {text}"
-        print(line, flush=True)
+        # In one piece, since several threads write.
+        print(f"{line}\n", end="", flush=True)
         with open(self.directory / "story.log", "a") as file:
             print(line, file=file)
 
@@ -219,10 +220,13 @@ class Board:
     # Asking
 
     def run(self, *words, seconds=120):
-        """Gives a command on the board, and returns the finished process."""
+        """Gives a command of `hypernode` on the board, and returns the finished process."""
+        return self.execute(self.program, *words, seconds=seconds)
+
+    def execute(self, *words, seconds=120):
         try:
             return subprocess.run(
-                [*self.machine.prefix, self.program, *words],
+                [*self.machine.prefix, *words],
                 cwd=self.directory,
                 env=self.network.environment,
                 stdin=subprocess.DEVNULL,

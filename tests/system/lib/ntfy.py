@@ -44,6 +44,10 @@ class Ntfy:
                 message = Message(time.time(), self.path.lstrip("/"), self.client_address[0], text)
                 messages.append(message)
                 log(f"message to {message.owner} from {message.sender_ip}: {text}")
+                self.do_HEAD()
+
+            # Boards find out with this whether their line works.
+            def do_HEAD(self):
                 self.send_response(200)
                 self.send_header("Content-Length", "0")
                 self.end_headers()

@@ -1,0 +1,89 @@
+"""The product as it is shipped: four friends in four homes, and only the founder's port is open.
+
+    tests/system/run test_village.py -k open_port             one story with short slots, about eight minutes
+    tests/system/run test_village.py --defaults -k five       with the slots that users get, about 35 minutes
+
+`lib/village.py` says what must hold after each step.
+"""
+
+import subprocess
+
+from lib.boards import REPOSITORY
+from lib.truth import CUT_OFF, OFF, STOPPED
+from lib.village import Village
+from lib.waiting import wait_until
+
+
+def open_port_dies(network):
+    village = Village(network, random_ports=False)
+    village.found()
+    village.idle(60)
+    village.outage("anna", OFF, with_browser=True)
+    # Longer than it takes to call a member away that has not said goodbye.
+    village.restart("ben", STOPPED, 75)
+    return village
+
+
+def line_dies_and_friends_join(network):
+    village = Village(network, random_ports=False)
+    village.found()
+    village.test_message("cleo")
+    village.outage("cleo", CUT_OFF)
+    village.decline("eve")
+    village.admit("fred")
+    village.restart("dora", OFF, 5)
+    return village
+
+
+def random_ports(network):
+    village = Village(network, random_ports=True)
+    village.found()
+    village.idle(60)
+    village.outage("anna", OFF)
+    village.restart("ben", STOPPED, 5)
+    return village
+
+
+def five_outages(network):
+    village = Village(network, random_ports=False)
+    village.found()
+    village.idle(180)
+    village.outage("anna", OFF, with_browser=True)
+    village.outage("cleo", CUT_OFF)
+    village.outage("ben", OFF)
+    village.outage("anna", CUT_OFF)
+    village.outage("dora", OFF)
+    wait_until(village.truth.members["anna"] + 25 * 60)
+    return village
+
+
+def random_ports_and_long_stop(network):
+    village = Village(network, random_ports=True)
+    village.found()
+    village.idle(180)
+    village.outage("anna", OFF)
+    village.outage("ben", CUT_OFF)
+    village.outage("cleo", STOPPED)
+    return village
+
+
+def beside_the_release(network):
+    built = subprocess.run([REPOSITORY / "tests/released/program"], check=True, stdout=subprocess.PIPE, text=True)
+    village = Village(network, random_ports=False, old_program=built.stdout.strip())
+    village.found()
+    village.idle(180)
+    village.outage("dora", OFF)
+    village.outage("ben", OFF)
+    village.outage("cleo", CUT_OFF)
+    village.restart("dora", STOPPED, 75)
+    return village
+
+
+def pytest_generate_tests(metafunc):
+    short = [open_port_dies, line_dies_and_friends_join, random_ports]
+    long = [five_outages, random_ports_and_long_stop, beside_the_release]
+    metafunc.parametrize("story", long if metafunc.config.getoption("defaults") else short)
+
+
+def test_village_tells_the_truth(network, story):
+    story(network).finish()
