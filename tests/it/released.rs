@@ -1,29 +1,42 @@
-//! The promise to users of release 0.1.0: what they have stored opens whole, and what they have
+//! The promise to users of each release: what they have stored opens whole, and what they have
 //! written against it keeps working. `tests/released/README.md` says how its files were made, and
-//! `tests/system/upgrade` runs the released program itself.
+//! `tests/system/upgrade` runs the released programs themselves.
 
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 #[cfg(target_pointer_width = "64")]
 mod answers;
 mod json_keys;
+#[cfg(target_pointer_width = "64")]
+mod old_node;
+#[cfg(target_pointer_width = "64")]
+mod stored;
 mod usage;
 
 #[rustfmt::skip]
 #[path = "../released/0.1.0/generic_methods.rs"]
-mod generic_methods;
+mod generic_methods_0_1_0;
+#[rustfmt::skip]
+#[path = "../released/0.2.0/generic_methods.rs"]
+mod generic_methods_0_2_0;
 #[rustfmt::skip]
 #[path = "../released/one_node.rs"]
 mod one_node;
 #[rustfmt::skip]
 #[path = "../released/0.1.0/paths.rs"]
-mod paths;
+mod paths_0_1_0;
+#[rustfmt::skip]
+#[path = "../released/0.2.0/paths.rs"]
+mod paths_0_2_0;
 
 use std::fs;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
 
 use crate::test_node::copy;
+
+/// The oldest first.
+const RELEASES: [&str; 2] = ["0.1.0", "0.2.0"];
 
 /// A file or directory below `tests/released`.
 pub fn kept(name: &str) -> PathBuf {
@@ -42,22 +55,22 @@ pub fn copy_of(name: &str, nodes: &[&str]) -> tempfile::TempDir {
     folder
 }
 
-/// The checkout of the release, if its lists are to be written.
+/// The checkout of the newest release, if its lists are to be written.
 #[allow(clippy::disallowed_methods, reason = "the environment says whether to write")]
-fn release() -> Option<PathBuf> {
+fn checkout() -> Option<PathBuf> {
     std::env::var_os("RELEASED").map(PathBuf::from)
 }
 
-/// The program under test, or that of the release if its lists are to be written.
+/// The program under test, or that of the newest release if its lists are to be written.
 fn program() -> PathBuf {
-    let of_release = release().map(|checkout| checkout.join("target/release/hypernode"));
+    let of_release = checkout().map(|checkout| checkout.join("target/release/hypernode"));
     of_release.unwrap_or_else(|| env!("CARGO_BIN_EXE_hypernode").into())
 }
 
-/// The lines that the release has given, where today's code gives `found`.
-fn listed(name: &str, found: &[String]) -> Vec<String> {
-    let path = kept("0.1.0").join(name);
-    if release().is_some() {
+/// The lines that a release has given, where today's code gives `found`.
+fn listed(release: &str, name: &str, found: &[String]) -> Vec<String> {
+    let path = kept(release).join(name);
+    if checkout().is_some() && RELEASES.last() == Some(&release) {
         fs::write(&path, found.join("\n") + "\n").unwrap();
     }
     fs::read_to_string(path).unwrap().lines().map(str::to_owned).collect()

@@ -15,7 +15,7 @@ use tempfile::TempDir;
 
 use crate::cli::{bad, bad_json, good, json};
 
-const DEB: &str = "hypernode_0.2.0-1.deb";
+const DEB: &str = "hypernode_99.0.0-1.deb";
 const CONTENT: &[u8] = b"a package";
 
 /// A publisher's key of minisign.

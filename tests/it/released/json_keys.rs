@@ -1,4 +1,4 @@
-//! Every JSON key of the release is still written under its name.
+//! Every JSON key of each release is still written under its name.
 //!
 //! `answers.rs` sees only the keys of one quiet node. Others appear when a node has halted, or
 //! updates itself. So this reads the source: the fields and variants of all types that derive
@@ -6,7 +6,7 @@
 
 use std::path::Path;
 
-use super::{listed, release};
+use super::{RELEASES, checkout, listed};
 use crate::tidy::source::{Source, repository_at};
 
 /// What changes the name of a key, or whether it is written.
@@ -69,18 +69,20 @@ fn names(line: &str) -> impl Iterator<Item = String> {
 }
 
 #[test]
-fn json_keys_of_the_release_keep_their_names() {
-    let root = release().unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).to_owned());
+fn json_keys_of_each_release_keep_their_names() {
+    let root = checkout().unwrap_or_else(|| Path::new(env!("CARGO_MANIFEST_DIR")).to_owned());
     let files = repository_at(&root);
     let mut today: Vec<String> = files.iter().filter(|it| it.is_shipped()).flat_map(keys).collect();
     today.sort();
-    let released = listed("json-keys.txt", &today);
-    assert!(released.len() > 1_000, "only {} keys", released.len());
-    // Several types have the same name, so each key counts as often as it is listed.
-    let mut take =
-        |key: &&String| today.iter().position(|it| it == *key).map(|at| today.remove(at));
-    let gone: Vec<&String> = released.iter().filter(|key| take(key).is_none()).collect();
-    assert!(gone.is_empty(), "renamed or removed: {gone:#?}");
+    for release in RELEASES {
+        let (released, mut left) = (listed(release, "json-keys.txt", &today), today.clone());
+        assert!(released.len() > 1_000, "only {} keys", released.len());
+        // Several types have the same name, so each key counts as often as it is listed.
+        let mut take =
+            |key: &&String| left.iter().position(|it| it == *key).map(|at| left.remove(at));
+        let gone: Vec<&String> = released.iter().filter(|key| take(key).is_none()).collect();
+        assert!(gone.is_empty(), "renamed or removed since {release}: {gone:#?}");
+    }
 }
 
 #[test]

@@ -1,9 +1,9 @@
-//! Every command, flag and exit code of the release still exists, and no command needs more than it did.
+//! Every command, flag and exit code of each release still exists, and no command needs more than it did.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::process::Command;
 
-use super::{listed, program};
+use super::{RELEASES, listed, program};
 
 fn output(words: &[&str]) -> String {
     String::from_utf8(Command::new(program()).args(words).output().unwrap().stdout).unwrap()
@@ -55,13 +55,10 @@ fn parsed(lines: &[String]) -> BTreeMap<&str, BTreeSet<&str>> {
     lines.map(|(name, parts)| (name, parts.split_whitespace().collect())).collect()
 }
 
-#[test]
-fn commands_flags_and_exit_codes_of_the_release_exist() {
-    let today = interface();
-    let released = listed("usage.txt", &today);
+fn assert_is_kept(released: &[String], today: &[String]) {
     assert!(released.len() > 90, "{released:?}");
-    let today = parsed(&today);
-    for (name, old) in parsed(&released) {
+    let today = parsed(today);
+    for (name, old) in parsed(released) {
         let new = today.get(name).unwrap_or_else(|| panic!("`{name}` is gone"));
         for part in &old {
             let is_there = new.contains(part) || new.contains(&*format!("{part}?"));
@@ -69,5 +66,13 @@ fn commands_flags_and_exit_codes_of_the_release_exist() {
         }
         let needed: Vec<_> = new.difference(&old).filter(|part| !part.ends_with('?')).collect();
         assert!(needed.is_empty(), "`{name}` now needs {needed:?}");
+    }
+}
+
+#[test]
+fn commands_flags_and_exit_codes_of_each_release_exist() {
+    let today = interface();
+    for release in RELEASES {
+        assert_is_kept(&listed(release, "usage.txt", &today), &today);
     }
 }
