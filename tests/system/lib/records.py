@@ -17,10 +17,10 @@ class Api(http.client.HTTPConnection):
         self.sock.settimeout(self.timeout)
         self.sock.connect(self.path)
 
-    def ask(self, path, body=None):
+    def ask(self, path, body=None, headers=()):
         """The answer; nothing if the node does not answer."""
         try:
-            self.request("POST" if body else "GET", path, json.dumps(body) if body else None)
+            self.request("POST" if body else "GET", path, json.dumps(body) if body else None, dict(headers))
             return json.loads(self.getresponse().read())
         except (OSError, http.client.HTTPException, ValueError):
             return None
