@@ -24,7 +24,7 @@ use crate::types::network::{Network, Source};
 
 /// The only key of the table.
 const KEY: &[u8] = b"own";
-/// For so many seals a new network votes only on its profile, which takes two.
+/// For so many seals a new network puts its profile first, which takes two.
 const FOUNDING_SEALS: u64 = 4;
 
 /// Our ballot as the database keeps it.
@@ -77,7 +77,11 @@ impl BallotKeeper {
         let upgrade = self.upgrade.decisions(&sealed.state, round, network);
         // Those who are admitted do not have the founders' wish, and would soon outnumber them.
         if network.profile.is_some() && sealed.seal.index < FOUNDING_SEALS && !upgrade.is_empty() {
-            return upgrade;
+            // Under rules 2, the seal that carries out the rest of the profile has room for one decision on members. Seals take
+            // the lowest first.
+            let on_members = self.decisions().into_iter().filter(|it| it.member().is_some());
+            let beside = on_members.min().filter(|_| sealed.state.has_rules_2());
+            return upgrade.into_iter().chain(beside).take(BALLOT_MAX).collect();
         }
         let mut whole = self.decisions();
         // Otherwise a member could escape being dropped by changing its key.

@@ -110,6 +110,7 @@ impl Node {
             return;
         }
         let wakes = self.waking.is_wanted
+            || self.waking.expects_newcomers(round)
             || self.waking.awaits_vote(self.signed.vote)
             || self.chain.sealed().state.active_at(&self.own).is_none();
         if !wakes && !self.chain.beats(round).has(round) {

@@ -1,6 +1,7 @@
 //! When a member sends a heartbeat between beats, and so wakes a quiet network (`docs/protocol/19-rules-2.md`).
 
 use crate::rules::sealed::Anchor;
+use crate::types::clock::Round;
 use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::sign::VoteRecord;
@@ -13,13 +14,15 @@ pub(crate) struct Waking {
     vote_before: Option<Option<VoteRecord>>,
     /// The digest of the registry and the active members at the last seal.
     members: (Hash, Vec<PublicKey>),
+    /// The first round in which those can be heard whom the last change of the registry has brought.
+    newcomers_round: Option<Round>,
 }
 
 impl Waking {
     /// At a start with this seal and this last vote.
     pub fn new(sealed: &Anchor, own: &PublicKey, vote: Option<VoteRecord>) -> Waking {
         let vote_before = is_voter(sealed, own).then_some(vote);
-        Waking { is_wanted: true, vote_before, members: members(sealed) }
+        Waking { is_wanted: true, vote_before, members: members(sealed), newcomers_round: None }
     }
 
     /// A round seal is adopted. Voters change only when enough are heard in one round, so all answer a change of the members.
@@ -27,6 +30,15 @@ impl Waking {
         self.vote_before.take_if(|_| !is_voter(sealed, own));
         let before = std::mem::replace(&mut self.members, members(sealed));
         self.is_wanted |= before != self.members;
+        if before.0 != self.members.0 {
+            // A block of the next round names this seal, and so makes it the anchor of the round after that.
+            self.newcomers_round = Some(sealed.checkpoint.round.next().next());
+        }
+    }
+
+    /// Whether newcomers send their first heartbeats in this round. If the others do so too, its seal gives them their votes.
+    pub fn expects_newcomers(&self, round: Round) -> bool {
+        self.newcomers_round == Some(round)
     }
 
     /// Whether we are a voter, and have signed no vote since the start. Until then nothing shows that this program can.

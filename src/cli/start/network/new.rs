@@ -51,7 +51,7 @@ pub struct New {
     #[argh(option, from_str_fn(positive), default = "5")]
     pub slots: u64,
 
-    /// when the first round begins, 2m from now by default, 3s for programs
+    /// when the first round begins, 10s from now for friends, 3s for programs, and 2m otherwise or with further founders
     #[argh(option, from_str_fn(duration::parse))]
     pub start: Option<Duration>,
     /// synchronised (default), or local: also sign on a clock that no time server sets
@@ -148,7 +148,13 @@ impl New {
     }
 
     fn start(&self) -> Duration {
-        self.start.unwrap_or(Duration::from_secs(if self.is_for_programs() { 3 } else { 120 }))
+        let seconds = match self.profile {
+            Some(Profile::Programs) => 3,
+            // Only further founders need time to set up their nodes.
+            Some(Profile::Friends) if self.members.is_empty() => 10,
+            _ => 120,
+        };
+        self.start.unwrap_or(Duration::from_secs(seconds))
     }
 
     fn is_for_programs(&self) -> bool {
