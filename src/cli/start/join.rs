@@ -128,7 +128,7 @@ impl Join {
         let given = self.name.map_or_else(|| host_name::distinct(&node.public_key, "--name"), Ok);
         let name = given?;
         let Told { standing, network } = ask(&invitation, node.public_key, name)?;
-        self.finish(&node, &network, &invitation.endpoints)?;
+        self.finish(&node, &network, &invitation.endpoints, standing.is_none())?;
         if self.json {
             let name = standing.map_or(name, |(name, _)| name);
             out.json("join", &Report::new(&network, &node, Some(name), standing.is_none()))?;
@@ -161,8 +161,8 @@ impl Join {
         );
         let ColdAnswer { cold, is_needed, .. } =
             cold::ask(&file, &hosts, &secret::read(&node.key)?, self.force)?;
-        self.finish(&node, network, &peers)?;
         let is_member = cold.board == node.public_key;
+        self.finish(&node, network, &peers, is_member)?;
         if is_needed && !is_member {
             note(
                 "warning: the other voters cannot seal without your old board. Unless it runs and is not the only voter, nothing will happen: then restore its key from a backup",
@@ -204,9 +204,19 @@ impl Join {
         Ok(node)
     }
 
-    fn finish(&self, node: &NewNode, network: &Network, peers: &[HostPort]) -> Result<(), Failure> {
+    fn finish(
+        &self,
+        node: &NewNode,
+        network: &Network,
+        peers: &[HostPort],
+        is_member: bool,
+    ) -> Result<(), Failure> {
         if node.is_made {
             return Ok(());
+        }
+        if is_member {
+            // A copy of the key may have joined on another board since the last try.
+            node.mark_key_as_used()?;
         }
         let (file, listen) = (node.write_network(network)?, self.listen.unwrap_or(anywhere(PORT)));
         node.finish(network, &file.to_string_lossy(), listen, peers, self.contact.as_ref())
@@ -240,7 +250,7 @@ fn print(
         out.line(format_args!("One of them types: hypernode members admit {name}"))?;
         out.line(format_args!("They see your public key then, and can compare it: {key}"))?;
     }
-    out.line("Your node takes part as soon as enough of them have done so.")
+    out.line("`hypernode status` says who has answered, and when you are in.")
 }
 
 /// Asks the members that the invitation names, one after the other, until one gives a good answer: a single one may lie, or be

@@ -1,9 +1,10 @@
 //! Makes the files of a node: key, directories, configuration.
 //!
 //! The configuration comes last. So a node whose configuration exists is complete, and whoever is interrupted gives the same
-//! command again. Nothing that exists is deleted.
+//! command again. Nothing that existed before is deleted.
 
 use std::fmt::Write;
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use hypernode_core::types::contact::Contact;
@@ -22,6 +23,10 @@ use crate::cli::maintain::sign_state;
 use crate::cli::text::output::{Output, note, shown};
 use crate::shell::disk::{directory, draft};
 use crate::shell::http::api::SOCKET_PATH_MAX;
+
+/// A file beside the sign state, from the making of a key until its node is complete. It holds the public key. Without it, a command
+/// that is given again would take the key for one that may have signed, and the node would first listen for up to half an hour.
+const UNUSED_KEY: &str = "unused-key";
 
 /// A node with a key and directories, and without a configuration so far.
 pub struct NewNode {
@@ -90,6 +95,10 @@ impl NewNode {
             secret::create(&node.key, &secret::generate()?).map_err(with_advice)?;
         }
         node.public_key = secret::read(&node.key)?.public();
+        if !node.key_kept && !node.is_made {
+            let mark = node.sign_dir.join(UNUSED_KEY);
+            file::replace(&mark, node.public_key.to_string().as_bytes(), 0o644)?;
+        }
         Ok(node)
     }
 
@@ -118,15 +127,28 @@ impl NewNode {
         peers: &[HostPort],
         contact: Option<&Contact>,
     ) -> Result<(), Failure> {
-        if !self.key_kept {
+        let mark = std::fs::read_to_string(self.sign_dir.join(UNUSED_KEY));
+        if !self.key_kept || mark.is_ok_and(|key| key == self.public_key.to_string()) {
             sign_state::begin(&self.sign_dir, network, self.public_key)?;
         }
+        self.mark_key_as_used()?;
         file::create(
             &self.config,
             &self.text(choice, listen, peers, contact),
             0o644,
             "configuration",
         )
+    }
+
+    /// From now on the key counts as one that may have signed.
+    pub(super) fn mark_key_as_used(&self) -> Result<(), Failure> {
+        let mark = self.sign_dir.join(UNUSED_KEY);
+        match std::fs::remove_file(&mark) {
+            Err(error) if error.kind() != ErrorKind::NotFound => {
+                Err(file::refused("file", format!("{} cannot be deleted", shown(&mark)), &error))
+            }
+            _ => Ok(()),
+        }
     }
 
     /// Tells the owner of a new node without a contact what that means.
