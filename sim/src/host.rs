@@ -5,6 +5,7 @@ use std::rc::Rc;
 use hypernode_core::contract::event::Effect;
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::pruned::Floor;
+use hypernode_core::contract::step::Output;
 use hypernode_core::contract::tables::{self, Table};
 use hypernode_core::node::Node;
 use hypernode_core::node::supervisor::Supervisor;
@@ -22,6 +23,7 @@ use hypernode_core::types::sign::SignRecord;
 use super::byzantine::Byzantine;
 use super::clock::HostClock;
 use super::disk::{Disk, DiskError};
+use super::router::Router;
 use super::script::Script;
 
 /// A wall clock set by more than this must stop signatures (§3).
@@ -32,8 +34,10 @@ pub struct Host {
     pub key: SecretKey,
     /// Where others dial it.
     pub endpoint: Endpoint,
-    /// Whether their dials arrive.
-    pub is_port_open: bool,
+    /// Which of their dials arrive.
+    pub router: Router,
+    /// Nothing goes between it and the internet.
+    pub is_line_dead: bool,
     /// `public` in its configuration.
     pub public_host: Option<HostPort>,
     pub disk: Disk,
@@ -109,7 +113,8 @@ impl Host {
         Host {
             key,
             endpoint,
-            is_port_open: true,
+            router: Router::Open,
+            is_line_dead: false,
             public_host: None,
             disk: Disk::default(),
             network: None,
@@ -201,8 +206,8 @@ impl Host {
         })
     }
 
-    /// Looks whether the moment that a crash waits for is in these effects.
-    pub fn foresee_crash(&mut self, effects: &[Effect], time: u64) {
+    /// Looks whether the moment that a crash waits for is in these outputs.
+    pub fn foresee_crash(&mut self, outputs: &[Output], time: u64) {
         let own = self.public();
         let Some(crash) = &mut self.crash else { return };
         if time > crash.until {
@@ -215,7 +220,7 @@ impl Host {
             Moment::Voting => is_voting(effect, &own),
             Moment::Locking => is_locking(effect),
         };
-        if effects.iter().any(comes) {
+        if effects_of(outputs).any(comes) {
             crash.moment = Moment::Any;
         }
     }
@@ -229,6 +234,14 @@ impl Host {
         }
         self.crash.take()
     }
+}
+
+/// Those of these outputs that are effects.
+pub fn effects_of(outputs: &[Output]) -> impl Iterator<Item = &Effect> + Clone {
+    outputs.iter().filter_map(|output| {
+        let Output::Effect(effect) = output else { return None };
+        Some(effect)
+    })
 }
 
 fn is_forging(effect: &Effect, own: &PublicKey) -> bool {

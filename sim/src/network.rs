@@ -4,11 +4,14 @@
 //! it, and now and then the end of the connection; a cut holds frames back until it heals or the connection times out;
 //! reordering comes from the different ways that news takes. Only `duplicate` goes beyond TCP: it delivers a frame of
 //! gossip twice, as a peer may always do.
+//!
+//! A relayed connection has two *hops*, to the relay and from there on, and meets the delays and the cuts of both.
 
 use std::collections::BTreeSet;
 use std::rc::Rc;
 
 use hypernode_core::contract::event::PeerId;
+use hypernode_core::types::extension::Extension;
 use hypernode_core::types::message::Message;
 use hypernode_core::types::rng::Rng;
 
@@ -26,10 +29,34 @@ pub const DIAL_TIMEOUT_MS: u64 = 10_000;
 /// What travels. The message is encoded once and shared.
 #[derive(Debug, Clone)]
 pub struct Frame {
-    pub message: Rc<Message>,
+    pub content: Content,
     pub bytes: u32,
     /// Of the world, counted from the start.
     pub number: u64,
+}
+
+/// What a frame says.
+#[derive(Debug, Clone)]
+pub enum Content {
+    Message(Rc<Message>),
+    Extension(Rc<Extension>),
+}
+
+impl Content {
+    pub fn kind(&self) -> u8 {
+        match self {
+            Content::Message(message) => message.kind(),
+            Content::Extension(extension) => extension.kind(),
+        }
+    }
+
+    /// Nothing for an extension.
+    pub fn message(&self) -> Option<&Message> {
+        match self {
+            Content::Message(message) => Some(message),
+            Content::Extension(_) => None,
+        }
+    }
 }
 
 /// What becomes of a frame handed to a connection. Times are virtual milliseconds.
@@ -72,6 +99,8 @@ pub struct End {
 struct Link {
     ends: [End; 2],
     lanes: [Lane; 2],
+    /// The relay, and the run of its process.
+    relay: Option<(usize, u32)>,
 }
 
 /// One direction of a connection: from the end of the same index to the other.
@@ -94,6 +123,8 @@ pub struct Net {
     pub trouble: Vec<Trouble>,
     links: Vec<Link>,
     open: Vec<BTreeSet<PeerId>>,
+    /// Those of the open ends whose connection is relayed.
+    relayed: BTreeSet<PeerId>,
     rng: Rng,
 }
 
@@ -125,6 +156,7 @@ impl Net {
             trouble: vec![Trouble::default(); hosts],
             links: Vec::new(),
             open: vec![BTreeSet::new(); hosts],
+            relayed: BTreeSet::new(),
             rng,
         }
     }
@@ -135,10 +167,10 @@ impl Net {
     }
 
     /// A connection about to stand: the peer numbers of the dialling and of the accepting end.
-    pub fn connect(&mut self, ends: [(usize, u32); 2]) -> (PeerId, PeerId) {
+    pub fn connect(&mut self, ends: [(usize, u32); 2], relay: Option<(usize, u32)>) -> (PeerId, PeerId) {
         let number = self.links.len() as u64;
         let ends = ends.map(|(host, life)| End { host, life, open: false });
-        self.links.push(Link { ends, lanes: Default::default() });
+        self.links.push(Link { ends, lanes: Default::default(), relay });
         (PeerId(2 * number), PeerId(2 * number + 1))
     }
 
@@ -149,6 +181,7 @@ impl Net {
         link.ends[side].open = true;
         link.lanes[1 - side].last_arrival = link.lanes[1 - side].last_arrival.max(now);
         self.open[link.ends[side].host].insert(peer);
+        self.relayed.extend(link.relay.map(|_| peer));
     }
 
     /// Keeps frames to an end that is about to open behind that moment.
@@ -178,6 +211,50 @@ impl Net {
         self.open[from].iter().copied().filter(|peer| self.host_of(*peer) == to).collect()
     }
 
+    /// The relay of a connection, and the run of its process.
+    pub fn relay(&self, peer: PeerId) -> Option<(usize, u32)> {
+        self.links[place(peer).0].relay
+    }
+
+    /// Both ends of the connections that a host relays.
+    pub fn through(&self, relay: usize) -> Vec<PeerId> {
+        let is_its = |peer: &PeerId| self.relay(*peer).is_some_and(|(host, _)| host == relay);
+        self.relayed.iter().copied().filter(is_its).collect()
+    }
+
+    /// The ends whose frames take the way from one host to another.
+    pub fn over(&self, from: usize, to: usize) -> Vec<PeerId> {
+        let ends = self.open[from].union(&self.relayed).copied();
+        ends.filter(|peer| self.hops(*peer).any(|hop| hop == (from, to))).collect()
+    }
+
+    /// The ways that the frames of an end take.
+    fn hops(&self, peer: PeerId) -> impl Iterator<Item = (usize, usize)> + use<> {
+        let (from, to) = (self.end(peer).host, self.host_of(peer));
+        let relay = self.relay(peer).map(|(host, _)| host);
+        std::iter::once((from, relay.unwrap_or(to))).chain(relay.map(|relay| (relay, to)))
+    }
+
+    /// Milliseconds that a byte needs from this end to the other one now.
+    pub fn delay(&mut self, peer: PeerId) -> u64 {
+        self.hops(peer).map(|(from, to)| self.way(from, to)).sum()
+    }
+
+    /// The same there and back.
+    pub fn round_trip(&mut self, peer: PeerId) -> u64 {
+        self.delay(peer) + self.delay(other(peer))
+    }
+
+    /// Whether a cut holds back what this end sends.
+    fn is_held(&self, peer: PeerId) -> bool {
+        self.hops(peer).any(|(from, to)| self.is_cut(from, to))
+    }
+
+    /// Whether a connection is cut in either direction.
+    pub fn is_broken(&self, peer: PeerId) -> bool {
+        self.is_held(peer) || self.is_held(other(peer))
+    }
+
     /// Milliseconds that a byte needs from one host to another now.
     pub fn way(&mut self, from: usize, to: usize) -> u64 {
         let base = self.latency[from * self.hosts + to];
@@ -192,9 +269,9 @@ impl Net {
         if !ends[side].open {
             return Sent::Dropped;
         }
-        let (from, to) = (ends[side].host, ends[1 - side].host);
-        let mut way = self.way(from, to);
-        let loss = self.trouble[from].loss + self.trouble[to].loss;
+        let mut way = self.delay(peer);
+        let loss_of = |(from, to): (usize, usize)| self.trouble[from].loss + self.trouble[to].loss;
+        let loss: u64 = self.hops(peer).map(loss_of).sum();
         if loss > 0 && self.rng.below(1000) < loss {
             if self.rng.one_in(30) {
                 // TCP delivers in order: behind a frame that is lost for good, no other one arrives.
@@ -203,12 +280,10 @@ impl Net {
             }
             way += 200 << self.rng.below(4);
         }
-        let twice = self.is_twice(&frame.message, from);
-        let rate = match self.trouble[from].rate {
-            0 => RATE,
-            rate => rate,
-        };
-        let cut = self.is_cut(from, to);
+        let twice = frame.content.message().is_some_and(|it| self.is_twice(it, ends[side].host));
+        let rates = self.hops(peer).map(|(from, _)| self.trouble[from].rate);
+        let rate = rates.filter(|rate| *rate > 0).min().unwrap_or(RATE);
+        let cut = self.is_held(peer);
         let lane = &mut self.links[link].lanes[side];
         if cut || !lane.held.is_empty() {
             lane.held.push(frame.clone());
@@ -245,12 +320,11 @@ impl Net {
     /// learns of it.
     pub fn close(&mut self, peer: PeerId, now: u64, lose: bool) -> u64 {
         let (link, side) = place(peer);
-        let (from, to) = (self.links[link].ends[side].host, self.links[link].ends[1 - side].host);
-        let way = self.way(from, to);
-        let cut = self.is_cut(from, to);
+        let (way, cut) = (self.delay(peer), self.is_held(peer));
         let link = &mut self.links[link];
         link.ends[side].open = false;
-        self.open[from].remove(&peer);
+        self.open[link.ends[side].host].remove(&peer);
+        self.relayed.remove(&peer);
         let lane = &mut link.lanes[side];
         lane.held = Vec::new();
         lane.lost |= lose;
@@ -285,6 +359,11 @@ impl Net {
         self.cuts[from * self.hosts + to] > 0
     }
 
+    /// Whether the way between two hosts is cut in either direction.
+    pub fn is_parted(&self, one: usize, other: usize) -> bool {
+        self.is_cut(one, other) || self.is_cut(other, one)
+    }
+
     /// Cuts the way from one host to another. Cuts add up.
     pub fn cut(&mut self, from: usize, to: usize) {
         self.cuts[from * self.hosts + to] += 1;
@@ -298,11 +377,11 @@ impl Net {
             return Vec::new();
         }
         let mut waiting = Vec::new();
-        for peer in &self.open[from] {
-            let (link, side) = place(*peer);
-            let link = &mut self.links[link];
-            if link.ends[1 - side].host == to && !link.lanes[side].held.is_empty() {
-                waiting.push((*peer, std::mem::take(&mut link.lanes[side].held)));
+        for peer in self.over(from, to) {
+            let (link, side) = place(peer);
+            let held = &mut self.links[link].lanes[side].held;
+            if !held.is_empty() {
+                waiting.push((peer, std::mem::take(held)));
             }
         }
         waiting

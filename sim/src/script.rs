@@ -5,6 +5,7 @@
 //! nothing.
 
 use hypernode_core::contract::event::{Effect, Event, PeerId};
+use hypernode_core::contract::step::{Input, Output};
 
 use super::host_view::HostView;
 
@@ -32,7 +33,11 @@ pub struct ObservedEvent<'a> {
     /// Virtual milliseconds.
     pub time: u64,
     pub host: usize,
+    pub input: &'a Input,
+    pub outputs: &'a [Output],
+    /// The input as a script sees it: `Wake` stands for all that is no event.
     pub event: &'a Event,
+    /// Those of the outputs that are effects.
     pub effects: &'a [Effect],
 }
 

@@ -3,8 +3,10 @@
 //! What a message says is hashed once, where it is sent; its deliveries name it by number. No name of a type or field goes
 //! into the hash: a change that only renames things leaves all traces as they were, and this shows that it did.
 
-use hypernode_core::contract::event::{Effect, Event, Fault};
+use hypernode_core::contract::event::{Effect, Event, Fault, PeerId};
+use hypernode_core::contract::step::Input;
 use hypernode_core::types::codec;
+use hypernode_core::types::extension::relay::Ticket;
 use hypernode_core::types::hash::{Hash, Hasher};
 
 /// Bytes gathered before the hash function is called.
@@ -29,9 +31,18 @@ impl Trace {
         self.events
     }
 
-    /// An event, at a time; `frame` is the number of the frame that it delivers.
-    pub fn event(&mut self, time: u64, host: usize, event: &Event, frame: u64) {
+    /// An input, at a time; `frame` is the number of the frame that it delivers.
+    pub fn input(&mut self, time: u64, host: usize, input: &Input, frame: u64) {
         self.events += 1;
+        if let Input::Event(event) = input {
+            return self.event(time, host, event, frame);
+        }
+        self.head(7, time, host);
+        self.number(if let Input::Relayed { peer, .. } = input { peer.0 } else { frame });
+        self.flush();
+    }
+
+    fn event(&mut self, time: u64, host: usize, event: &Event, frame: u64) {
         let (kind, detail) = match event {
             Event::Wake => (0, 0),
             Event::Connected { peer, dialled, .. } => (1, peer.0 << 1 | u64::from(*dialled)),
@@ -54,8 +65,19 @@ impl Trace {
         self.flush();
     }
 
-    /// An effect about to happen; `frame` is the number and the bytes of what is sent.
-    pub fn effect(&mut self, host: usize, effect: &Effect, frame: Option<(u64, &[u8])>) {
+    /// A frame with this number and these bytes is about to be sent.
+    pub fn frame(&mut self, host: usize, peers: &[PeerId], number: u64, bytes: &[u8]) {
+        self.head(18, 0, host);
+        for peer in peers {
+            self.number(peer.0);
+        }
+        self.number(number);
+        self.bytes(bytes);
+        self.flush();
+    }
+
+    /// An effect is about to happen. What is sent goes to `frame` instead.
+    pub fn effect(&mut self, host: usize, effect: &Effect) {
         match effect {
             Effect::Guard(record) => {
                 self.head(16, 0, host);
@@ -70,16 +92,7 @@ impl Trace {
                     self.buffer.push(u8::from(value.is_some()));
                 }
             }
-            Effect::Send { peers, .. } => {
-                self.head(18, 0, host);
-                for peer in peers {
-                    self.number(peer.0);
-                }
-                if let Some((number, bytes)) = frame {
-                    self.number(number);
-                    self.bytes(bytes);
-                }
-            }
+            Effect::Send { .. } => {}
             Effect::Dial { endpoint } => {
                 self.head(19, 0, host);
                 self.bytes(&codec::encode(endpoint));
@@ -106,6 +119,12 @@ impl Trace {
             }
         }
         self.flush();
+    }
+
+    /// A host opens a relay, or dials one.
+    pub fn ticket(&mut self, host: usize, ticket: Ticket) {
+        self.head(25, 0, host);
+        self.bytes(&ticket.to_bytes());
     }
 
     /// A crash, a restart or the start of a fault: what the world does to a host by itself.

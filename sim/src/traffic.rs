@@ -28,7 +28,7 @@ pub struct Traffic {
 }
 
 fn add(counts: &mut BTreeMap<u8, Count>, frame: &Frame) {
-    let count = counts.entry(frame.message.kind()).or_default();
+    let count = counts.entry(frame.content.kind()).or_default();
     count.frames += 1;
     count.bytes += u64::from(frame.bytes);
 }
@@ -61,11 +61,18 @@ impl Traffic {
         add(&mut self.sent, frame);
     }
 
+    /// A frame between two others goes through this host, which cannot read it.
+    pub(crate) fn relayed(&mut self, frame: &Frame) {
+        add(&mut self.received, frame);
+        add(&mut self.sent, frame);
+    }
+
     /// A frame has come.
     pub fn received(&mut self, frame: &Frame) {
         add(&mut self.received, frame);
-        self.votes_received += frame.message.votes().len() as u64;
-        self.bodies_received += match &*frame.message {
+        let Some(message) = frame.content.message() else { return };
+        self.votes_received += message.votes().len() as u64;
+        self.bodies_received += match message {
             Message::Messages(list) => list.len() as u64,
             Message::Bodies { bodies, .. } => bodies.iter().map(|body| body.len() as u64).sum(),
             Message::Hello(_)

@@ -8,6 +8,7 @@ mod cut;
 mod driver;
 mod link;
 mod operator;
+mod relay;
 mod submit;
 mod trouble;
 
@@ -21,6 +22,7 @@ use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::status::Status;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::extension::relay::Ticket;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::host_port::HostName;
 use hypernode_core::types::network::Setting;
@@ -36,12 +38,15 @@ use super::host_view::HostView;
 use super::network::{Frame, Net};
 use super::participants::Participants;
 use super::queue::{Next, Queue};
+use super::router::Holes;
 use super::script::{EventObserver, Scene, Script};
 use super::trace::Trace;
 use super::traffic::Traffic;
 
 pub use controls::{Loss, Sides};
 use cut::StepCut;
+use link::Origin;
+use relay::{Holder, OpenTicket};
 
 /// What happens by itself, at a time.
 pub enum Task {
@@ -53,11 +58,24 @@ pub enum Task {
     /// The dialling end of a connection stands.
     Open {
         peer: PeerId,
-        endpoint: Endpoint,
+        origin: Origin,
     },
     /// The accepting end stands.
     Accept {
         peer: PeerId,
+        origin: Origin,
+    },
+    /// Nothing has answered a dial from the listening port.
+    PunchFailed {
+        host: usize,
+        life: u32,
+        endpoint: Endpoint,
+    },
+    /// A ticket arrives at a relay.
+    ShowTicket {
+        relay: usize,
+        ticket: Ticket,
+        holder: Holder,
     },
     DialFailed {
         host: usize,
@@ -131,6 +149,8 @@ pub struct World {
     pub participants: Rc<Participants>,
     pub hosts: Vec<Host>,
     pub net: Net,
+    holes: Holes,
+    tickets: BTreeMap<Ticket, OpenTicket>,
     pub checks: Checks,
     pub traffic: Vec<Traffic>,
     pub now: u64,
@@ -197,6 +217,8 @@ impl World {
             .collect();
         let mut world = World {
             net: Net::new(hosts.len(), rng.fork("net")),
+            holes: Holes::default(),
+            tickets: BTreeMap::new(),
             checks: Checks::new(participants.clone(), &hosts),
             traffic: hosts.iter().map(|_| Traffic::default()).collect(),
             queue: Queue::new(hosts.len()),
@@ -311,8 +333,10 @@ impl World {
     fn perform_task(&mut self, task: Task) {
         match task {
             Task::Start { host, life } => self.start(host, life),
-            Task::Open { peer, endpoint } => self.open(peer, endpoint),
-            Task::Accept { peer } => self.accept(peer),
+            Task::Open { peer, origin } => self.open(peer, origin),
+            Task::Accept { peer, origin } => self.accept(peer, origin),
+            Task::PunchFailed { host, life, endpoint } => self.punch_failed(host, life, endpoint),
+            Task::ShowTicket { relay, ticket, holder } => self.show_ticket(relay, ticket, holder),
             Task::DialFailed { host, life, endpoint, why } => {
                 if self.hosts[host].life == life {
                     self.deliver(host, Event::DialFailed { endpoint, why }, 0);

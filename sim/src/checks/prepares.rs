@@ -23,8 +23,8 @@ const LATE_VIEW: u32 = 3;
 impl Checks {
     /// A host is about to do this. When that is to sign a prepare, its chain is the one that the same event leaves: the
     /// vote is noted before that is written, and a crash may come in between.
-    pub fn foresee(&mut self, time: u64, host: &Host, effects: &[Effect]) {
-        let guard = effects.iter().find_map(|effect| {
+    pub fn foresee<'a>(&mut self, time: u64, host: &Host, mut effects: impl Iterator<Item = &'a Effect> + Clone) {
+        let guard = effects.clone().find_map(|effect| {
             if let Effect::Guard(SignRecord::Vote(vote)) = effect { Some(vote) } else { None }
         });
         let Some(record) = guard.filter(|it| it.step == Step::Prepare && host.honest) else {
@@ -36,7 +36,7 @@ impl Checks {
         if self.votes.guarded.contains_key(&position) {
             return;
         }
-        let batch = effects.iter().find_map(|effect| {
+        let batch = effects.find_map(|effect| {
             if let Effect::Persist(batch) = effect { Some(batch) } else { None }
         });
         let tips = self.tips_of(host, batch);
@@ -157,7 +157,7 @@ mod tests {
     }
 
     fn foresee(world: &mut World, effects: &[Effect]) {
-        world.checks.foresee(world.now, &world.hosts[0], effects);
+        world.checks.foresee(world.now, &world.hosts[0], effects.iter());
     }
 
     #[test]

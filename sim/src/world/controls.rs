@@ -2,10 +2,11 @@
 //! faults (`trouble.rs`) draws such moments from the seed.
 
 use std::net::IpAddr;
+use std::rc::Rc;
 
-use hypernode_core::contract::event::{Event, PeerId};
+use hypernode_core::contract::event::{Event, Fault, PeerId};
 use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::types::message::Message;
+use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::seal::Step;
 
 use super::World;
@@ -50,6 +51,32 @@ impl World {
         self.excuse();
     }
 
+    /// The operator stops a node, which says goodbye to its peers. It stays off until it is started again.
+    pub fn stop(&mut self, host: usize) {
+        self.trace.mark(self.now, host, "stop");
+        self.hosts[host].wanted = false;
+        let now = self.hosts[host].clock.now(self.now);
+        if let Some(farewell) = self.hosts[host].node().and_then(|node| node.farewell(now)) {
+            self.send(host, &self.net.of(host), Rc::new(farewell));
+        }
+        self.send(host, &self.net.of(host), Rc::new(Message::Bye(ByeReason::Stopping)));
+        self.net.of(host).into_iter().for_each(|peer| self.close(peer, Fault::None));
+        self.kill(host, false);
+        self.excuse();
+    }
+
+    /// The line of a host dies, or works again. The host runs on, and nobody is told.
+    pub fn set_line_dead(&mut self, host: usize, is_dead: bool) {
+        if std::mem::replace(&mut self.hosts[host].is_line_dead, is_dead) == is_dead {
+            return;
+        }
+        let sides = (0..self.hosts.len()).map(|other| usize::from(other == host)).collect();
+        match is_dead {
+            true => self.split(&sides, false),
+            false => self.rejoin(&sides),
+        }
+    }
+
     /// The line of a host gets a new address. Nothing arrives on its old connections any more, and neither side is told.
     pub fn change_address(&mut self, host: usize, ip: IpAddr) {
         self.trace.mark(self.now, host, "move");
@@ -58,6 +85,7 @@ impl World {
             self.net.lose(peer);
             self.net.lose(other(peer));
         }
+        self.net.through(host).into_iter().for_each(|peer| self.net.lose(peer));
         self.excuse();
     }
 

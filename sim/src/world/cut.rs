@@ -96,7 +96,7 @@ impl World {
     /// Connections across a cut end, with all that is on its way.
     pub(super) fn snap(&mut self, ways: &[(usize, usize)]) {
         for (from, to) in ways.iter().copied() {
-            for peer in self.net.between(from, to) {
+            for peer in self.net.over(from, to) {
                 self.net.lose(peer);
                 self.queue.add(self.now, Task::Gone { peer, fault: Fault::None });
             }

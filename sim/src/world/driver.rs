@@ -3,6 +3,7 @@
 
 use hypernode_core::contract::event::{Answer, Effect, Event, Fault as Breach};
 use hypernode_core::contract::note::Note;
+use hypernode_core::contract::step::{Input, Output};
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::Timestamp;
@@ -13,6 +14,7 @@ use hypernode_core::types::sign::{ProtectionState, SignRecord};
 
 use super::{Task, World};
 use crate::disk::DiskError;
+use crate::host::effects_of;
 use crate::participants::ORIGIN;
 use crate::queue::NEVER;
 use crate::script::ObservedEvent;
@@ -75,55 +77,68 @@ impl World {
         self.set_timer(index);
     }
 
-    /// One event into a node, and its effects out; then its timer is set.
-    pub(crate) fn deliver(&mut self, index: usize, event: Event, frame: u64) {
-        let time = self.now;
+    /// One input into a node, and its outputs out; then its timer is set.
+    pub(crate) fn deliver(&mut self, index: usize, input: impl Into<Input>, frame: u64) {
+        let (time, input) = (self.now, input.into());
         if self.storms(index) {
             return;
         }
+        // Scripts and wrappers know only events.
+        let event = if let Input::Event(event) = &input { event } else { &Event::Wake };
         let mut script = self.hosts[index].script.take();
-        let hidden = script.as_mut().is_some_and(|it| it.hides(&event, &self.scene(index)));
+        let hidden = script.as_mut().is_some_and(|it| it.hides(event, &self.scene(index)));
         let host = &mut self.hosts[index];
+        host.script = script;
         host.clock_seen();
         let Some(node) = host.supervisor.as_mut().and_then(Supervisor::node_mut) else {
-            host.script = script;
             let (now, life) = (host.clock.now(time).mono, host.life);
             if host.supervisor.as_ref().is_some_and(|supervisor| now >= supervisor.next_wake()) {
                 self.start(index, life);
             }
             return;
         };
-        self.trace.event(time, index, &event, frame);
-        let answer = host.byzantine.as_mut().and_then(|wrapper| wrapper.answer(&event));
-        let overheard =
-            host.byzantine.is_some() || script.is_some() || self.event_observer.is_some();
-        let heard = overheard.then(|| event.clone());
-        let mut effects = match answer {
-            Some(effects) => effects,
+        self.trace.input(time, index, &input, frame);
+        let answer = host.byzantine.as_mut().and_then(|wrapper| wrapper.answer(event));
+        let is_bent = host.byzantine.is_some() || host.script.is_some();
+        let overheard = is_bent || self.event_observer.is_some();
+        let heard = overheard.then(|| (input.clone(), event.clone()));
+        let mut outputs = match answer {
+            Some(effects) => effects.into_iter().map(Output::Effect).collect(),
             None if hidden => Vec::new(),
-            None => node.handle(host.clock.now(time), event, &host.disk),
+            None => node.step(host.clock.now(time), input, Vec::new(), &host.disk),
         };
-        if let Some(mut wrapper) = self.hosts[index].byzantine.take() {
-            effects = wrapper.bend(effects, &self.view(index));
-            if let Some(event) = &heard {
-                effects.extend(wrapper.comment(event, &self.view(index)));
-            }
-            self.hosts[index].byzantine = Some(wrapper);
-            if self.ring.calls() {
-                (0..self.hosts.len()).for_each(|host| self.queue.add(time, Task::Plot(host)));
-            }
-        }
-        if let Some(event) = heard {
-            if let Some(script) = &mut script {
-                effects = script.bend(&event, effects, &self.scene(index));
+        if let Some((input, event)) = &heard {
+            if is_bent {
+                outputs = self.bend(index, event, outputs);
             }
             if let Some(observe) = &mut self.event_observer {
-                observe(&ObservedEvent { time, host: index, event: &event, effects: &effects });
+                let effects: Vec<Effect> = effects_of(&outputs).cloned().collect();
+                let (outputs, effects) = (&outputs[..], &effects[..]);
+                observe(&ObservedEvent { time, host: index, input, outputs, event, effects });
             }
         }
-        self.hosts[index].script = script;
-        self.perform(index, effects);
+        self.carry_out(index, outputs);
         self.set_timer(index);
+    }
+
+    /// What a villain does instead of what its node has asked for. Only effects are changed. The other outputs follow them.
+    fn bend(&mut self, index: usize, event: &Event, outputs: Vec<Output>) -> Vec<Output> {
+        let (effects, rest): (Vec<Output>, Vec<Output>) =
+            outputs.into_iter().partition(|output| matches!(output, Output::Effect(_)));
+        let mut effects: Vec<Effect> = effects.into_iter().filter_map(Output::into_effect).collect();
+        if let Some(mut wrapper) = self.hosts[index].byzantine.take() {
+            effects = wrapper.bend(effects, &self.view(index));
+            effects.extend(wrapper.comment(event, &self.view(index)));
+            self.hosts[index].byzantine = Some(wrapper);
+            if self.ring.calls() {
+                (0..self.hosts.len()).for_each(|host| self.queue.add(self.now, Task::Plot(host)));
+            }
+        }
+        if let Some(mut script) = self.hosts[index].script.take() {
+            effects = script.bend(event, effects, &self.scene(index));
+            self.hosts[index].script = Some(script);
+        }
+        effects.into_iter().map(Output::Effect).chain(rest).collect()
     }
 
     pub(super) fn set_timer(&mut self, index: usize) {
@@ -152,15 +167,20 @@ impl World {
         true
     }
 
-    /// Effects happen one after the other. A crash may come before and after each.
+    /// A host does something that its node has not asked for.
     pub(crate) fn perform(&mut self, index: usize, effects: Vec<Effect>) {
-        if effects.is_empty() || self.hosts[index].node().is_none() {
+        self.carry_out(index, effects.into_iter().map(Output::Effect).collect());
+    }
+
+    /// Outputs happen one after the other. A crash may come before and after each.
+    pub(crate) fn carry_out(&mut self, index: usize, outputs: Vec<Output>) {
+        if outputs.is_empty() || self.hosts[index].node().is_none() {
             return;
         }
-        self.hosts[index].foresee_crash(&effects, self.now);
-        self.checks.foresee(self.now, &self.hosts[index], &effects);
+        self.hosts[index].foresee_crash(&outputs, self.now);
+        self.checks.foresee(self.now, &self.hosts[index], effects_of(&outputs));
         if let Some(supervisor) = &mut self.hosts[index].supervisor {
-            supervisor.perform(effects);
+            supervisor.queue(outputs);
         }
         loop {
             if let Some(crash) = self.hosts[index].crashes() {
@@ -168,20 +188,42 @@ impl World {
             }
             // A node that has stopped for good has no supervisor any more.
             let Some(supervisor) = &mut self.hosts[index].supervisor else { return };
-            let Some(effect) = supervisor.next_effect() else { return };
-            if let Err(error) = self.happen(index, effect) {
+            let Some(output) = supervisor.next_output() else { return };
+            if let Err(error) = self.put_out(index, output) {
                 self.barrier_failed(index, error);
             }
         }
     }
 
+    fn put_out(&mut self, index: usize, output: Output) -> Result<(), DiskError> {
+        match output {
+            Output::Effect(effect) => return self.happen(index, effect),
+            Output::Send { peers, message } => self.send_extension(index, &peers, message),
+            Output::DialMember { endpoint } => {
+                self.trace.effect(index, &Effect::Dial { endpoint });
+                self.dial(index, endpoint, true);
+            }
+            Output::OpenRelay { ticket } => {
+                self.trace.ticket(index, ticket);
+                self.open_relay(index, ticket);
+            }
+            Output::DialRelay { endpoint, ticket, is_dialler } => {
+                self.trace.ticket(index, ticket);
+                self.dial_relay(index, endpoint, ticket, is_dialler);
+            }
+            // The contract lets a driver skip what it does not know.
+            _ => {}
+        }
+        Ok(())
+    }
+
     fn happen(&mut self, index: usize, effect: Effect) -> Result<(), DiskError> {
         let time = self.now;
         if let Effect::Send { peers, message } = effect {
-            self.send(index, peers, message);
+            self.send(index, &peers, message);
             return Ok(());
         }
-        self.trace.effect(index, &effect, None);
+        self.trace.effect(index, &effect);
         if matches!(effect, Effect::Guard(_) | Effect::Persist(_)) {
             // The sign state has two copies, and LMDB flushes its pages and then its root.
             let host = &mut self.hosts[index];
@@ -202,7 +244,7 @@ impl World {
                 self.checks.persisted(time, index, &self.hosts[index], &batch);
             }
             Effect::Send { .. } => {}
-            Effect::Dial { endpoint } => self.dial(index, endpoint),
+            Effect::Dial { endpoint } => self.dial(index, endpoint, false),
             Effect::Resolve { name, .. } => {
                 self.queue.add(time + LOOKUP_MS, Task::Resolved { host: index, name })
             }

@@ -3,100 +3,170 @@
 use std::rc::Rc;
 
 use hypernode_core::contract::discovery::DialFailure;
-use hypernode_core::contract::event::{Effect, Event, Fault, PeerId};
+use hypernode_core::contract::event::{Event, Fault, PeerId};
+use hypernode_core::contract::step::Input;
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::extension::Extension;
+use hypernode_core::types::extension::relay::Ticket;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::message::{FRAME_HEAD, Message, body_max};
 
 use super::{Task, World};
-use crate::network::{DIAL_TIMEOUT_MS, Frame, Sent, other};
+use crate::host::Host;
+use crate::network::{Content, DIAL_TIMEOUT_MS, Frame, Sent, other};
+use crate::router::Router;
 
 /// Of so many frames, one is decoded again: what is sent must be what a peer can read.
 const DECODED_ONE_IN: u64 = 61;
 
+/// How a connection has come about.
+#[derive(Debug, Clone, Copy)]
+pub enum Origin {
+    /// By a dial to this endpoint, whose port is open.
+    Dialled(Endpoint),
+    /// By a dial from the listening port, through a hole in the router of this endpoint.
+    Punched(Endpoint),
+    Relayed(Ticket),
+}
+
 impl World {
-    pub(super) fn dial(&mut self, index: usize, endpoint: Endpoint) {
+    /// The host that listens at an endpoint, whatever its router does.
+    pub(super) fn host_at(&self, endpoint: Endpoint) -> Option<usize> {
+        self.hosts.iter().position(|host| host.endpoint == endpoint)
+    }
+
+    /// A host dials. If it `punches`, it also dials from its listening port.
+    pub(super) fn dial(&mut self, index: usize, endpoint: Endpoint, punches: bool) {
         let now = self.now;
-        let life = self.hosts[index].life;
-        let failed = |why| Task::DialFailed { host: index, life, endpoint, why };
-        let Some(target) =
-            self.hosts.iter().position(|host| host.endpoint == endpoint && host.is_port_open)
-        else {
-            return self.queue.add(now + DIAL_TIMEOUT_MS, failed(DialFailure::Silent));
+        let Host { life, endpoint: own, router, .. } = self.hosts[index];
+        let punches = punches && router != Router::Random;
+        let entry = |target: usize| match self.hosts[target].router {
+            Router::Open => Some((target, Origin::Dialled(endpoint))),
+            Router::Ordinary if punches && self.holes.lets_in(endpoint, own, now) => {
+                Some((target, Origin::Punched(endpoint)))
+            }
+            Router::Ordinary | Router::Random => None,
         };
-        let round_trip = self.net.way(index, target) + self.net.way(target, index);
-        if self.net.is_cut(index, target) || self.net.is_cut(target, index) {
-            self.queue.add(now + DIAL_TIMEOUT_MS, failed(DialFailure::Silent));
-        } else if self.hosts[target].node().is_none() {
-            self.queue.add(now + round_trip, failed(DialFailure::Refused));
-        } else {
-            let ends = [(index, life), (target, self.hosts[target].life)];
-            let (peer, _) = self.net.connect(ends);
-            // One round trip for TCP, one for the first two messages of the handshake.
-            self.queue.add(now + 2 * round_trip, Task::Open { peer, endpoint });
+        let failed = |why| Task::DialFailed { host: index, life, endpoint, why };
+        if let Some((target, origin)) = self.host_at(endpoint).and_then(entry) {
+            let round_trip = self.net.way(index, target) + self.net.way(target, index);
+            if !self.net.is_parted(index, target) {
+                if self.hosts[target].node().is_none() {
+                    return self.queue.add(now + round_trip, failed(DialFailure::Refused));
+                }
+                let ends = [(index, life), (target, self.hosts[target].life)];
+                let (peer, _) = self.net.connect(ends, None);
+                // One round trip for TCP, one for the first two messages of the handshake.
+                return self.queue.add(now + 2 * round_trip, Task::Open { peer, origin });
+            }
+        }
+        if punches && !self.hosts[index].is_line_dead {
+            self.holes.punch(own, endpoint, life, now);
+            let task = Task::PunchFailed { host: index, life, endpoint };
+            return self.queue.add(now + DIAL_TIMEOUT_MS, task);
+        }
+        self.queue.add(now + DIAL_TIMEOUT_MS, failed(DialFailure::Silent));
+    }
+
+    /// A dial from the listening port has timed out, unless the other side's dial has ended it before.
+    pub(super) fn punch_failed(&mut self, host: usize, life: u32, endpoint: Endpoint) {
+        if self.hosts[host].life == life {
+            self.end_punch(host, endpoint, self.now - DIAL_TIMEOUT_MS);
         }
     }
 
-    /// Whether the process of an end still runs.
-    fn lives(&self, peer: PeerId) -> bool {
-        let end = self.net.end(peer);
-        let host = &self.hosts[end.host];
-        host.node().is_some() && host.life == end.life
+    /// Tells a host that its dial from the listening port has failed, if it still waits for one that began by this time.
+    fn end_punch(&mut self, host: usize, endpoint: Endpoint, dialled_by: u64) {
+        let Host { life, endpoint: own, .. } = self.hosts[host];
+        if self.holes.end_dial(own, endpoint, life, dialled_by) {
+            self.deliver(host, Event::DialFailed { endpoint, why: DialFailure::Silent }, 0);
+        }
     }
 
-    pub(super) fn open(&mut self, peer: PeerId, endpoint: Endpoint) {
+    /// Whether this run of a host's process still goes on.
+    fn runs(&self, (host, life): (usize, u32)) -> bool {
+        self.hosts[host].node().is_some() && self.hosts[host].life == life
+    }
+
+    /// Whether the process of an end still runs, and that of its relay.
+    fn lives(&self, peer: PeerId) -> bool {
+        let end = self.net.end(peer);
+        self.runs((end.host, end.life)) && self.net.relay(peer).is_none_or(|it| self.runs(it))
+    }
+
+    pub(super) fn open(&mut self, peer: PeerId, origin: Origin) {
         if !self.lives(peer) {
             return;
         }
-        let (from, to) = (self.net.end(peer).host, self.net.end(other(peer)).host);
-        let cut = self.net.is_cut(from, to) || self.net.is_cut(to, from);
-        if cut || !self.lives(other(peer)) {
-            return self.deliver(
-                from,
-                Event::DialFailed { endpoint, why: DialFailure::Handshake },
-                0,
-            );
+        if self.net.is_broken(peer) || !self.lives(other(peer)) {
+            if let Origin::Dialled(endpoint) | Origin::Punched(endpoint) = origin {
+                let event = Event::DialFailed { endpoint, why: DialFailure::Handshake };
+                self.deliver(self.net.end(peer).host, event, 0);
+            }
+            return;
         }
-        let stands = self.now + self.net.way(from, to);
+        let stands = self.now + self.net.delay(peer);
         self.net.open(peer, self.now);
         self.net.not_before(other(peer), stands);
-        self.queue.add(stands, Task::Accept { peer: other(peer) });
-        self.connected(peer, endpoint, true);
+        self.queue.add(stands, Task::Accept { peer: other(peer), origin });
+        self.connected(peer, origin, true);
     }
 
-    pub(super) fn accept(&mut self, peer: PeerId) {
+    pub(super) fn accept(&mut self, peer: PeerId, origin: Origin) {
+        if matches!(origin, Origin::Punched(_)) && self.lives(peer) {
+            let dialler = self.hosts[self.net.host_of(peer)].endpoint;
+            self.end_punch(self.net.end(peer).host, dialler, self.now);
+        }
         if !self.lives(peer) {
             return self.queue.add(self.now, Task::Gone { peer: other(peer), fault: Fault::None });
         }
         self.net.open(peer, self.now);
-        let dialler = self.hosts[self.net.end(other(peer)).host].endpoint;
-        let port = 40_000 + u16::try_from((peer.0 >> 1) % 20_000).expect("below 20,000");
-        self.connected(peer, Endpoint { ip: dialler.ip, port }, false);
+        self.connected(peer, origin, false);
     }
 
-    fn connected(&mut self, peer: PeerId, endpoint: Endpoint, dialled: bool) {
+    fn connected(&mut self, peer: PeerId, origin: Origin, dialled: bool) {
         // The same again for the same two processes: what they sign for it is then known, and most of a run was signing.
         let end = self.net.end(PeerId(peer.0 & !1));
         let far = self.net.end(PeerId(peer.0 | 1));
         let ends = [end.host, far.host].map(|host| (host as u64).to_be_bytes());
         let lives = [end.life, far.life].map(|life| u64::from(life).to_be_bytes());
         let channel = hash("channel", &[&ends.concat(), &lives.concat()]);
-        let event = Event::Connected { peer, endpoint, dialled, channel };
-        self.deliver(self.net.end(peer).host, event, 0);
+        let (host, dialler) = (self.net.end(peer).host, self.hosts[end.host].endpoint);
+        let endpoint = match origin {
+            Origin::Relayed(ticket) => {
+                let channel = hash("relayed", &[&channel.0]);
+                return self.deliver(host, Input::Relayed { peer, ticket, channel }, 0);
+            }
+            Origin::Dialled(endpoint) | Origin::Punched(endpoint) if dialled => endpoint,
+            Origin::Punched(_) => dialler,
+            Origin::Dialled(_) => {
+                let port = 40_000 + u16::try_from((peer.0 >> 1) % 20_000).expect("below 20,000");
+                Endpoint { port, ..dialler }
+            }
+        };
+        self.deliver(host, Event::Connected { peer, endpoint, dialled, channel }, 0);
     }
 
     pub(super) fn arrive(&mut self, peer: PeerId, frame: Frame) {
         if !self.net.reaches(peer) {
-            self.votes_lost += frame.message.votes().len() as u64;
+            self.votes_lost += frame.content.message().map_or(0, |it| it.votes().len() as u64);
             return;
         }
-        let host = self.net.end(peer).host;
+        let (host, bytes) = (self.net.end(peer).host, frame.bytes);
         self.traffic[host].received(&frame);
-        if self.hosts[host].honest && !self.hosts[self.net.end(other(peer)).host].honest {
-            self.checks.heard_of_villain(&frame.message);
+        if let Some((relay, _)) = self.net.relay(peer) {
+            self.traffic[relay].relayed(&frame);
         }
-        let event = Event::Received { peer, message: frame.message, bytes: frame.bytes };
-        self.deliver(host, event, frame.number);
+        let input = match frame.content {
+            Content::Message(message) => {
+                if self.hosts[host].honest && !self.hosts[self.net.host_of(peer)].honest {
+                    self.checks.heard_of_villain(&message);
+                }
+                Event::Received { peer, message, bytes }.into()
+            }
+            Content::Extension(message) => Input::Received { peer, message, bytes },
+        };
+        self.deliver(host, input, frame.number);
     }
 
     /// The other end, or the way to it, is gone.
@@ -118,31 +188,24 @@ impl World {
 
     /// A cut has lasted longer than TCP waits.
     pub(super) fn time_out(&mut self, peer: PeerId) {
-        let (from, to) = (self.net.end(peer).host, self.net.end(other(peer)).host);
-        if self.net.is_cut(from, to) || self.net.is_cut(to, from) {
+        if self.net.is_broken(peer) {
             self.gone(peer, Fault::None);
             self.gone(other(peer), Fault::None);
         }
     }
 
-    pub(super) fn send(&mut self, index: usize, peers: Vec<PeerId>, message: Rc<Message>) {
+    pub(super) fn send(&mut self, index: usize, peers: &[PeerId], message: Rc<Message>) {
         let bytes = message.to_frame();
-        self.frames += 1;
-        let number = self.frames;
-        let length = u32::try_from(bytes.len()).expect("frames are far below 4 GiB");
-        let effect = Effect::Send { peers, message };
-        self.trace.effect(index, &effect, Some((number, &bytes)));
-        let Effect::Send { peers, message } = effect else { return };
+        let frame = self.frame(index, peers, Content::Message(message.clone()), &bytes);
         self.checks.sent(self.now, index, &self.hosts, &message);
-        if number % DECODED_ONE_IN == 0 || bytes.len() > 16 * 1024 {
+        if frame.number % DECODED_ONE_IN == 0 || bytes.len() > 16 * 1024 {
             self.check_frame(index, &message, &bytes);
         }
         self.step_sent(&message, false);
-        let frame = Frame { message, bytes: length, number };
-        let drops = self.hosts[index].drops_after_bodies
-            && matches!(&*frame.message, Message::Bodies { .. });
-        for peer in peers {
-            if self.is_lost(&frame.message, peer) {
+        let drops =
+            self.hosts[index].drops_after_bodies && matches!(&*message, Message::Bodies { .. });
+        for peer in peers.iter().copied() {
+            if self.is_lost(&message, peer) {
                 continue;
             }
             self.traffic[index].sent(&frame);
@@ -151,7 +214,30 @@ impl World {
                 self.queue.add(self.now, Task::Gone { peer, fault: Fault::None });
             }
         }
-        self.step_sent(&frame.message, true);
+        self.step_sent(&message, true);
+    }
+
+    /// Sends an extension. They are few, so each is decoded again.
+    pub(super) fn send_extension(&mut self, index: usize, peers: &[PeerId], message: Rc<Extension>) {
+        let (kind, bytes) = (message.kind(), message.to_frame());
+        let read = Extension::from_body(kind, &bytes[FRAME_HEAD..]);
+        if self.hosts[index].honest && !read.is_ok_and(|read| read.as_ref() == Some(&message)) {
+            let what = format!("sends a frame of kind {kind} that no peer reads");
+            self.checks.violation(self.now, Some(index), what);
+        }
+        let frame = self.frame(index, peers, Content::Extension(message), &bytes);
+        for peer in peers {
+            self.traffic[index].sent(&frame);
+            self.carry(*peer, &frame);
+        }
+    }
+
+    /// Numbers a frame, and adds it to the trace.
+    fn frame(&mut self, index: usize, peers: &[PeerId], content: Content, bytes: &[u8]) -> Frame {
+        self.frames += 1;
+        self.trace.frame(index, peers, self.frames, bytes);
+        let bytes = u32::try_from(bytes.len()).expect("frames are far below 4 GiB");
+        Frame { content, bytes, number: self.frames }
     }
 
     /// What an honest host sends is what a peer reads.

@@ -169,7 +169,7 @@ impl World {
     }
 
     fn expect_time_outs(&mut self, from: usize, to: usize) {
-        for peer in self.net.between(from, to) {
+        for peer in self.net.over(from, to) {
             let wait = CUT_TIMEOUT_MS + self.rng.below(CUT_TIMEOUT_MS);
             self.queue.add(self.now + wait, Task::TimeOut { peer });
         }
@@ -217,6 +217,10 @@ impl World {
             let told = self.net.close(peer, now, lose);
             let at = if power { now + CUT_TIMEOUT_MS } else { told };
             self.queue.add(at, Task::Gone { peer: other(peer), fault: Breach::None });
+        }
+        self.end_relayed(index, power);
+        if power {
+            self.holes.forget(self.hosts[index].endpoint);
         }
     }
 

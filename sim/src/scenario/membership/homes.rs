@@ -14,6 +14,7 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::peer_record::{AddressMessage, PeerRecord, PortState};
 
 use crate::participants::Shape;
+use crate::router::Router;
 use crate::scenario::honest_network::honest_network;
 use crate::script::{Scene, Script};
 use crate::traffic::Traffic;
@@ -64,8 +65,8 @@ impl Homes {
         let dials = Rc::<RefCell<BTreeMap<IpAddr, u64>>>::default();
         let counted = dials.clone();
         world.event_observer = Some(Box::new(move |event| {
-            for effect in event.effects {
-                if let Effect::Dial { endpoint } = effect {
+            for output in event.outputs {
+                if let Some(Effect::Dial { endpoint }) = output.clone().into_effect() {
                     *counted.borrow_mut().entry(endpoint.ip).or_default() += 1;
                 }
             }
@@ -92,7 +93,7 @@ impl Homes {
 
     /// Opens or closes the port of a host.
     pub fn set_port_open(&mut self, host: usize, is_open: bool) {
-        self.world.hosts[host].is_port_open = is_open;
+        self.world.hosts[host].router = if is_open { Router::Open } else { Router::Ordinary };
     }
 
     /// A host loses its power.

@@ -1,0 +1,69 @@
+//! The routers in front of the hosts, and the holes that dials open in them.
+//!
+//! A router with a closed port drops whatever it takes for a new connection from outside. But when its host dials from the port on
+//! which it listens, the router expects an answer at that port for a while, and a dial from that endpoint looks like one.
+
+use std::collections::BTreeMap;
+
+use hypernode_core::types::endpoint::Endpoint;
+
+/// How long a router expects an answer to a dial. Linux does so for two minutes.
+const HOLE_MS: u64 = 120_000;
+
+/// What the router in front of a host does.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Router {
+    /// It forwards the node's port.
+    Open,
+    /// The port is closed. A dial keeps its source port on the way out, so hole punching works.
+    Ordinary,
+    /// The port is closed, and each dial gets a random source port, so hole punching fails.
+    Random,
+}
+
+impl Router {
+    /// The name used in output.
+    pub fn name(self) -> &'static str {
+        match self {
+            Router::Open => "open",
+            Router::Ordinary => "ordinary",
+            Router::Random => "random",
+        }
+    }
+}
+
+/// The last dial from each listening endpoint to each other one.
+#[derive(Default)]
+pub struct Holes {
+    dials: BTreeMap<(Endpoint, Endpoint), Hole>,
+}
+
+struct Hole {
+    dialled_at: u64,
+    /// The run of the process that still waits for the result of this dial.
+    waiting: Option<u32>,
+}
+
+impl Holes {
+    /// A process dials from its listening port, and nothing answers yet.
+    pub fn punch(&mut self, from: Endpoint, to: Endpoint, life: u32, now: u64) {
+        self.dials.insert((from, to), Hole { dialled_at: now, waiting: Some(life) });
+    }
+
+    /// Whether the router of `at` lets a dial from `from` in.
+    pub fn lets_in(&self, at: Endpoint, from: Endpoint, now: u64) -> bool {
+        self.dials.get(&(at, from)).is_some_and(|hole| now < hole.dialled_at + HOLE_MS)
+    }
+
+    /// Ends a dial, unless it began after `dialled_by`. Returns whether this run of the process was still waiting for it.
+    pub fn end_dial(&mut self, from: Endpoint, to: Endpoint, life: u32, dialled_by: u64) -> bool {
+        let hole = self.dials.get_mut(&(from, to)).filter(|hole| hole.dialled_at <= dialled_by);
+        hole.is_some_and(|hole| hole.waiting.take() == Some(life))
+    }
+
+    /// The router of this endpoint has lost its power.
+    pub fn forget(&mut self, at: Endpoint) {
+        self.dials.retain(|(from, _), _| *from != at);
+    }
+}
