@@ -1,6 +1,8 @@
 //! The clocks of a host, as functions of virtual time: a wall clock that is off, drifts and can be set, and a monotonic
 //! one that starts with the process.
 
+use std::fmt;
+
 use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
 use hypernode_core::types::rng::Rng;
 
@@ -22,6 +24,16 @@ pub struct HostClock {
     mono_ppm: i64,
     boot: u64,
     pub synchronised: bool,
+}
+
+/// Virtual milliseconds, shown as hours, minutes and seconds.
+pub struct Elapsed(pub u64);
+
+impl fmt::Display for Elapsed {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let seconds = self.0 / 1000;
+        write!(f, "{}:{:02}:{:02}", seconds / 3600, seconds / 60 % 60, seconds % 60)
+    }
 }
 
 fn scaled(time: u64, ppm: i64) -> u64 {

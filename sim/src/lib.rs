@@ -1,11 +1,13 @@
 //! The simulator: the other shell. Whole networks of the shipped node in one process, in virtual time, from one seed.
 //!
 //! The same seed gives the same run, event by event, and so the same trace hash. What goes wrong is drawn from the seed
-//! as data; after two thirds of the rounds the network heals and must get on. `checks` and `verdict` say what must hold.
+//! as data; after two thirds of the rounds the network heals and must get on. `checks`, `verdict` and `alarms` say what must hold.
 
+mod alarms;
 mod byzantine;
 mod checks;
 mod clock;
+mod closed_ports;
 mod disk;
 mod faults;
 mod forgery;
@@ -25,12 +27,15 @@ mod signed_ahead;
 mod trace;
 mod traffic;
 mod verdict;
+mod watch_client;
 mod world;
 
 /// Runs that are about one thing, with what they measure.
 pub mod scenario;
 
+pub use alarms::Mail;
 pub use checks::{ByzantineVotes, Violation};
+pub use closed_ports::{CLOSED_PORTS_NODES_MAX, ClosedPortsReport, Outage, run_closed_ports};
 pub use faults::{Fault, FaultKind, FaultScope, Mix};
 pub use report::{NODES_MAX, Options, ROUNDS_MAX, Report, fault_scope, run, run_plan, shrink};
 pub use router::Router;

@@ -167,7 +167,11 @@ impl Net {
     }
 
     /// A connection about to stand: the peer numbers of the dialling and of the accepting end.
-    pub fn connect(&mut self, ends: [(usize, u32); 2], relay: Option<(usize, u32)>) -> (PeerId, PeerId) {
+    pub fn connect(
+        &mut self,
+        ends: [(usize, u32); 2],
+        relay: Option<(usize, u32)>,
+    ) -> (PeerId, PeerId) {
         let number = self.links.len() as u64;
         let ends = ends.map(|(host, life)| End { host, life, open: false });
         self.links.push(Link { ends, lanes: Default::default(), relay });

@@ -10,7 +10,7 @@ use hypernode_core::rules::validity::Rules;
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::{PublicKey, SecretKey, Verifier};
-use hypernode_core::types::network::Network;
+use hypernode_core::types::network::{Network, Profile};
 use hypernode_core::types::rng::Rng;
 
 /// Start of round 0 in simulated networks, Unix time in seconds.
@@ -51,6 +51,10 @@ pub struct Shape {
     pub record_bytes: u32,
     /// Whether a PoW ledger says who is registered, two blocks deep.
     pub ledger: bool,
+    /// What the founders vote for by themselves.
+    pub profile: Option<Profile>,
+    /// Whether the network file has the endpoint of each founder, or only that of the first.
+    pub lists_all_endpoints: bool,
 }
 
 impl Shape {
@@ -71,6 +75,8 @@ impl Shape {
             tests_per_slot: 10,
             record_bytes: 1_000,
             ledger: false,
+            profile: None,
+            lists_all_endpoints: true,
         }
     }
 
@@ -168,12 +174,13 @@ record_bytes = {record_bytes}
         )
         .expect("a string takes all");
     }
-    for (key, weight, endpoint) in founders {
-        write!(
-            text,
-            "[[founders]]\npublic_key = \"{key}\"\nweight = {weight}\nendpoint = \"{endpoint}\"\n"
-        )
-        .expect("a string takes all");
+    text.extend(shape.profile.map(Profile::line));
+    for (host, (key, weight, endpoint)) in founders.enumerate() {
+        writeln!(text, "[[founders]]\npublic_key = \"{key}\"\nweight = {weight}")
+            .expect("a string takes all");
+        if host == 0 || shape.lists_all_endpoints {
+            writeln!(text, "endpoint = \"{endpoint}\"").expect("a string takes all");
+        }
     }
     Network::parse(&text).expect("the text above is a network")
 }

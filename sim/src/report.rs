@@ -9,6 +9,8 @@ use hypernode_core::types::hash::Hash;
 use hypernode_core::types::rng::Rng;
 
 use super::checks::{ByzantineVotes, Violation};
+use super::clock::Elapsed;
+use super::closed_ports::{CLOSED_PORTS_NODES_MAX, draw_routers};
 use super::faults::{Fault, FaultKind, FaultScope, Mix, draw, may_break};
 use super::load::{Switch, submit};
 use super::participants::{Participants, Shape};
@@ -139,8 +141,7 @@ impl Report {
 
 impl fmt::Display for Violation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        let seconds = self.time / 1000;
-        write!(f, "{}:{:02}:{:02} ", seconds / 3600, seconds / 60 % 60, seconds % 60)?;
+        write!(f, "{} ", Elapsed(self.time))?;
         match self.host {
             Some(host) => write!(f, "host {host}: {}", self.what),
             None => f.write_str(&self.what),
@@ -244,6 +245,7 @@ pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
     let bad: BTreeSet<usize> = bad.map(|fault| fault.host).collect();
     world.checks.seals.may_break = may_break(&scope.weights, scope.voters_go, &bad);
     let heal = world.start_of(healed);
+    close_ports(&mut world, options, heal);
     world.add(heal, Task::Heal);
     world.add(LEAD_MS, Task::Inspect);
     submit(&mut world, rounds, switch.as_ref(), &mut rng.fork("load"));
@@ -255,6 +257,23 @@ pub fn run_plan(options: &Options, plan: Vec<Fault>) -> Report {
     let waits = are_needed || !ahead.is_empty() && scope.nodes <= FEW_NODES;
     judge(&mut world, healed, rounds, waits);
     report(options, plan, &world)
+}
+
+/// Closes ports in one of three small networks that have faults of all kinds. These faults keep members apart that are up, so
+/// alarms are judged only from `heal` on.
+fn close_ports(world: &mut World, options: &Options, heal: u64) {
+    let mut rng = options.rng().fork("routers");
+    let is_small = (2..=CLOSED_PORTS_NODES_MAX).contains(&options.nodes);
+    if !is_small || !matches!(options.faults, Mix::Default | Mix::Percent(_)) || !rng.one_in(3) {
+        return;
+    }
+    // A villain may be banned, so the others need an open port that is not a villain's.
+    let Some(open) = world.hosts.iter().position(|host| host.honest) else { return };
+    let routers = draw_routers(options.nodes as usize, open, &mut rng);
+    for (host, router) in world.hosts.iter_mut().zip(routers) {
+        host.router = router;
+    }
+    world.watch_members(heal);
 }
 
 /// Lets the time pass, and looks at what has become of the network. `waits_for_ahead` says whether it can seal nothing without the hosts
@@ -305,7 +324,8 @@ fn judge(world: &mut World, healed: u64, rounds: u64, waits_for_ahead: bool) {
     world.check_broken();
 }
 
-fn report(options: &Options, plan: Vec<Fault>, world: &World) -> Report {
+/// What has come of a world that has run to its end.
+pub fn report(options: &Options, plan: Vec<Fault>, world: &World) -> Report {
     let mut missed: BTreeMap<&'static str, u64> = BTreeMap::new();
     let mut forged = 0;
     for ((host, ..), why) in &world.checks.duties {

@@ -57,6 +57,7 @@ pub use membership::homes::Homes;
 pub use membership::outdated::{Outdated, outdated};
 pub use membership::registry::{LateRegistry, late_registry};
 pub use membership::vanish::{Vanished, vanish};
+pub use membership::village::{Cause, Route, Village};
 pub use sealing::{Sealing, Trial, sealing, sealing_with_loss};
 pub use stored::stored;
 

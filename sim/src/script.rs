@@ -5,7 +5,7 @@
 //! nothing.
 
 use hypernode_core::contract::event::{Effect, Event, PeerId};
-use hypernode_core::contract::step::{Input, Output};
+use hypernode_core::contract::step::Output;
 
 use super::host_view::HostView;
 
@@ -33,7 +33,6 @@ pub struct ObservedEvent<'a> {
     /// Virtual milliseconds.
     pub time: u64,
     pub host: usize,
-    pub input: &'a Input,
     pub outputs: &'a [Output],
     /// The input as a script sees it: `Wake` stands for all that is no event.
     pub event: &'a Event,

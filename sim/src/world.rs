@@ -11,13 +11,14 @@ mod operator;
 mod relay;
 mod submit;
 mod trouble;
+mod watch;
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 use std::rc::Rc;
 
 use hypernode_core::contract::discovery::{DialFailure, Discovery};
-use hypernode_core::contract::event::{Event, Fault as Breach, PeerId, RequestId};
+use hypernode_core::contract::event::{Answer, Event, Fault as Breach, PeerId, RequestId};
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::status::Status;
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
@@ -29,6 +30,7 @@ use hypernode_core::types::network::Setting;
 use hypernode_core::types::point::Point;
 use hypernode_core::types::rng::Rng;
 
+use super::alarms::Alarms;
 use super::byzantine::{Byzantine, Ring};
 use super::checks::Checks;
 use super::clock::HostClock;
@@ -42,6 +44,7 @@ use super::router::Holes;
 use super::script::{EventObserver, Scene, Script};
 use super::trace::Trace;
 use super::traffic::Traffic;
+use super::watch_client::WatchClient;
 
 pub use controls::{Loss, Sides};
 use cut::StepCut;
@@ -132,6 +135,8 @@ pub enum Task {
         round: Round,
         draw: u64,
     },
+    /// `hypernode watch` on a host asks its node.
+    Watch(usize),
     /// Operators mend what nodes cannot.
     Operate,
     /// The checks that are not bound to an event.
@@ -152,6 +157,9 @@ pub struct World {
     holes: Holes,
     tickets: BTreeMap<Ticket, OpenTicket>,
     pub checks: Checks,
+    /// Both are about nobody until `watch_members` is called.
+    pub alarms: Alarms,
+    clients: Vec<WatchClient>,
     pub traffic: Vec<Traffic>,
     pub now: u64,
     start: Timestamp,
@@ -161,6 +169,8 @@ pub struct World {
     rng: Rng,
     frames: u64,
     requests: Vec<Round>,
+    /// The answer to the request of `ask`.
+    answer: Option<Answer>,
     /// What each request wants to have written.
     texts: BTreeMap<RequestId, String>,
     /// Who colludes.
@@ -220,6 +230,8 @@ impl World {
             holes: Holes::default(),
             tickets: BTreeMap::new(),
             checks: Checks::new(participants.clone(), &hosts),
+            alarms: Alarms::new(0, 0),
+            clients: Vec::new(),
             traffic: hosts.iter().map(|_| Traffic::default()).collect(),
             queue: Queue::new(hosts.len()),
             trace: Trace::default(),
@@ -228,6 +240,7 @@ impl World {
             plan,
             frames: 0,
             requests: Vec::new(),
+            answer: None,
             texts: BTreeMap::new(),
             ring,
             step_cuts: Vec::new(),
@@ -360,6 +373,7 @@ impl World {
             }
             Task::Vote { host, round, draw } => self.vote_on_a_name(host, round, draw),
             Task::Write { host, round, draw } => self.write(host, round, draw),
+            Task::Watch(host) => self.watch(host),
             Task::Operate => self.operate(),
             Task::Inspect => self.inspect(),
             Task::Better { host, life, than } => {

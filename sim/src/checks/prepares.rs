@@ -23,7 +23,12 @@ const LATE_VIEW: u32 = 3;
 impl Checks {
     /// A host is about to do this. When that is to sign a prepare, its chain is the one that the same event leaves: the
     /// vote is noted before that is written, and a crash may come in between.
-    pub fn foresee<'a>(&mut self, time: u64, host: &Host, mut effects: impl Iterator<Item = &'a Effect> + Clone) {
+    pub fn foresee<'a>(
+        &mut self,
+        time: u64,
+        host: &Host,
+        mut effects: impl Iterator<Item = &'a Effect> + Clone,
+    ) {
         let guard = effects.clone().find_map(|effect| {
             if let Effect::Guard(SignRecord::Vote(vote)) = effect { Some(vote) } else { None }
         });
@@ -36,9 +41,12 @@ impl Checks {
         if self.votes.guarded.contains_key(&position) {
             return;
         }
-        let batch = effects.find_map(|effect| {
-            if let Effect::Persist(batch) = effect { Some(batch) } else { None }
-        });
+        let batch =
+            effects.find_map(
+                |effect| {
+                    if let Effect::Persist(batch) = effect { Some(batch) } else { None }
+                },
+            );
         let tips = self.tips_of(host, batch);
         let befores: Vec<Sealed> =
             self.oracle.seals_at(record.index.saturating_sub(1)).cloned().collect();

@@ -12,3 +12,4 @@ pub mod member_tests;
 pub(super) mod outdated;
 pub(super) mod registry;
 pub(super) mod vanish;
+pub(super) mod village;

@@ -6,6 +6,7 @@ use std::rc::Rc;
 
 use hypernode_core::contract::event::{Event, Fault, PeerId};
 use hypernode_core::contract::ledger_news::LedgerNews;
+use hypernode_core::contract::step::Input;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::seal::Step;
 
@@ -54,7 +55,9 @@ impl World {
     /// The operator stops a node, which says goodbye to its peers. It stays off until it is started again.
     pub fn stop(&mut self, host: usize) {
         self.trace.mark(self.now, host, "stop");
+        self.note_down(host, true);
         self.hosts[host].wanted = false;
+        self.deliver(host, Input::Stopping, 0);
         let now = self.hosts[host].clock.now(self.now);
         if let Some(farewell) = self.hosts[host].node().and_then(|node| node.farewell(now)) {
             self.send(host, &self.net.of(host), Rc::new(farewell));
@@ -71,9 +74,12 @@ impl World {
             return;
         }
         let sides = (0..self.hosts.len()).map(|other| usize::from(other == host)).collect();
-        match is_dead {
-            true => self.split(&sides, false),
-            false => self.rejoin(&sides),
+        if is_dead {
+            self.note_down(host, false);
+            self.split(&sides, false);
+        } else {
+            self.rejoin(&sides);
+            self.note_up(host);
         }
     }
 

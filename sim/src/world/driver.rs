@@ -12,6 +12,7 @@ use hypernode_core::types::endpoint::{Endpoint, Family};
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::sign::{ProtectionState, SignRecord};
 
+use super::submit::ASKED;
 use super::{Task, World};
 use crate::disk::DiskError;
 use crate::host::effects_of;
@@ -68,6 +69,7 @@ impl World {
                     None => host.supervisor = Some(Supervisor::new(node)),
                 }
                 self.checks.came_up(self.now, index, &self.hosts[index]);
+                self.note_up(index);
             }
             Err(error) => {
                 host.supervisor = None;
@@ -101,20 +103,20 @@ impl World {
         let answer = host.byzantine.as_mut().and_then(|wrapper| wrapper.answer(event));
         let is_bent = host.byzantine.is_some() || host.script.is_some();
         let overheard = is_bent || self.event_observer.is_some();
-        let heard = overheard.then(|| (input.clone(), event.clone()));
+        let heard = overheard.then(|| event.clone());
         let mut outputs = match answer {
             Some(effects) => effects.into_iter().map(Output::Effect).collect(),
             None if hidden => Vec::new(),
             None => node.step(host.clock.now(time), input, Vec::new(), &host.disk),
         };
-        if let Some((input, event)) = &heard {
+        if let Some(event) = &heard {
             if is_bent {
                 outputs = self.bend(index, event, outputs);
             }
             if let Some(observe) = &mut self.event_observer {
                 let effects: Vec<Effect> = effects_of(&outputs).cloned().collect();
                 let (outputs, effects) = (&outputs[..], &effects[..]);
-                observe(&ObservedEvent { time, host: index, input, outputs, event, effects });
+                observe(&ObservedEvent { time, host: index, outputs, event, effects });
             }
         }
         self.carry_out(index, outputs);
@@ -125,7 +127,8 @@ impl World {
     fn bend(&mut self, index: usize, event: &Event, outputs: Vec<Output>) -> Vec<Output> {
         let (effects, rest): (Vec<Output>, Vec<Output>) =
             outputs.into_iter().partition(|output| matches!(output, Output::Effect(_)));
-        let mut effects: Vec<Effect> = effects.into_iter().filter_map(Output::into_effect).collect();
+        let mut effects: Vec<Effect> =
+            effects.into_iter().filter_map(Output::into_effect).collect();
         if let Some(mut wrapper) = self.hosts[index].byzantine.take() {
             effects = wrapper.bend(effects, &self.view(index));
             effects.extend(wrapper.comment(event, &self.view(index)));
@@ -203,9 +206,9 @@ impl World {
                 self.trace.effect(index, &Effect::Dial { endpoint });
                 self.dial(index, endpoint, true);
             }
-            Output::OpenRelay { ticket } => {
+            Output::OpenRelay { ticket, pair } => {
                 self.trace.ticket(index, ticket);
-                self.open_relay(index, ticket);
+                self.open_relay(index, ticket, pair);
             }
             Output::DialRelay { endpoint, ticket, is_dialler } => {
                 self.trace.ticket(index, ticket);
@@ -249,6 +252,7 @@ impl World {
                 self.queue.add(time + LOOKUP_MS, Task::Resolved { host: index, name })
             }
             Effect::Close { peer, .. } => self.close(peer, Breach::None),
+            Effect::Reply { id: ASKED, answer } => self.answer = Some(answer),
             Effect::Reply { id, answer } => {
                 let round = usize::try_from(id.0).ok().and_then(|at| self.requests.get(at));
                 let round = round.copied().unwrap_or_default();

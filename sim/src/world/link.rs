@@ -218,7 +218,12 @@ impl World {
     }
 
     /// Sends an extension. They are few, so each is decoded again.
-    pub(super) fn send_extension(&mut self, index: usize, peers: &[PeerId], message: Rc<Extension>) {
+    pub(super) fn send_extension(
+        &mut self,
+        index: usize,
+        peers: &[PeerId],
+        message: Rc<Extension>,
+    ) {
         let (kind, bytes) = (message.kind(), message.to_frame());
         let read = Extension::from_body(kind, &bytes[FRAME_HEAD..]);
         if self.hosts[index].honest && !read.is_ok_and(|read| read.as_ref() == Some(&message)) {

@@ -1,10 +1,11 @@
 //! Relays: a host with an open port joins two connections that show it the same ticket. The result is one connection of the
 //! network, which goes through that host.
 
-use hypernode_core::contract::event::Fault;
+use hypernode_core::contract::event::{Fault, PeerId};
 use hypernode_core::contract::step::TICKET_MS;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::extension::relay::Ticket;
+use hypernode_core::types::key::PublicKey;
 
 use super::link::Origin;
 use super::{Task, World};
@@ -15,6 +16,7 @@ use crate::router::Router;
 pub struct OpenTicket {
     /// The relay, and the run of its process.
     relay: (usize, u32),
+    pair: [PublicKey; 2],
     until: u64,
     /// The holder that has come first.
     first: Option<Holder>,
@@ -29,10 +31,18 @@ pub struct Holder {
 }
 
 impl World {
-    pub(super) fn open_relay(&mut self, host: usize, ticket: Ticket) {
+    /// A relay gives out a ticket for a pair of members. Their earlier ticket and their connection through it end.
+    pub(super) fn open_relay(&mut self, host: usize, ticket: Ticket, pair: [PublicKey; 2]) {
         let (relay, now) = ((host, self.hosts[host].life), self.now);
-        self.tickets.retain(|_, open| now < open.until);
-        self.tickets.insert(ticket, OpenTicket { relay, until: now + TICKET_MS, first: None });
+        self.tickets.retain(|_, open| now < open.until && (open.relay, open.pair) != (relay, pair));
+        self.tickets
+            .insert(ticket, OpenTicket { relay, pair, until: now + TICKET_MS, first: None });
+        for peer in self.net.through(host) {
+            let ends = [self.net.end(peer).host, self.net.host_of(peer)];
+            if ends.iter().all(|end| pair.contains(&self.hosts[*end].public())) {
+                self.drop_relayed(host, peer, false);
+            }
+        }
     }
 
     /// A host dials a relay. If that fails, its node is told nothing.
@@ -72,11 +82,16 @@ impl World {
     /// The process of a relay ends, and with it all connections through it. Without power it cannot close them.
     pub(super) fn end_relayed(&mut self, relay: usize, power: bool) {
         for peer in self.net.through(relay) {
-            self.net.lose(peer);
-            let host = self.net.end(peer).host;
-            let is_silent = power || self.net.is_cut(relay, host);
-            let delay = if is_silent { CUT_TIMEOUT_MS } else { self.net.way(relay, host) };
-            self.queue.add(self.now + delay, Task::Gone { peer, fault: Fault::None });
+            self.drop_relayed(relay, peer, power);
         }
+    }
+
+    /// A relay passes nothing on any more for one end, and the end learns of that.
+    fn drop_relayed(&mut self, relay: usize, peer: PeerId, power: bool) {
+        self.net.lose(peer);
+        let host = self.net.end(peer).host;
+        let is_silent = power || self.net.is_cut(relay, host);
+        let delay = if is_silent { CUT_TIMEOUT_MS } else { self.net.way(relay, host) };
+        self.queue.add(self.now + delay, Task::Gone { peer, fault: Fault::None });
     }
 }

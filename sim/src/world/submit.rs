@@ -1,6 +1,6 @@
 //! Clients that submit reports of tests to the HNs that are in them, and that write; and operators who vote.
 
-use hypernode_core::contract::event::{Event, Request, RequestId, WriteOrder};
+use hypernode_core::contract::event::{Answer, Event, Request, RequestId, WriteOrder};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::member_test::{Outcome, TestReport, TestRole};
@@ -11,6 +11,9 @@ use hypernode_core::types::tx::{Body, Tx};
 
 use super::World;
 use crate::participants::Participants;
+
+/// The id of each request whose client waits for the answer.
+pub(super) const ASKED: RequestId = RequestId(u64::MAX);
 
 impl World {
     /// A client of some host submits made-up reports on that host's tests of a round. If the client is faster than the node with its own
@@ -89,6 +92,13 @@ impl World {
         let (topic, number, key) = ("sim".to_owned(), None, None);
         let order = WriteOrder { topic, content, number, key };
         self.request(host, round, Request::Write(Box::new(order)));
+    }
+
+    /// A client asks a host. Nothing if its node does not answer at once.
+    pub(crate) fn ask(&mut self, host: usize, request: Request) -> Option<Answer> {
+        self.hosts[host].node()?;
+        self.deliver(host, Event::Request { id: ASKED, request }, 0);
+        self.answer.take()
     }
 
     pub(crate) fn request(&mut self, host: usize, round: Round, request: Request) {

@@ -202,6 +202,7 @@ impl World {
 
     /// The process ends, and all its connections with it.
     pub(super) fn kill(&mut self, index: usize, power: bool) {
+        self.note_down(index, false);
         self.hosts[index].supervisor = None;
         self.queue.arm(index, NEVER);
         self.disconnect(index, power);
@@ -236,6 +237,7 @@ impl World {
     /// The node is gone, and its connections with it. The process goes on, and opens another one when its supervisor says so.
     pub(super) fn barrier_failed(&mut self, index: usize, error: DiskError) {
         self.trace.mark(self.now, index, "barrier");
+        self.note_down(index, false);
         self.disconnect(index, false);
         let host = &mut self.hosts[index];
         let now = host.clock.now(self.now).mono;

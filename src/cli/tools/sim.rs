@@ -4,7 +4,9 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_sim::{Mix, NODES_MAX, Options, ROUNDS_MAX, Report};
+use hypernode_sim::{
+    CLOSED_PORTS_NODES_MAX, ClosedPortsReport, Mix, NODES_MAX, Options, ROUNDS_MAX, Report,
+};
 use serde::Serialize;
 
 use crate::cli::exit::Exit;
@@ -27,6 +29,11 @@ pub struct Sim {
     /// let the seed decide what is not given of the following three: 1 to 25 members, 4 to 40 rounds, few to many faults
     #[argh(switch)]
     pub drawn: bool,
+
+    /// simulate 2 to 9 members in homes with closed ports, power cuts and dead lines, and check what their owners are told. A round
+    /// takes a minute; 40 rounds otherwise
+    #[argh(switch)]
+    pub closed_ports: bool,
 
     /// number of members; 10 otherwise
     #[argh(option, from_str_fn(positive))]
@@ -66,6 +73,19 @@ struct Summary<'a> {
     violations: usize,
     faults: BTreeMap<&'static str, u32>,
     elapsed_ms: u64,
+    #[serde(flatten)]
+    closed_ports: Option<ClosedPortsSummary>,
+}
+
+#[derive(Serialize)]
+struct ClosedPortsSummary {
+    for_friends: bool,
+    routers: Vec<&'static str>,
+    outages: usize,
+    /// Those that had to be told, since they were long enough and had a witness.
+    outages_checked: u64,
+    /// Messages that have reached owners.
+    messages: usize,
 }
 
 impl Sim {
@@ -87,12 +107,21 @@ impl Sim {
             options.rounds =
                 within(rounds, ROUNDS_MAX).ok_or_else(|| usage("rounds", ROUNDS_MAX))?;
         }
+        if self.closed_ports {
+            if self.faults.is_some() {
+                return Err(Failure::usage(
+                    "--closed-ports draws its own outages; leave --faults out",
+                ));
+            }
+            let given = (self.nodes.map(|_| options.nodes), self.rounds.map(|_| options.rounds));
+            return run_closed_ports(&options.seed, given, self.json, out);
+        }
         options.faults = self.faults.unwrap_or(options.faults);
         let start = Instant::now();
         let report = hypernode_sim::run(&options);
         let elapsed = start.elapsed().as_millis();
         if self.json {
-            summarise(&report, u64::try_from(elapsed).unwrap_or(u64::MAX), out)?;
+            summarise(&report, None, elapsed, out)?;
         } else {
             tell(&report, elapsed, out)?;
         }
@@ -107,7 +136,66 @@ impl Sim {
     }
 }
 
-fn summarise(report: &Report, elapsed_ms: u64, out: &mut Output) -> Result<(), Failure> {
+#[allow(clippy::disallowed_methods, reason = "how long it takes is part of the answer")]
+fn run_closed_ports(
+    seed: &str,
+    (nodes, rounds): (Option<u32>, Option<u32>),
+    json: bool,
+    out: &mut Output,
+) -> Outcome {
+    if nodes.is_some_and(|nodes| !(2..=CLOSED_PORTS_NODES_MAX).contains(&nodes)) {
+        let message =
+            format!("--nodes: with --closed-ports, 2 to {CLOSED_PORTS_NODES_MAX} are possible");
+        return Err(Failure::usage(message));
+    }
+    let start = Instant::now();
+    let run = hypernode_sim::run_closed_ports(seed, nodes, rounds);
+    let elapsed = start.elapsed().as_millis();
+    let summary = ClosedPortsSummary {
+        for_friends: run.is_for_friends,
+        routers: run.routers.iter().map(|router| router.name()).collect(),
+        outages: run.outages.len(),
+        outages_checked: run.outages_checked,
+        messages: run.mails.len(),
+    };
+    if json {
+        summarise(&run.report, Some(summary), elapsed, out)?;
+    } else {
+        tell_outages(&run, &summary, out)?;
+        tell(&run.report, elapsed, out)?;
+    }
+    if run.report.violations.is_empty() {
+        return Ok(Exit::Done);
+    }
+    out.flush()?;
+    note(format_args!("replay: {}", run.command()));
+    Ok(Exit::Failed)
+}
+
+fn tell_outages(
+    run: &ClosedPortsReport,
+    summary: &ClosedPortsSummary,
+    out: &mut Output,
+) -> Result<(), Failure> {
+    let rules = if summary.for_friends { "a network for friends" } else { "a network of rules 1" };
+    out.line(format_args!("{rules}, behind these routers: {}", summary.routers.join(", ")))?;
+    out.line(format_args!(
+        "{}, of which {} had to be told; {} to owners",
+        count(summary.outages as u64, "outage"),
+        summary.outages_checked,
+        count(summary.messages as u64, "message"),
+    ))?;
+    run.outages.iter().try_for_each(|outage| out.line(format_args!("  {outage}")))?;
+    let mut alerts = run.mails.iter().filter(|mail| mail.to == mail.about);
+    alerts.try_for_each(|mail| out.line(format_args!("  {mail}")))
+}
+
+fn summarise(
+    report: &Report,
+    closed_ports: Option<ClosedPortsSummary>,
+    elapsed_ms: u128,
+    out: &mut Output,
+) -> Result<(), Failure> {
     let summary = Summary {
         seed: &report.options.seed,
         nodes: report.options.nodes,
@@ -124,7 +212,8 @@ fn summarise(report: &Report, elapsed_ms: u64, out: &mut Output) -> Result<(), F
         trace_hash: report.trace_hash.to_string(),
         violations: report.violations.len(),
         faults: report.faults().into_iter().map(|(kind, count)| (kind.name(), count)).collect(),
-        elapsed_ms,
+        elapsed_ms: u64::try_from(elapsed_ms).unwrap_or(u64::MAX),
+        closed_ports,
     };
     out.json("sim", &summary)
 }

@@ -1,0 +1,214 @@
+//! What has really happened to each member, and whether owners are told just that (`docs/protocol.md` §15).
+//!
+//! A member is *up* while its node runs and its line works, and *down* otherwise. The limits:
+//!
+//! 1. No message calls a member away that has been up for [`STALE_MS`], or back that has been down for as long.
+//! 2. An outage is told to its owner within [`TOLD_MS`], if it lasts so long and has a *witness*: a watcher of the member that was
+//!    connected with it. Member and witness have been up for [`SETTLED_MS`] before, and the witness stays up. So does the relay,
+//!    if their connection has one. A member that has said goodbye may be restarting, and has [`RESTART_MS`] more.
+//! 3. An outage is told only once, unless the second sender was down in between and could not hear of the first message.
+//! 4. When all have been up for [`SETTLED_MS`], no node calls itself cut off, every two are connected, and each has its watchers.
+//!    So no outage escapes the second limit for lack of a witness. `world/watch.rs` checks this one, since it looks into nodes.
+
+use std::fmt;
+
+use hypernode_core::types::watch::Occasion;
+
+use super::clock::Elapsed;
+
+/// How long the others may take to notice that a member is up again, or down again.
+const STALE_MS: u64 = 90_000;
+/// How long an owner may have to wait for the message.
+const TOLD_MS: u64 = 180_000;
+/// How long members may take to connect and to choose their watchers.
+pub const SETTLED_MS: u64 = 180_000;
+/// How much longer the others wait for a member that has said goodbye.
+const RESTART_MS: u64 = 300_000;
+
+/// A message that has reached an owner. Hosts are named by their numbers.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Mail {
+    /// Virtual milliseconds.
+    pub at: u64,
+    /// The host that has sent it.
+    pub by: usize,
+    /// The host whose owner has received it: the one that it is about, or the sender.
+    pub to: usize,
+    pub about: usize,
+    pub occasion: Occasion,
+}
+
+/// A watcher that is connected with the member that it watches.
+#[derive(Debug, Clone, Copy)]
+pub struct Witness {
+    pub watcher: usize,
+    pub relay: Option<usize>,
+}
+
+/// The truth about all members, and the messages that were sent about them.
+pub struct Alarms {
+    /// Before this time other faults may keep members apart that are up, so nothing is judged.
+    judged_from: u64,
+    members: Vec<Member>,
+    pub mails: Vec<Mail>,
+    /// Outages to which the second limit has applied.
+    pub outages_checked: u64,
+}
+
+#[derive(Default)]
+struct Member {
+    /// Nothing while it is down.
+    up_since: Option<u64>,
+    /// Its present outage, or its last one.
+    outage: Outage,
+}
+
+#[derive(Default)]
+struct Outage {
+    began: u64,
+    deadline: u64,
+    /// Empty once the deadline has been checked.
+    witnesses: Vec<Witness>,
+    /// The last message that has told its owner.
+    told: Option<Mail>,
+}
+
+impl fmt::Display for Mail {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Mail { at, by, to, about, occasion } = *self;
+        let (at, says) = (Elapsed(at), occasion.name());
+        write!(f, "{at} host {by} to the owner of host {to}: {says} {about}")
+    }
+}
+
+impl Alarms {
+    /// So many members, none of which has started yet.
+    pub fn new(members: usize, judged_from: u64) -> Alarms {
+        let members = (0..members).map(|_| Member::default()).collect();
+        Alarms { judged_from, members, mails: Vec::new(), outages_checked: 0 }
+    }
+
+    /// A member is up from now on.
+    pub fn came_up(&mut self, host: usize, now: u64) {
+        if let Some(member) = self.members.get_mut(host) {
+            member.up_since.get_or_insert(now);
+        }
+    }
+
+    /// A member is down from now on. If it was down before, that outage goes on.
+    pub fn went_down(&mut self, host: usize, now: u64, is_leaving: bool, witnesses: Vec<Witness>) {
+        let witnesses = if self.is_settled(host, now) { witnesses } else { Vec::new() };
+        let Some(member) = self.members.get_mut(host) else { return };
+        if member.up_since.take().is_some() {
+            let deadline = now + TOLD_MS + if is_leaving { RESTART_MS } else { 0 };
+            member.outage = Outage { began: now, deadline, witnesses, told: None };
+        }
+    }
+
+    /// Whether all members have been up for long enough to have found each other.
+    pub fn is_calm(&self, now: u64) -> bool {
+        (0..self.members.len()).all(|host| self.is_settled(host, now))
+    }
+
+    /// An owner receives a message. Returns what is wrong with it.
+    pub fn mailed(&mut self, mail: Mail) -> Option<String> {
+        self.mails.push(mail);
+        let Mail { at, by, to, about, occasion } = mail;
+        let member = &mut self.members[about];
+        let is_alarm = occasion == Occasion::Away && to == about;
+        let before = if is_alarm { member.outage.told.replace(mail) } else { None };
+        let since = member.up_since.unwrap_or(member.outage.began);
+        let is_stale = at >= since.max(self.judged_from) + STALE_MS;
+        let (says, state) = (occasion.name(), member.up_since.map_or("down", |_| "up"));
+        if is_stale && (occasion == Occasion::Away) == member.up_since.is_some() {
+            let seconds = (at - since) / 1000;
+            return Some(format!(
+                "false alarm: tells the owner of host {to} {says} about host {about}, which has been {state} for {seconds} s"
+            ));
+        }
+        let began = member.outage.began;
+        let before = before.filter(|_| began >= self.judged_from)?;
+        (before.by == by || self.is_up_since(by, began)).then(|| {
+            let (first, seconds) = (before.by, (at - before.at) / 1000);
+            format!("told twice: tells the owner of host {to} what host {first} has told {seconds} s before")
+        })
+    }
+
+    /// Checks a member's outage if its deadline has come. Returns what is wrong.
+    pub fn check_deadline(&mut self, host: usize, now: u64) -> Option<String> {
+        let member = &mut self.members[host];
+        let Outage { began, deadline, told, .. } = member.outage;
+        if member.up_since.is_some() || now < deadline {
+            return None;
+        }
+        let mut witnesses = std::mem::take(&mut member.outage.witnesses).into_iter();
+        let has_stayed = |host: usize| self.is_settled(host, began);
+        let witness =
+            witnesses.find(|it| has_stayed(it.watcher) && it.relay.is_none_or(has_stayed))?;
+        self.outages_checked += 1;
+        let (seconds, watcher) = ((deadline - began) / 1000, witness.watcher);
+        told.is_none().then(|| {
+            format!("untold outage: down for {seconds} s, and its owner is not told, although its watcher {watcher} is up")
+        })
+    }
+
+    /// Whether a member is up now, and had been so for `SETTLED_MS` at this time.
+    fn is_settled(&self, host: usize, at: u64) -> bool {
+        let since = at.checked_sub(SETTLED_MS).filter(|since| *since >= self.judged_from);
+        since.is_some_and(|since| self.is_up_since(host, since))
+    }
+
+    fn is_up_since(&self, host: usize, time: u64) -> bool {
+        self.members.get(host).and_then(|it| it.up_since).is_some_and(|since| since <= time)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const LOST_AT: u64 = 600_000;
+
+    /// Host 0 has lost its power. Host 1 watches it, through the relay 2.
+    fn outage() -> Alarms {
+        let mut alarms = Alarms::new(4, 0);
+        (0..4).for_each(|host| alarms.came_up(host, 0));
+        alarms.went_down(0, LOST_AT, false, vec![Witness { watcher: 1, relay: Some(2) }]);
+        alarms
+    }
+
+    fn mail(by: usize, after_ms: u64, occasion: Occasion) -> Mail {
+        Mail { at: LOST_AT + after_ms, by, to: 0, about: 0, occasion }
+    }
+
+    #[test]
+    fn message_is_false_when_the_opposite_has_been_true_for_long() {
+        for (after_ms, is_false) in [(STALE_MS - 1, false), (STALE_MS, true)] {
+            let mut alarms = outage();
+            assert_eq!(alarms.mailed(mail(1, after_ms, Occasion::Back)).is_some(), is_false);
+            alarms.came_up(0, LOST_AT);
+            assert_eq!(alarms.mailed(mail(1, after_ms, Occasion::Away)).is_some(), is_false);
+        }
+    }
+
+    #[test]
+    fn outage_must_be_told_unless_the_witness_or_its_relay_fails_too() {
+        for (fails, is_expected) in [(1, false), (2, false), (3, true)] {
+            let mut alarms = outage();
+            alarms.went_down(fails, LOST_AT + 1, false, Vec::new());
+            alarms.came_up(fails, LOST_AT + 2);
+            assert_eq!(alarms.check_deadline(0, LOST_AT + TOLD_MS - 1), None);
+            assert_eq!(alarms.check_deadline(0, LOST_AT + TOLD_MS).is_some(), is_expected);
+        }
+    }
+
+    #[test]
+    fn outage_is_told_once() {
+        let mut alarms = outage();
+        assert_eq!(alarms.mailed(mail(1, 100_000, Occasion::Away)), None);
+        assert_eq!(alarms.check_deadline(0, LOST_AT + TOLD_MS), None);
+        assert!(alarms.mailed(mail(3, 200_000, Occasion::Away)).is_some());
+        assert_eq!(alarms.outages_checked, 1);
+    }
+}

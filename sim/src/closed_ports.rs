@@ -1,0 +1,162 @@
+//! Runs of small networks behind closed ports, in which homes lose their power or their line. The seed draws the routers, the
+//! rules and the outages. Nothing else goes wrong, so each message to an owner can be judged (`alarms.rs`).
+
+use std::fmt;
+
+use hypernode_core::types::clock::Round;
+use hypernode_core::types::network::Profile;
+use hypernode_core::types::rng::Rng;
+
+use super::alarms::{Mail, SETTLED_MS};
+use super::clock::Elapsed;
+use super::faults::Mix;
+use super::report::{Options, Report, report};
+use super::router::Router;
+use super::scenario::{Cause, Village};
+
+/// The most members of a network with closed ports. Up to this size, every two are expected to be connected.
+pub const CLOSED_PORTS_NODES_MAX: u32 = 9;
+/// Rounds of a run, unless they are given. A round takes a minute.
+const ROUNDS: u32 = 40;
+/// Seconds before the first outage, in which a network for friends goes over to rules 2.
+const LEAD: u64 = 6 * 60;
+/// Seconds without outages between two of them, and at the end: long enough to check that all have found each other again.
+const CALM: u64 = SETTLED_MS / 1000 + 45;
+/// Outages last between half and all of one of these numbers of seconds.
+const LENGTHS: [u64; 6] = [20, 120, 360, 400, 500, 1_000];
+
+/// What came of a run with closed ports.
+#[derive(Debug, Clone)]
+#[non_exhaustive]
+pub struct ClosedPortsReport {
+    /// What every run reports. It has no faults besides the outages.
+    pub report: Report,
+    /// Whether the network is made `--for friends`. Otherwise it has rules 1.
+    pub is_for_friends: bool,
+    /// The router of each host.
+    pub routers: Vec<Router>,
+    pub outages: Vec<Outage>,
+    /// How many of them had to be told, since they were long enough and had a witness.
+    pub outages_checked: u64,
+    pub mails: Vec<Mail>,
+}
+
+/// A time in which a host is down, in virtual seconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Outage {
+    pub host: usize,
+    pub cause: Cause,
+    pub from: u64,
+    pub until: u64,
+}
+
+impl ClosedPortsReport {
+    /// The command that runs this again.
+    pub fn command(&self) -> String {
+        let options = Options { faults: Mix::Default, ..self.report.options.clone() };
+        format!("{} --closed-ports", options.command())
+    }
+}
+
+impl fmt::Display for Outage {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let time = |seconds: u64| Elapsed(seconds * 1000);
+        let Outage { host, cause, from, until } = *self;
+        write!(f, "{} to {} host {host}: {}", time(from), time(until), cause.name())
+    }
+}
+
+/// Runs a network with closed ports. Without `nodes` the seed decides. Panics unless there are 2 to [`CLOSED_PORTS_NODES_MAX`].
+pub fn run_closed_ports(seed: &str, nodes: Option<u32>, rounds: Option<u32>) -> ClosedPortsReport {
+    let mut rng = Rng::from_text(&format!("closed ports {seed}"));
+    // The lower of two draws, since most networks of friends are small.
+    let drawn = [(); 2].map(|()| 2 + rng.below_u32(CLOSED_PORTS_NODES_MAX - 1));
+    let nodes = nodes.unwrap_or(drawn[0].min(drawn[1] + 1));
+    assert!((2..=CLOSED_PORTS_NODES_MAX).contains(&nodes), "{nodes} members with closed ports");
+    let rounds = rounds.unwrap_or(ROUNDS);
+    let is_for_friends = !rng.one_in(4);
+    let routers = draw_routers(nodes as usize, 0, &mut rng.fork("routers"));
+    let mut village = Village::new(seed, &routers, is_for_friends.then_some(Profile::Friends));
+    let end = village.world.start_of(u64::from(rounds)) / 1000;
+    let outages = draw_outages(routers.len(), end, &mut rng.fork("outages"));
+    live_through(&mut village, &outages, end, &mut rng.fork("writes"));
+    let mut world = village.world;
+    if !world.checks.is_full() {
+        world.check_records(Round(u64::from(rounds)));
+        world.check_disks();
+    }
+    let options = Options { seed: seed.to_owned(), nodes, rounds, faults: Mix::None };
+    ClosedPortsReport {
+        report: report(&options, Vec::new(), &world),
+        is_for_friends,
+        routers,
+        outages,
+        outages_checked: world.alarms.outages_checked,
+        mails: world.alarms.mails,
+    }
+}
+
+/// A router for each of two or more hosts. That of the host `open` forwards its port, and at least one other does not.
+pub fn draw_routers(hosts: usize, open: usize, rng: &mut Rng) -> Vec<Router> {
+    let kinds: &[Router] = match rng.below(4) {
+        0 => &[Router::Ordinary],
+        1 => &[Router::Random],
+        2 => &[Router::Ordinary, Router::Ordinary, Router::Random],
+        _ => &[Router::Open, Router::Ordinary, Router::Random],
+    };
+    let mut routers: Vec<Router> = (0..hosts).map(|_| kinds[rng.index(kinds.len())]).collect();
+    routers[open] = Router::Open;
+    if routers.iter().all(|router| *router == Router::Open) {
+        routers[(open + 1) % hosts] = Router::Ordinary;
+    }
+    routers
+}
+
+/// Outages until `end`, with calm times between them. A third of them overlap with the outage of another host.
+fn draw_outages(hosts: usize, end: u64, rng: &mut Rng) -> Vec<Outage> {
+    let last = end.saturating_sub(CALM);
+    let draw = |host: usize, from: u64, rng: &mut Rng| {
+        let causes =
+            [Cause::PowerCut, Cause::PowerCut, Cause::DeadLine, Cause::DeadLine, Cause::Stop];
+        let longest = LENGTHS[rng.index(LENGTHS.len())];
+        let until = (from + longest - rng.below(longest / 2)).min(last);
+        Outage { host, cause: causes[rng.index(causes.len())], from, until }
+    };
+    let mut outages = Vec::new();
+    let mut from = LEAD + rng.below(60);
+    while from < last {
+        // Most depends on the founder's open port.
+        let host = if rng.one_in(4) { 0 } else { rng.index(hosts) };
+        let first = draw(host, from, rng);
+        outages.push(first);
+        let mut until = first.until;
+        if rng.one_in(3) {
+            let other = (host + 1 + rng.index(hosts - 1)) % hosts;
+            let later = if rng.one_in(3) { 0 } else { rng.below(first.until - from) };
+            let second = draw(other, from + later, rng);
+            outages.push(second);
+            until = until.max(second.until);
+        }
+        from = until + CALM + rng.below(60);
+    }
+    outages
+}
+
+/// Lets the time pass, with these outages and a write every few minutes.
+fn live_through(village: &mut Village, outages: &[Outage], end: u64, rng: &mut Rng) {
+    while village.now() < end {
+        let now = village.now();
+        for outage in outages {
+            if outage.from == now {
+                village.fail(outage.host, outage.cause);
+            } else if outage.until == now {
+                village.repair(outage.host);
+            }
+        }
+        if rng.one_in(300) {
+            village.write(rng.index(village.world.hosts.len()));
+        }
+        village.pass(1);
+    }
+}

@@ -1,0 +1,141 @@
+//! Members in different homes, with the default settings of `hypernode network new`. Each has a router of its own, and runs
+//! `hypernode watch`. A test causes outages, and looks at who is connected and who was told what. `alarms.rs` checks every message.
+
+use hypernode_core::types::network::{Parameters, Profile};
+use hypernode_core::types::watch::Occasion;
+
+use crate::alarms::Mail;
+use crate::checks::Violation;
+use crate::participants::Shape;
+use crate::router::Router;
+use crate::scenario::honest_network::honest_network;
+use crate::world::World;
+
+/// A network with rounds of a minute. Host 0 is its founder: the others know only that address at first.
+pub struct Village {
+    pub(crate) world: World,
+}
+
+/// Why a member is down.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Cause {
+    /// Its board and its router have no power.
+    PowerCut,
+    /// It runs, and nothing goes over its line.
+    DeadLine,
+    /// Its owner has stopped the node, which has said goodbye.
+    Stop,
+}
+
+/// How two members are connected.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Route {
+    None,
+    Direct,
+    /// Through this host.
+    Relayed(usize),
+}
+
+impl Cause {
+    /// The name used in output.
+    pub fn name(self) -> &'static str {
+        match self {
+            Cause::PowerCut => "power cut",
+            Cause::DeadLine => "dead line",
+            Cause::Stop => "stop",
+        }
+    }
+}
+
+impl Village {
+    /// A member behind each of these routers, about to start. Without a profile the network stays with rules 1.
+    pub fn new(seed: &str, routers: &[Router], profile: Option<Profile>) -> Village {
+        let usual = Parameters::default();
+        let shape = Shape {
+            slot_seconds: 10,
+            slots: 5,
+            forge_peers_min: 1,
+            dial_count: usual.dial_count,
+            activity_rounds: usual.activity_rounds,
+            voting_rounds: usual.voting_rounds,
+            tests_per_slot: usual.tests_per_slot,
+            record_bytes: usual.record_bytes,
+            profile,
+            lists_all_endpoints: false,
+            ..Shape::new(routers.len())
+        };
+        let mut world = honest_network(seed, &shape);
+        for (host, router) in world.hosts.iter_mut().zip(routers) {
+            host.router = *router;
+        }
+        world.watch_members(0);
+        Village { world }
+    }
+
+    /// Virtual time, in seconds.
+    pub fn now(&self) -> u64 {
+        self.world.now / 1000
+    }
+
+    /// So many seconds pass.
+    pub fn pass(&mut self, seconds: u64) {
+        self.world.run_until(self.world.now + seconds * 1000);
+    }
+
+    /// An outage of a host begins.
+    pub fn fail(&mut self, host: usize, cause: Cause) {
+        match cause {
+            Cause::PowerCut => self.world.switch_off(host),
+            Cause::DeadLine => self.world.set_line_dead(host, true),
+            Cause::Stop => self.world.stop(host),
+        }
+    }
+
+    /// The outage of a host ends.
+    pub fn repair(&mut self, host: usize) {
+        self.world.set_line_dead(host, false);
+        self.world.start_at(host, self.world.now);
+    }
+
+    /// The router of a host behaves differently from now on. Its connections stay.
+    pub fn set_router(&mut self, host: usize, router: Router) {
+        self.world.hosts[host].router = router;
+    }
+
+    /// A client of a host writes a record.
+    pub fn write(&mut self, host: usize) {
+        self.world.write_texts(host, self.world.round().unwrap_or_default(), 1);
+    }
+
+    /// How many records are final at a host that runs.
+    pub fn final_records(&self, host: usize) -> usize {
+        let height = self.world.hosts[host].node().expect("the host runs").sealed_height();
+        let chain = self.world.checks.oracle.down(&self.world.checks.tips[host].hash);
+        chain.filter(|block| block.point.height <= height).map(|block| block.records.len()).sum()
+    }
+
+    /// How one host is connected with another.
+    pub fn route(&self, from: usize, to: usize) -> Route {
+        self.world
+            .route(from, to)
+            .map_or(Route::None, |it| it.map_or(Route::Direct, Route::Relayed))
+    }
+
+    /// All messages that have reached owners.
+    pub fn mails(&self) -> &[Mail] {
+        &self.world.alarms.mails
+    }
+
+    /// What the owner of a host was told about that host.
+    pub fn told(&self, host: usize) -> Vec<Occasion> {
+        let mails = self.mails().iter().filter(|mail| mail.to == host && mail.about == host);
+        mails.map(|mail| mail.occasion).collect()
+    }
+
+    /// What has happened that must not.
+    pub fn violations(&self) -> &[Violation] {
+        &self.world.checks.violations
+    }
+}

@@ -1,0 +1,156 @@
+//! Runs `hypernode watch` beside each member's node, and holds what owners are told against what has happened (`alarms.rs`).
+
+use hypernode_core::contract::event::{Answer, Request};
+use hypernode_core::monitor::health::judge;
+use hypernode_core::node::Node;
+use hypernode_core::types::watch::{Notice, Occasion, WATCHERS_MAX, WatchCall};
+
+use super::{Task, World};
+use crate::alarms::{Alarms, Mail, Witness};
+use crate::watch_client::WatchClient;
+
+/// How often a client asks its node.
+const PAUSE_MS: u64 = 5_000;
+/// A status is expensive, so only one look in so many includes it.
+const LOOKS_PER_STATUS: u64 = 4;
+/// The reasons for bad health that mean that a node reaches too few members.
+const CUT_OFF_REASONS: [&str; 2] = ["no_peers", "few_peers"];
+
+impl World {
+    /// Gives each member a client that writes to owners. What they write is judged from a time on. Call it before any host runs.
+    pub fn watch_members(&mut self, judged_from: u64) {
+        let nodes = self.participants.nodes;
+        self.alarms = Alarms::new(nodes, judged_from);
+        self.clients = (0..nodes).map(|_| WatchClient::default()).collect();
+        for host in 0..nodes {
+            let at = self.now + self.rng.below(PAUSE_MS);
+            self.queue.add(at, Task::Watch(host));
+        }
+    }
+
+    /// The relay of the connection between two hosts, or `Some(None)` if it is direct. Nothing if they are not connected.
+    pub fn route(&self, from: usize, to: usize) -> Option<Option<usize>> {
+        let ready = self.ready(from);
+        let peers = self.net.between(from, to).into_iter().filter(|peer| ready.contains(peer));
+        peers.map(|peer| self.net.relay(peer).map(|(relay, _)| relay)).min()
+    }
+
+    /// A host's node has started, or its line works again.
+    pub(super) fn note_up(&mut self, host: usize) {
+        if self.hosts[host].node().is_some() && !self.hosts[host].is_line_dead {
+            self.alarms.came_up(host, self.now);
+        }
+    }
+
+    /// A host's node or its line is about to end. `is_leaving` says whether the node says goodbye.
+    pub(super) fn note_down(&mut self, host: usize, is_leaving: bool) {
+        let witness = |watcher| Some(Witness { watcher, relay: self.route(watcher, host)? });
+        let witnesses = self.watchers_of(host).into_iter().filter_map(witness).collect();
+        self.alarms.went_down(host, self.now, is_leaving, witnesses);
+    }
+
+    /// The client of a host looks at its node, and again after a pause.
+    pub(super) fn watch(&mut self, host: usize) {
+        self.queue.add(self.now + PAUSE_MS, Task::Watch(host));
+        let untold = self.alarms.check_deadline(host, self.now);
+        self.complain(host, untold);
+        let is_isolated = self.is_isolated(host);
+        self.clients[host].looked(is_isolated);
+        self.write_to_others(host);
+        self.write_to_own_owner(host);
+        if self.hosts[host].honest && self.alarms.is_calm(self.now) {
+            let wrong = self.check_calm(host);
+            self.complain(host, wrong);
+        }
+    }
+
+    fn write_to_others(&mut self, host: usize) {
+        let call = |sent| {
+            Request::Watch(Box::new(WatchCall { can_tell: true, sent, ..WatchCall::default() }))
+        };
+        let Some(Answer::Watched(notices)) = self.ask(host, call(Vec::new())) else { return };
+        let has_line = !self.hosts[host].is_line_dead;
+        for Notice { member, occasion, .. } in notices {
+            let Some(about) = self.participants.host_of(&member) else { continue };
+            if self.clients[host].send(about, occasion, has_line, self.now) {
+                self.mail(Mail { at: self.now, by: host, to: about, about, occasion });
+                self.ask(host, call(vec![(member, occasion)]));
+            }
+        }
+    }
+
+    /// Tells the owner of a host which other members its node calls away, and which are back.
+    fn write_to_own_owner(&mut self, host: usize) {
+        let (has_line, now) = (!self.hosts[host].is_line_dead, self.now);
+        for about in 0..self.participants.nodes {
+            let Some(presence) = self.hosts[host].node().map(Node::presence) else { return };
+            let (key, client) = (self.hosts[about].public(), &mut self.clients[host]);
+            let occasion = if client.called_away.contains(&about) {
+                (presence.is_there(&key) && has_line).then_some(Occasion::Back)
+            } else {
+                let is_away = presence.away(&key).is_some() && client.is_sure(has_line, now);
+                (is_away && has_line).then_some(Occasion::Away)
+            };
+            let Some(occasion) = occasion else { continue };
+            if !client.called_away.remove(&about) {
+                client.called_away.insert(about);
+            }
+            self.mail(Mail { at: now, by: host, to: host, about, occasion });
+        }
+    }
+
+    /// Whether a host's node is connected with no member, or calls itself cut off.
+    fn is_isolated(&self, host: usize) -> bool {
+        let is_member = |peer| self.net.host_of(peer) < self.participants.nodes;
+        let cut_off = self.hosts[host].node().and_then(|node| node.presence().cut_off());
+        cut_off.is_some() || !self.ready(host).into_iter().any(is_member)
+    }
+
+    fn mail(&mut self, mail: Mail) {
+        let wrong = self.alarms.mailed(mail);
+        // A villain may be banned, and then nobody reaches it.
+        self.complain(mail.by, wrong.filter(|_| self.hosts[mail.about].honest));
+    }
+
+    /// Says what is wrong with a host when all members have been up for a while.
+    fn check_calm(&self, host: usize) -> Option<String> {
+        if self.hosts[host].node()?.presence().cut_off().is_some() {
+            return Some("false alarm: calls itself cut off while all are up".to_owned());
+        }
+        if self.now / PAUSE_MS % LOOKS_PER_STATUS > 0 {
+            return None;
+        }
+        let status = self.status(host)?;
+        let mut reasons = judge(&status).reasons.into_iter();
+        if let Some(reason) = reasons.find(|it| CUT_OFF_REASONS.contains(&it.code.as_str())) {
+            return Some(format!("false alarm: is unhealthy while all are up: {}", reason.code));
+        }
+        if status.beats.is_some_and(|beat| beat.lacks_voters) {
+            return Some("false alarm: misses a third of the voters while all are up".to_owned());
+        }
+        let others =
+            (0..self.participants.nodes).filter(|it| *it != host && self.hosts[*it].honest);
+        if let Some(other) = others.clone().find(|other| self.route(host, *other).is_none()) {
+            return Some(format!("is not connected with host {other} while all are up"));
+        }
+        let watchers = self.watchers_of(host).len();
+        (watchers < others.count().min(WATCHERS_MAX))
+            .then(|| format!("has only {watchers} watchers while all are up"))
+    }
+
+    /// The hosts that a host has asked to write to its owner.
+    fn watchers_of(&self, host: usize) -> Vec<usize> {
+        let node = self.hosts[host].node();
+        let keys = node.iter().flat_map(|node| &node.watchers().own_request().watchers);
+        keys.filter_map(|key| self.participants.host_of(key)).collect()
+    }
+
+    /// Notes a violation by an honest host, unless it is the same as the last one of that host.
+    fn complain(&mut self, host: usize, what: Option<String>) {
+        let Some(what) = what.filter(|_| self.hosts[host].honest) else { return };
+        let last = self.checks.violations.iter().rfind(|it| it.host == Some(host));
+        if last.is_none_or(|last| last.what != what) {
+            self.checks.violation(self.now, Some(host), what);
+        }
+    }
+}
