@@ -17,7 +17,7 @@ from lib.waiting import wait_until
 def open_port_dies(network):
     village = Village(network, random_ports=False)
     village.found()
-    village.idle(60)
+    village.idle(75)
     village.outage("anna", OFF, with_browser=True)
     # Longer than it takes to call a member away that has not said goodbye.
     village.restart("ben", STOPPED, 75)
@@ -38,7 +38,7 @@ def line_dies_and_friends_join(network):
 def random_ports(network):
     village = Village(network, random_ports=True)
     village.found()
-    village.idle(60)
+    village.idle(75)
     village.outage("anna", OFF)
     village.restart("ben", STOPPED, 5)
     return village
@@ -47,7 +47,7 @@ def random_ports(network):
 def five_outages(network):
     village = Village(network, random_ports=False)
     village.found()
-    village.idle(180)
+    village.measure_idle_costs(3)
     village.outage("anna", OFF, with_browser=True)
     village.outage("cleo", CUT_OFF)
     village.outage("ben", OFF)
@@ -60,7 +60,7 @@ def five_outages(network):
 def random_ports_and_long_stop(network):
     village = Village(network, random_ports=True)
     village.found()
-    village.idle(180)
+    village.measure_idle_costs(3)
     village.outage("anna", OFF)
     village.outage("ben", CUT_OFF)
     village.outage("cleo", STOPPED)
@@ -71,7 +71,7 @@ def beside_the_release(network):
     built = subprocess.run([REPOSITORY / "tests/released/program"], check=True, stdout=subprocess.PIPE, text=True)
     village = Village(network, random_ports=False, old_program=built.stdout.strip())
     village.found()
-    village.idle(180)
+    village.measure_idle_costs(3)
     village.outage("dora", OFF)
     village.outage("ben", OFF)
     village.outage("cleo", CUT_OFF)

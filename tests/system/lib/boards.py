@@ -120,6 +120,9 @@ class Network:
         for process in self.processes:
             kill(process)
         self.ntfy.close()
+        for board in self.boards.values():
+            if board.card:
+                internet.sh(f"umount --lazy {board.directory}")
 
 
 def kill(process):
@@ -136,7 +139,7 @@ class Board:
         self.network, self.name, self.router, self.ip, self.program = network, name, router, ip, program
         self.directory, self.settings = network.directory / name, dict(SETTINGS)
         self.public_address = f"{router.ip}:{PORT}"
-        self.node = self.watch = None
+        self.node = self.watch = self.card = None
         self._plug_in()
 
     def __repr__(self):
@@ -146,6 +149,15 @@ class Board:
 
     def forward_port(self):
         self.router.forward(PORT, self.ip)
+
+    def insert_card(self):
+        """Puts the board's files on a disk of their own, so that `costs` can count what is written there."""
+        image = f"{self.directory}.img"
+        self.directory.mkdir()
+        internet.sh(f"truncate -s 4G {image}; mkfs.ext4 -q -E lazy_itable_init=0,lazy_journal_init=0 {image}")
+        internet.sh(f"mount -o loop,noatime {image} {self.directory}")
+        device = self.directory.stat().st_dev
+        self.card = Path(f"/sys/dev/block/{os.major(device)}:{os.minor(device)}")
 
     def found(self, *options):
         short = ["--slot", f"{SHORT_SLOT_SECONDS}s", "--slots", str(SHORT_SLOTS), "--start", "10s"]
@@ -252,6 +264,13 @@ class Board:
 
     def members(self):
         return {member["name"]: member for member in self.ask("members")["members"]}
+
+    def costs(self):
+        """The bytes that have passed the cable in both directions, and that the card has written, with its journal."""
+        [cable] = [it for it in Path(f"/proc/{self.node.pid}/net/dev").read_text().splitlines() if "eth0:" in it]
+        counters = cable.split(":")[1].split()
+        sectors = int((self.card / "stat").read_text().split()[6])
+        return int(counters[0]) + int(counters[8]), sectors * 512
 
     def fetch(self, path):
         """The status code and the text with which the board's HTTP port answers."""

@@ -22,6 +22,15 @@ def is_isolated(board, truth):
     return outage is not None and outage.isolates(board.name)
 
 
+def states_on_page(overview):
+    return {it["name"]: "unknown" if it.get("unknown") else it["state"] for it in overview["members"]}
+
+
+def is_missed(slot):
+    """The released program has no `outcome`. With this, the test still shows what that program gets wrong."""
+    return slot.get("outcome", slot["state"]) == "missed"
+
+
 def check_states(board, truth, states):
     """Holds the state that a board shows for each member against the truth."""
     outage = truth.present_outage()
@@ -66,13 +75,15 @@ def peers(board, truth):
 
 
 def members(board, truth):
-    listed = board.members()
-    check_states(board, truth, {name: it["state"] for name, it in listed.items()})
+    answer, text = board.ask("members"), board.say("members")
+    listed, unknown = {it["name"]: it for it in answer["members"]}, answer.get("reach", {}).get("unknown", [])
+    states = {name: "unknown" if name in unknown else it["state"] for name, it in listed.items()}
+    check_states(board, truth, states)
+    assert len(re.findall(r"\baway for\b", text)) == list(states.values()).count("away"), text
     outage = truth.present_outage()
     if outage and not is_isolated(board, truth):
         assert abs(listed[outage.member]["since"] - outage.began) <= TOLERANCE_SECONDS
     if not outage:
-        text = board.say("members")
         assert not re.search(r"\b(yes|no) 0 %", text), f"a member that runs was never present: {text}"
 
 
@@ -93,7 +104,7 @@ def check(board, truth):
 def last_round(board, truth):
     present = board.ask("status")
     answer = board.ask("round", str(present["round"] - 1))
-    missed = [slot for slot in answer["slots"] if slot["state"] == "missed"]
+    missed = [slot for slot in answer["slots"] if is_missed(slot)]
     for slot in missed:
         times = slot["starts_at"] / 1000, present["slot_ms"] / 1000
         assert truth.may_miss_slot(board.name, slot["juror_name"], *times), slot
@@ -148,7 +159,7 @@ def outages(board, truth):
 def page_data(board, truth):
     overview = json.loads(board.fetch("/overview")[1])
     assert overview["health"] == ("degraded" if is_isolated(board, truth) else "healthy")
-    check_states(board, truth, {it["name"]: it["state"] for it in overview["members"]})
+    check_states(board, truth, states_on_page(overview))
     if is_isolated(board, truth):
         return
     since = truth.members[board.name]
@@ -191,12 +202,14 @@ def glance(board, truth):
     if overview["health"] != "healthy" and not (outage and outage.isolates(board.name)):
         codes = [it["code"] for it in overview["reasons"] if it["health"] != "healthy"]
         found.append(f"is {overview['health']}: {codes}")
-    for member in overview["members"]:
-        if member["state"] == "away" and not (outage and outage.member == member["name"]):
-            found.append(f"calls {member['name']} away")
+    for name, state in states_on_page(overview).items():
+        is_out = outage and outage.member == name
+        is_out_of_sight = outage and outage.isolates(board.name) and state == "unknown"
+        if name in truth.members and state != "up" and not (is_out or is_out_of_sight):
+            found.append(f"calls {name} {state}")
     for slot in overview["round"]["slots"]:
         times = slot["starts_at"] / 1000, overview["slot_ms"] / 1000
         is_judged = times[0] > truth.members.get(slot["juror"], float("inf"))
-        if is_judged and slot["state"] == "missed" and not truth.may_miss_slot(board.name, slot["juror"], *times):
+        if is_judged and is_missed(slot) and not truth.may_miss_slot(board.name, slot["juror"], *times):
             found.append("shows a slot of a member that runs as missed")
     return found

@@ -9,7 +9,6 @@ import re
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 
 from . import messages, views
 from .truth import CUT_OFF, OFF, STOPPED, Outage, Truth
@@ -41,7 +40,9 @@ class Village:
         self.moments = {}
         for name in (FOUNDER, *FRIENDS):
             program = old_program if name == FRIENDS[-1] else None
-            network.add_home(name, random_ports=random_ports, program=program)
+            board = network.add_home(name, random_ports=random_ports, program=program)
+            if network.has_defaults:
+                board.insert_card()
             self.truth.old |= {name} if program else set()
         self.founder = self.boards[FOUNDER]
 
@@ -72,16 +73,18 @@ class Village:
         self._hold_views("after the founding", 90)
 
     def idle(self, seconds):
-        """Nothing happens. Measures what that costs, once the last writes are two rounds old."""
-        wait_until(time.time() + 2 * self.network.round_seconds)
-        boards = [self.boards[name] for name in self.truth.members]
-        began, before = time.time(), [costs(board) for board in boards]
-        wait_until(began + seconds)
-        minutes = (time.time() - began) / 60
-        for board, old in zip(boards, before, strict=True):
-            wire, disk = ((new - old) / minutes for new, old in zip(costs(board), old, strict=True))
-            self._figure(f"{board} idle for {seconds} s, in a minute: {wire:.0f} bytes on the wire, {disk:.0f} to disk")
+        wait_until(time.time() + seconds)
         self._hold_views("while all are idle", 0)
+
+    def measure_idle_costs(self, minutes):
+        """Begins when the last writes are two rounds old. Only a network with the default slots has cards."""
+        self.idle(2 * self.network.round_seconds)
+        boards = [self.boards[name] for name in self.truth.members]
+        before = [board.costs() for board in boards]
+        wait_until(time.time() + 60 * minutes)
+        for board, old in zip(boards, before, strict=True):
+            wire, card = ((new - old) / minutes for new, old in zip(board.costs(), old, strict=True))
+            self._figure(f"{board}, idle for {minutes} min: {wire:.0f} bytes a minute on the wire, {card:.0f} written")
 
     def test_message(self, name):
         self.truth.asked_for_test.add(name)
@@ -306,14 +309,3 @@ class Village:
 
 def clock(moment):
     return time.strftime("%H:%M:%S", time.gmtime(moment))
-
-
-def costs(board):
-    """The bytes that have passed the board's cable in both directions, and that its processes have written to disk."""
-    [cable] = [it for it in Path(f"/proc/{board.node.pid}/net/dev").read_text().splitlines() if "eth0:" in it]
-    counters = cable.split(":")[1].split()
-    tasks = Path(f"/proc/{board.node.pid}/task").iterdir()
-    stores = [child for task in tasks for child in (task / "children").read_text().split()]
-    accounts = [Path(f"/proc/{pid}/io").read_text() for pid in (board.node.pid, board.watch.pid, *stores)]
-    written = sum(int(re.search(r"^write_bytes: (\d+)", it, re.MULTILINE).group(1)) for it in accounts)
-    return int(counters[0]) + int(counters[8]), written
