@@ -172,10 +172,16 @@ impl Presence {
         Some(Away { since: absence.since, is_leaving: absence.is_leaving })
     }
 
+    /// Since when a member has not been up, as far as we can tell: it is away, has said goodbye, or does not answer.
+    pub fn not_up_since(&self, member: &PublicKey) -> Option<Timestamp> {
+        let absence = self.members.get(member)?.absence?;
+        (absence.is_away || absence.is_leaving || absence.is_unanswered).then_some(absence.since)
+    }
+
     /// Whether a member does not answer, and we cannot say that it is away: it may still answer, or we are cut off, or it is stranded.
     pub fn is_unknown(&self, member: &PublicKey) -> bool {
         let absence = self.members.get(member).and_then(|member| member.absence);
-        absence.is_some_and(|it| !it.is_away && (it.is_unanswered || it.is_leaving))
+        absence.is_some_and(|it| it.is_unanswered && !it.is_away && !it.is_leaving)
     }
 
     /// Whether a member is silent, and would be also if it ran: we reached it only through others, and no open port is left.

@@ -69,9 +69,8 @@ impl Node {
     fn lost_port(&self) -> Option<String> {
         let stranded = self.titles_where(|key| self.presence.is_stranded(key));
         let presence = &self.presence;
-        let silent = self.titles_where(|key| {
-            presence.away(key).is_some() || presence.is_unknown(key) && !presence.is_stranded(key)
-        });
+        let silent = self
+            .titles_where(|key| presence.not_up_since(key).is_some() && !presence.is_stranded(key));
         (!stranded.is_empty() && !silent.is_empty()).then(|| {
             format!(
                 "there is no answer from {}, and so no open port is within reach. This node cannot reach {} without one, and does \

@@ -5,6 +5,7 @@ use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::status::{BannedPeer, EndedPeer, UnreachedMember};
+use hypernode_core::types::text::plain;
 
 use super::status::reach;
 use crate::cli::exit::Exit;
@@ -13,7 +14,7 @@ use crate::cli::input::api::Api;
 use crate::cli::text::duration::words;
 use crate::cli::text::output::Output;
 use crate::cli::text::table::Table;
-use crate::shell::http::document::PeersDocument;
+use crate::shell::http::document::{PeersDocument, WithReach};
 
 /// The hash of the tip and the version: the first to go where there is no room.
 const WIDE_COLUMNS: Range<usize> = 4..6;
@@ -42,7 +43,7 @@ impl Peers {
         if self.json {
             return api.print("/v1/peers", out);
         }
-        let answer: PeersDocument = api.value("/v1/peers")?;
+        let WithReach::<PeersDocument> { document: answer, reach } = api.value("/v1/peers")?;
         let mut titles = vec![
             "peer", "", "who", ">height", "tip", "version", ">ms", ">clock", ">owes", ">early",
             ">since",
@@ -59,9 +60,13 @@ impl Peers {
                 (false, _) => "observer".to_owned(),
                 (true, None) => "-".to_owned(),
             };
+            let way = match reach.relayed.iter().find(|it| it.peer == peer.peer) {
+                Some(relayed) => format!("via {}", plain(&relayed.through)),
+                None => if peer.dialled { "out" } else { "in" }.to_owned(),
+            };
             let mut row = vec![
                 peer.endpoint,
-                if peer.dialled { "out" } else { "in" }.to_owned(),
+                way,
                 who,
                 number(peer.tip.map(|tip| tip.height.to_string())),
                 number(peer.tip.map(|tip| tip.hash.0.short())),

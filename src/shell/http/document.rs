@@ -8,6 +8,7 @@ use hypernode_core::contract::status::{
 };
 use hypernode_core::contract::tables::{self, Reader, StoredHeader};
 use hypernode_core::monitor::health::{self, Verdict};
+use hypernode_core::node::Reach;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::block::genesis;
 use hypernode_core::types::clock::{Height, Round, Slot, Timestamp};
@@ -95,6 +96,16 @@ pub struct StatusDocument {
     /// Absent when the storage failed.
     #[serde(flatten)]
     pub status: Option<Status>,
+}
+
+/// A document with the key `reach`, for which the released types have no field.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct WithReach<T> {
+    #[serde(flatten)]
+    pub document: T,
+    /// Empty if the node is of a version that does not tell it.
+    #[serde(default)]
+    pub reach: Reach,
 }
 
 /// `hypernode.peers/1`.

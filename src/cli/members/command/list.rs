@@ -14,7 +14,7 @@ use crate::cli::text::rules;
 use crate::cli::text::table::Table;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{
-    DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument,
+    DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument, WithReach,
 };
 
 /// The members and what they are deciding.
@@ -23,9 +23,10 @@ pub fn text(api: &Api, config: Option<&Path>, json: bool, out: &Output) -> Resul
     if json {
         return Ok(text);
     }
-    let mut answer: MembersDocument = api::parse(&text)?;
+    let WithReach { document: mut answer, reach } =
+        api::parse::<WithReach<MembersDocument>>(&text)?;
     answer.members.sort_by_key(|member| member.name);
-    let mut text = members(&answer.members, &work::Month::read(api), out);
+    let mut text = members(&answer.members, &reach.unknown, &work::Month::read(api), out);
     if let Some(rules) = &answer.rules {
         text += &format!("\n\nRules {}.", rules::sentence(rules, None));
     }
@@ -82,7 +83,12 @@ fn ways_to_admit(answer: &MembersDocument, config: Option<&Path>) -> String {
     answer.requests.iter().filter(|request| !request.voted).map(way).collect()
 }
 
-fn members(list: &[MemberDocument], month: &work::Month, out: &Output) -> String {
+fn members(
+    list: &[MemberDocument],
+    unknown: &[String],
+    month: &work::Month,
+    out: &Output,
+) -> String {
     let heads = [
         "name", "address", ">weight", "votes", ">present", ">blocks", ">tests", ">ping", "state",
         "version",
@@ -102,6 +108,9 @@ fn members(list: &[MemberDocument], month: &work::Month, out: &Output) -> String
             match (state, since) {
                 (MemberState::New, _) => "new".to_owned(),
                 (MemberState::Up, _) => "up".to_owned(),
+                (MemberState::Away, Some(since)) if unknown.contains(&title(*name, address)) => {
+                    format!("unknown for {}", time_since(*since))
+                }
                 (MemberState::Away, None) => "away".to_owned(),
                 (MemberState::Away, Some(since)) => format!("away for {}", time_since(*since)),
                 (MemberState::Void, _) => "void".to_owned(),

@@ -13,7 +13,8 @@ use hypernode_core::types::network::{Listed, Network};
 use super::answer::{Answered, ask, failed, no_storage, ok, parse, unreadable};
 use super::{ApiContext, ApiError};
 use crate::shell::http::document::{
-    ListingDocument, MembersDocument, RecoveryOrder, VoteError, VoteOrder, WantedDecision, called,
+    ListingDocument, MembersDocument, RecoveryOrder, VoteError, VoteOrder, WantedDecision,
+    WithReach, called,
 };
 
 /// The members, and what they are deciding.
@@ -21,7 +22,8 @@ pub fn list(context: &ApiContext) -> Answered {
     let engine = context.engine.borrow();
     let node = engine.node().map_err(failed)?;
     let now = context.clock.now();
-    ok("hypernode.members/1", MembersDocument::new(node, engine.network(), now))
+    let document = MembersDocument::new(node, engine.network(), now);
+    ok("hypernode.members/1", WithReach { document, reach: node.reach() })
 }
 
 /// Votes for a decision, or takes the vote back.

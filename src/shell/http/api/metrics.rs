@@ -5,11 +5,12 @@ use std::fmt::{Display, Write};
 use hypernode_core::contract::status::Status;
 use hypernode_core::monitor::health;
 use hypernode_core::monitor::health::{Health, Verdict};
+use hypernode_core::types::name::title;
 
 use super::history::DELAY_BOUNDS_MS;
 use super::service::Service;
 use crate::shell::host::process;
-use crate::shell::http::document::{MemberState, MembersDocument, verdict};
+use crate::shell::http::document::{MemberDocument, MemberState, MembersDocument, verdict};
 use crate::shell::net::byte_count;
 
 /// Its media type.
@@ -46,7 +47,7 @@ pub fn text(service: &Service) -> String {
         metrics.chain(status);
         metrics.node(status);
         metrics.storage(status);
-        metrics.members(&MembersDocument::new(node, engine.network(), now));
+        metrics.members(&MembersDocument::new(node, engine.network(), now), &node.reach().unknown);
     }
     let spaces = super::spaces::list(service).spaces;
     let running = spaces.iter().map(|it| {
@@ -182,8 +183,9 @@ impl Metrics {
         self.some("records_missing", "Older records that are still to be fetched.", missing);
     }
 
-    fn members(&mut self, document: &MembersDocument) {
-        let members = &document.members;
+    fn members(&mut self, document: &MembersDocument, unknown: &[String]) {
+        let is_known = |it: &&MemberDocument| !unknown.contains(&title(it.name, &it.address));
+        let members: Vec<&MemberDocument> = document.members.iter().filter(is_known).collect();
         let states = [
             ("up", MemberState::Up),
             ("away", MemberState::Away),
@@ -193,7 +195,8 @@ impl Metrics {
         let counts = states.map(|(name, state)| {
             (label("state", name), members.iter().filter(|it| it.state == state).count())
         });
-        self.family("members", "Members by their state.", counts);
+        let unknown = (label("state", "unknown"), unknown.len());
+        self.family("members", "Members by their state.", counts.into_iter().chain([unknown]));
         let known =
             members.iter().filter(|it| matches!(it.state, MemberState::Up | MemberState::Away));
         let named = known.filter_map(|it| {
@@ -201,7 +204,7 @@ impl Metrics {
         });
         self.family(
             "member_up",
-            "Whether a member with a name is there, once it was heard.",
+            "Whether a member with a name is there, as long as that is known.",
             named.take(MEMBERS_MAX),
         );
         self.one("join_requests", "Who wants to become a member.", document.requests.len());

@@ -18,7 +18,7 @@ use super::super::document::{
     AccountDocument, BlockDocument, BlocksDocument, Document, FoundDocument, HaltDocument,
     HeaderDocument, HeadersDocument, ListingDocument, MempoolDocument, PeersDocument,
     ProofDocument, RecentDocument, RoundDocument, SealDocument, SpacesDocument, StatusDocument,
-    TxIdDocument, called, verdict,
+    TxIdDocument, WithReach, called, verdict,
 };
 use super::answer::{Answered, ask, failed, no_storage, ok, status_code, unreadable};
 use super::query::{count, no_query, number, numbers};
@@ -191,7 +191,8 @@ fn peers(context: &ApiContext) -> Answered {
     ended.extend(context.refused.ended(engine.network()));
     ended.sort_by_key(|end| end.ended_ms);
     let (peers, banned) = (node.peers(now), node.banned(now));
-    ok("hypernode.peers/1", PeersDocument { peers, ended, banned, unreached: node.unreached() })
+    let document = PeersDocument { peers, ended, banned, unreached: node.unreached() };
+    ok("hypernode.peers/1", WithReach { document, reach: node.reach() })
 }
 
 fn mempool(context: &ApiContext, query: &str) -> Answered {

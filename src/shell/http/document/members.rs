@@ -109,6 +109,7 @@ pub enum MemberState {
     /// Nobody has heard of it yet.
     New,
     Up,
+    /// It is not up, or this node cannot tell. `reach.unknown` names the members of the second kind.
     Away,
     /// The members have voided it.
     Void,
@@ -227,8 +228,7 @@ fn member(
         let lately = end_of(Round(state.round.0.saturating_sub(UP_ROUNDS - 1)));
         let is_seen =
             presence.seen_at(key).is_some_and(|at| at > last && (is_connected || at > lately));
-        let away = presence.away(key).map(|away| away.since);
-        away.or(Some(last).filter(|_| is_silent && !is_seen))
+        presence.not_up_since(key).or(Some(last).filter(|_| is_silent && !is_seen))
     });
     // A voter that was not heard for long keeps its vote while the others could not do without it.
     let is_it = |key: &PublicKey| {

@@ -5,7 +5,7 @@ use hypernode_core::contract::tables::Reader;
 use hypernode_core::monitor::health::Verdict;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Now, Round, Slot, Timestamp};
-use hypernode_core::types::name::Name;
+use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::network::Network;
 use hypernode_core::types::record::{CONTENT_MAX, LONG_CONTENT_MAX};
 use serde::Serialize;
@@ -72,6 +72,8 @@ struct SealView {
 struct MemberView {
     name: String,
     state: MemberState,
+    /// Whether its state is `away` only because this node cannot tell.
+    unknown: bool,
     since: Option<u64>,
     votes: bool,
     own: bool,
@@ -127,7 +129,7 @@ impl OverviewDocument {
         let (status, peers) = (node.status(now), node.peers(now));
         let name = label(status.name, &status.address);
         let mut members = MembersDocument::new(node, network, now).members;
-        let member_count = members.len();
+        let (member_count, unknown) = (members.len(), node.reach().unknown);
         let peer_of =
             |address: &str| peers.iter().find(|it| it.address.as_deref() == Some(address));
         // Of a large network: this node and its peers first.
@@ -137,6 +139,7 @@ impl OverviewDocument {
         let members = members.into_iter().map(|member| MemberView {
             name: label(member.name, &member.address),
             state: member.state,
+            unknown: unknown.contains(&title(member.name, &member.address)),
             since: member.since,
             votes: member.votes,
             own: member.address == status.address,

@@ -37,6 +37,8 @@ function summary({ overview, receivedAt, isFresh, error }) {
     return { tone, title, lines };
   }
   if (overview.tasks.some((task) => task.down !== null)) return { tone: "warn", title: "A part of this node is down", lines };
+  const unknown = overview.members.filter((member) => member.unknown).map((member) => member.name);
+  if (unknown.length > 0) return { tone: "warn", title: `This node gets no answer from ${list(unknown)}`, lines };
   const away = overview.members.filter((member) => member.state === "away").map((member) => member.name);
   if (away.length > 0) {
     const title = `This node is well, but ${list(away)} ${away.length === 1 ? "is" : "are"} away`;

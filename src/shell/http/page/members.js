@@ -11,6 +11,7 @@ const SLOW = 65535;
 
 /** @param {Member} member @param {number} now */
 function state(member, now) {
+  if (member.unknown) return member.since === null ? "unknown" : `unknown for ${duration(now - member.since * 1000)}`;
   if (member.state === "away") return member.since === null ? "away" : `away for ${duration(now - member.since * 1000)}`;
   if (member.state !== "up") return member.state === "new" ? "not heard yet" : member.state;
   if (member.own) return "up";
@@ -76,7 +77,7 @@ export function Members({ overview }) {
               ${member.own && html` <span class="tag">this node</span>`}
               ${!member.votes && html` <span class="tag">no vote</span>`}
             </span>
-            <span class="state ${member.state}">${state(member, overview.time)}</span>
+            <span class="state ${member.unknown ? "soft" : member.state}">${state(member, overview.time)}</span>
           </p>
           ${month && past && html`<${Month} past=${past} days=${month.days} isAway=${member.state === "away"} />`}
         </li>`;

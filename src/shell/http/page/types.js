@@ -24,7 +24,7 @@
  */
 
 /**
- * @typedef {{name: string, state: "new" | "up" | "away" | "void", since: number | null, votes: boolean, own: boolean,
+ * @typedef {{name: string, state: "new" | "up" | "away" | "void", unknown: boolean, since: number | null, votes: boolean, own: boolean,
  *   connected: boolean, round_trip_ms: number | null}} Member
  * @typedef {{round: number, starts_at: number, forged_until: number, ends_at: number, sealed: boolean,
  *   slots: Slot[]}} Round
