@@ -3,6 +3,7 @@
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`.
 
+pub mod admission;
 pub mod ballot;
 pub(crate) mod cold_keys;
 pub mod join_requests;

@@ -97,6 +97,7 @@ use crate::validator::waking::Waking;
 
 use blocks::Announced;
 use cold_keys::ColdKeyReader;
+use joining::JoinReports;
 pub use reach::{Reach, RelayedMember};
 use report::Progress;
 use retention::Past;
@@ -131,6 +132,7 @@ pub struct Node {
     address_book: AddressBook,
     reachability: Reachability,
     join_requests: JoinRequests,
+    join_reports: JoinReports,
     cold_keys: ColdKeyReader,
     ballot: BallotKeeper,
     versions: Versions,
@@ -207,6 +209,7 @@ impl Node {
             addresses_reviewed: Monotonic(0),
             has_address_news: true,
             join_requests: JoinRequests::open(db),
+            join_reports: JoinReports::default(),
             ballot: BallotKeeper::open(key.public(), db),
             cold_keys: ColdKeyReader::default(),
             versions: Versions::after(&recent, now.mono),
@@ -353,6 +356,7 @@ impl Node {
         self.record_index.tick(&mut ctx.db, &self.network, self.chain.sealed(), ctx.now.mono);
         self.settle_spaces(ctx);
         self.answer_request(ctx);
+        self.settle_join_reports(ctx);
         self.announce_tip(ctx);
         self.relay.tick(ctx, &self.mempool, &mut self.peers);
         let inputs = sync::SyncInputs { chain: &self.chain, relay: &self.relay };
@@ -385,6 +389,7 @@ impl Node {
         due = self.past.due(now.mono).map_or(due, |at| due.min(at.max(now.mono)));
         due = due.min(self.consensus.due());
         due = self.relay.due().map_or(due, |at| due.min(at));
+        due = self.join_reports.due().map_or(due, |at| due.min(at));
         due = self.addresses_due().map_or(due, |at| due.min(at));
         due = self.presence_due().map_or(due, |at| due.min(at.max(now.mono)));
         due = self.outages_due().map_or(due, |at| due.min(at.max(now.mono)));

@@ -127,6 +127,11 @@ impl Mempool {
         self.keys.contains_key(key)
     }
 
+    /// The message of a key, and whether the chain has it.
+    pub(crate) fn by_key(&self, key: &TxKey) -> Option<(&Tx, bool)> {
+        self.held.get(self.keys.get(key)?).map(|held| (held.tx.as_ref(), held.in_chain))
+    }
+
     /// Takes in a new message if a block could hold it now or in the next two seconds.
     pub fn accept(
         &mut self,

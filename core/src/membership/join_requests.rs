@@ -8,7 +8,7 @@
 //!   delete a request of the member that has invited most people, but only if it has at least two more than the inviter of the new
 //!   request. With a difference of one, two members could displace each other's requests for ever.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
@@ -25,7 +25,11 @@ use crate::types::message::{Message, REVOCATIONS_MAX};
 use crate::types::name::Name;
 use crate::types::network::Network;
 
+mod endings;
 mod revocations;
+
+pub(crate) use endings::Ending;
+use endings::Endings;
 
 /// The most requests that are kept.
 pub const REQUESTS_MAX: usize = 32;
@@ -33,6 +37,9 @@ pub const REQUESTS_MAX: usize = 32;
 /// The requests, by the one-time keys of their invitations.
 pub struct JoinRequests {
     requests: BTreeMap<PublicKey, Invited>,
+    /// The other voters who have declined each of these requests. They tell us again after a restart.
+    declines: BTreeMap<PublicKey, BTreeSet<PublicKey>>,
+    endings: Endings,
 }
 
 /// A request, and the member who has invited its sender.
@@ -56,12 +63,26 @@ impl JoinRequests {
             from = key;
             from.push(0);
         }
-        JoinRequests { requests }
+        JoinRequests { requests, declines: BTreeMap::new(), endings: Endings::open(db) }
     }
 
     /// All open requests.
     pub fn list(&self) -> impl Iterator<Item = &Invited> {
         self.requests.values().filter(|it| !it.is_admitted)
+    }
+
+    /// The request of an applicant that the members can still grant. It is open, or only our operator has declined it.
+    pub(crate) fn undecided(&self, applicant: &PublicKey) -> Option<&JoinRequest> {
+        let all = self.requests.values().filter(|it| it.request.applicant == *applicant);
+        let undecided = all.filter(|it| self.is_undecided(it));
+        undecided
+            .max_by_key(|it| (!it.is_admitted, it.request.voucher.until_hour))
+            .map(|it| &it.request)
+    }
+
+    /// How the last request of an applicant has ended, unless it was granted.
+    pub(crate) fn ending(&self, applicant: &PublicKey) -> Option<Ending> {
+        self.endings.of(applicant)
     }
 
     /// Sends a member all open requests, and the revocations.
@@ -115,6 +136,7 @@ impl JoinRequests {
             return JoinVerdict::Full;
         }
         self.store(&mut ctx.db, Invited { request: *request, inviter, is_admitted: false });
+        self.endings.remove(&mut ctx.db, &request.applicant);
         let members = peers.ready().filter(|peer| peer.masternode && peer.id != from.id);
         ctx.out.broadcast(members.map(|peer| peer.id).collect(), Message::Join(Box::new(*request)));
         ctx.out.note(Note::JoinRequested { name: request.name, inviter });
@@ -129,10 +151,24 @@ impl JoinRequests {
         for invited in self.requests.values().copied().collect::<Vec<_>>() {
             let until: Timestamp = invited.request.voucher.until().plus(INVITATION_MS);
             if !is_member(&invited.inviter) || now >= until {
+                self.end(&mut ctx.db, &invited, Ending::Expired);
                 self.remove(&mut ctx.db, &invited.request.invitation);
             } else if !invited.is_admitted && is_member(&invited.request.applicant) {
                 self.store(&mut ctx.db, Invited { is_admitted: true, ..invited });
             }
+        }
+        self.endings.remove_members(&mut ctx.db, is_member);
+    }
+
+    fn is_undecided(&self, invited: &Invited) -> bool {
+        !invited.is_admitted || self.ending(&invited.request.applicant) == Some(Ending::Declined)
+    }
+
+    /// Records why a request ends, unless it is over already.
+    fn end(&mut self, db: &mut Overlay, invited: &Invited, ending: Ending) {
+        let JoinRequest { invitation, applicant, voucher, .. } = invited.request;
+        if self.undecided(&applicant).is_some_and(|it| it.invitation == invitation) {
+            self.endings.add(db, applicant, ending, voucher.until());
         }
     }
 
@@ -160,6 +196,7 @@ impl JoinRequests {
 
     fn remove(&mut self, db: &mut Overlay, invitation: &PublicKey) {
         self.requests.remove(invitation);
+        self.declines.remove(invitation);
         db.delete(Table::JoinRequests, invitation.0.to_vec());
     }
 }

@@ -25,6 +25,7 @@ use crate::types::sign::UnprovenReason;
 use quiet::tip_age;
 
 mod hints;
+mod joining;
 mod quiet;
 mod standing;
 mod storage;

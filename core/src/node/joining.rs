@@ -1,5 +1,7 @@
 //! Lets people in who are no members yet: makes invitations for our operator, and takes requests to join (`docs/protocol.md` §5).
 
+mod progress;
+
 use std::collections::BTreeSet;
 
 use super::Node;
@@ -10,7 +12,6 @@ use crate::membership::join_requests::{Invited, JoinRequests};
 use crate::rules::refusal::Refusal;
 use crate::types::clock::Now;
 use crate::types::decision::Decision;
-use crate::types::extension::join::JoinMessage;
 use crate::types::invitation::{
     INVITATION_MS, JoinRequest, JoinVerdict, OpenInvitation, Revocation, Voucher,
 };
@@ -22,6 +23,8 @@ use crate::types::network::Listed;
 use crate::types::network::Source;
 use crate::types::point::SealRef;
 
+pub(super) use progress::JoinReports;
+
 /// The longest definition of a network that is told to somebody who joins, in bytes. It must fit into a frame of the usual size.
 /// More than 1,000 founders do not fit.
 const DEFINITION_MAX: usize = 60_000;
@@ -29,11 +32,6 @@ const DEFINITION_MAX: usize = 60_000;
 const REVOCATION_CHECKS_MAX: usize = 16;
 
 impl Node {
-    /// A peer says where a request to join stands.
-    pub(super) fn receive_join(&mut self, _: &mut EventContext, _: PeerId, it: &JoinMessage) {
-        match *it {}
-    }
-
     /// Invites whoever gets the secret half of this one-time key. Nothing if we are no member, or if a PoW ledger says who
     /// is one.
     pub fn invite(&self, invitation: &PublicKey, now: Now) -> Option<Voucher> {
@@ -88,6 +86,8 @@ impl Node {
             // Each costs two signatures, so we do not take more of them than of other messages.
             if self.peers.charge(ctx, from, 0) {
                 self.judge_join(ctx, from, request);
+                // Members repeat open requests in each round. So one that has missed our no, or forgotten it, hears it again.
+                self.send_decline(ctx, request.invitation, vec![from]);
             }
         } else {
             self.take_request(from, &Message::Join(Box::new(*request)));
@@ -170,6 +170,8 @@ impl Node {
             InvitationOrder::Decline(invitation) => {
                 self.withdraw_admission(ctx, &invitation)?;
                 self.join_requests.decline(&mut ctx.db, &invitation);
+                let members = self.peers.ready().filter(|it| it.masternode).map(|it| it.id);
+                self.send_decline(ctx, invitation, members.collect());
             }
             InvitationOrder::Revoke(invitations) => return self.revoke(ctx, &invitations),
         }

@@ -313,7 +313,7 @@ impl Node {
     }
 
     /// Whether so many voters are known to be missing that the others could not seal.
-    fn lacks_voters(&self) -> bool {
+    pub(super) fn lacks_voters(&self) -> bool {
         let is_connected = |key| self.peers.ready().any(|peer| peer.key == Some(key));
         let (mut here, mut all) = (0, 0);
         for &Voter { public_key: key, weight } in &self.sealed_state().voters {
@@ -352,7 +352,9 @@ impl Node {
         }
         self.progress.compared = changes;
         let (connected, sharing) = self.peers.dial_list_sharing(&tip);
-        let is_apart = connected > 0 && sharing * 2 <= connected;
+        // A newcomer to a private network cannot have the others' tip. That time must not count against it once it is in.
+        let is_served = !self.sync.is_refused || self.is_masternode();
+        let is_apart = is_served && connected > 0 && sharing * 2 <= connected;
         let since = self.progress.apart_since.unwrap_or(now);
         self.progress.apart_since = is_apart.then_some(since);
     }

@@ -3,6 +3,8 @@
 //! The sealed state says so, but a private network sends a former member no blocks, so its state may be from before it was
 //! dropped. It still gets certificates, which bring the registry and the voters.
 
+use std::collections::BTreeMap;
+
 use super::Node;
 use crate::contract::pruned;
 use crate::contract::status::Standing;
@@ -10,6 +12,7 @@ use crate::contract::tables::Reader;
 use crate::membership::past;
 use crate::types::address::Address;
 use crate::types::hash::Hash;
+use crate::types::name::Name;
 use crate::types::network::Network;
 
 /// What the seals that we hold say about our key.
@@ -18,6 +21,8 @@ pub(super) struct Membership {
     pub(super) was_member: bool,
     /// The digest of the registry that was read last.
     registry: Option<Hash>,
+    /// The members in that registry, with their names. Empty if it could not be read.
+    pub(super) certified: BTreeMap<Address, Option<Name>>,
     /// Whether that registry lacks our key.
     is_unlisted: bool,
 }
@@ -25,7 +30,7 @@ pub(super) struct Membership {
 impl Membership {
     pub(super) fn open(network: &Network, seal: u64, own: &Address, db: &dyn Reader) -> Membership {
         let was_member = past::was_member(db, network, seal, own);
-        Membership { was_member, registry: None, is_unlisted: false }
+        Membership { was_member, registry: None, certified: BTreeMap::new(), is_unlisted: false }
     }
 }
 
@@ -37,8 +42,10 @@ impl Node {
             return;
         }
         let registry = pruned::registry_after(db, &self.network, last.index);
+        let members = registry.iter().flat_map(|(_, all)| all);
+        self.membership.certified = members.map(|it| (it.address, it.name)).collect();
         self.membership.is_unlisted =
-            registry.is_some_and(|(_, all)| all.iter().all(|it| it.address != self.own));
+            registry.is_some() && !self.membership.certified.contains_key(&self.own);
     }
 
     pub(super) fn standing(&self) -> Standing {

@@ -50,7 +50,7 @@ use expected::Expected;
 
 /// We try to forge from the first of these parts of our slot until the second, in percent (§8).
 const FROM_PERCENT: u64 = 10;
-const UNTIL_PERCENT: u64 = 80;
+pub(crate) const UNTIL_PERCENT: u64 = 80;
 /// The same with a pace, for a record. The block still has to reach the next juror.
 const PACED_PERCENT: (u64, u64) = (0, 97);
 /// Up to this part of our slot, and no longer, we wait for the bodies of a better chain, and for peers to share our tip. A hostile

@@ -8,7 +8,7 @@ use log::Level;
 
 use super::Driver;
 use crate::shell::engine::Engine;
-use crate::shell::http::document::verdict;
+use crate::shell::http::document::health_of;
 use crate::shell::telemetry::log_throttle::LogThrottle;
 use crate::shell::telemetry::parts::ASKED;
 
@@ -25,7 +25,7 @@ impl Reporter {
     /// How the node is, in one line; a change goes into the log.
     pub(super) fn line(&mut self, engine: &Engine, now: Now) -> String {
         let status = engine.status(now);
-        let verdict = verdict(status.as_ref().map_err(|failure| *failure));
+        let verdict = health_of(engine, &status);
         self.tell(&verdict, now.mono);
         let health = verdict.health.name();
         match (&status, verdict.reasons.first()) {
@@ -66,7 +66,7 @@ impl Driver {
     pub(super) fn report(&self) {
         let engine = self.engine.borrow();
         let status = engine.status(self.clock.now());
-        let verdict = verdict(status.as_ref().map_err(|failure| *failure));
+        let verdict = health_of(&engine, &status);
         log::info!(target: ASKED, "status: {}", verdict.health.name());
         for reason in verdict.reasons {
             log::info!(target: ASKED, "status: {}: {}", reason.code, reason.text);

@@ -19,7 +19,7 @@ use hypernode_core::types::point::{Point, SealRef};
 use hypernode_core::types::tx::{Body, Tx};
 use serde::{Deserialize, Serialize};
 
-use crate::shell::engine::{Failure, RecentBlock};
+use crate::shell::engine::{Engine, Failure, RecentBlock};
 use crate::shell::host::process;
 
 mod figures;
@@ -216,6 +216,16 @@ pub fn verdict(status: Result<&Status, &Failure>) -> Verdict {
     match status {
         Ok(status) => health::judge(status),
         Err(failure) => Verdict::storage_failed(&failure.cause, failure.action),
+    }
+}
+
+/// The same with what a [`Status`] has no field for: where the admission of a newcomer stands.
+pub(crate) fn health_of(engine: &Engine, status: &Result<Status, &Failure>) -> Verdict {
+    match (status, engine.node()) {
+        (Ok(status), Ok(node)) => {
+            health::judge(status).with_admission(status, node.own_admission().as_ref())
+        }
+        _ => verdict(status.as_ref().map_err(|failure| *failure)),
     }
 }
 

@@ -29,6 +29,22 @@ impl Member {
         json(&hypernode(&[&[command, "--json", "--config", &config], words].concat()))
     }
 
+    /// What a command to this node prints for people.
+    fn say(&self, words: &[&str]) -> String {
+        let config = self.dir.display().to_string();
+        let output = hypernode(&[&["--config", &config], words].concat());
+        String::from_utf8_lossy(&output.stdout).split_whitespace().collect::<Vec<_>>().join(" ")
+    }
+
+    /// The status of a newcomer, once its admission has reached a stage and it is refused blocks.
+    fn wait_for_stage(&self, stage: &str) -> Value {
+        wait_for(stage, || {
+            let status = self.ask("status", &[]);
+            (status["admission"]["stage"] == stage && status["sync"]["refused"] == true)
+                .then_some(status)
+        })
+    }
+
     /// An invitation, as soon as the node can make one.
     fn invite(&self) -> String {
         wait_for("an invitation", || {
@@ -137,4 +153,72 @@ fn invited_stranger_reads_nothing_of_a_private_network_until_he_is_admitted() {
     });
     let figures = anna.ask("members", &["ben"]);
     assert_eq!(figures["of_rounds"], 0, "only beats count: {figures}");
+}
+
+#[test]
+fn newcomer_is_told_that_it_waits_that_it_is_declined_and_when_it_is_in() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let new = ["network", "new", "--for", "friends", "--name", "told", "--as", "anna"];
+    let times = ["--clock", "local", "--slot", "1s", "--slots", "3", "--start", "1s"];
+    let anna = Member::start(folder.path(), "anna", 21, &[&new[..], &times].concat());
+    wait_for("the pace", || anna.ask("status", &[])["rules"]["pace_ms"].as_u64());
+    let ben = Member::start(folder.path(), "ben", 22, &["join", &anna.invite(), "--name", "ben"]);
+    assert_eq!(ben.wait_for_stage("waiting")["admission"]["waits_for"][0], "anna");
+    assert!(ben.say(&["status"]).contains("you have asked to join: waiting for anna"));
+
+    anna.ask("members", &["decline", "ben"]);
+    ben.wait_for_stage("declined");
+    wait_for("the bad news", || (ben.ask("status", &[])["health"] == "degraded").then_some(()));
+    for command in ["status", "check"] {
+        assert!(ben.say(&[command]).contains("anna has declined your request"), "{command}");
+    }
+
+    let dir = ben.dir.display().to_string();
+    text(&hypernode(&["join", &anna.invite(), "--name", "ben", "--no-start", "--dir", &dir]));
+    ben.wait_for_stage("waiting");
+    let said = anna.say(&["members", "admit", "ben"]);
+    assert!(said.contains("ben is in at about "), "{said}");
+    let status = wait_for("ben among the members", || {
+        Some(ben.ask("status", &[])).filter(|it| it["standing"] == "member")
+    });
+    assert_eq!(status["admission"], Value::Null);
+}
+
+#[test]
+fn key_of_a_join_that_had_to_be_repeated_signs_at_once_and_an_older_key_listens_first() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let new = ["network", "new", "--for", "friends", "--name", "again", "--as", "anna"];
+    let times = ["--clock", "local", "--start", "1s"];
+    let anna = Member::start(folder.path(), "anna", 31, &[&new[..], &times].concat());
+    let used = anna.invite();
+    let join = |name: &str, line: &str| {
+        let dir = folder.path().join(name).display().to_string();
+        json(&hypernode(&["join", line, "--name", name, "--json", "--no-start", "--dir", &dir]))
+    };
+    let has_sign_state = |name: &str| folder.path().join(name).join("sign/sign-state").exists();
+    fs::create_dir(folder.path().join("old")).expect("a folder");
+    text(&hypernode(&["key", "new", &folder.path().join("old/key.pem").display().to_string()]));
+    assert_eq!(join("old", &used)["member"], false);
+    assert!(!has_sign_state("old"));
+
+    assert_eq!(join("ben", &used)["error"]["code"], "used");
+    let ben = Member::start(folder.path(), "ben", 32, &["join", &anna.invite(), "--name", "ben"]);
+    let is_proven =
+        wait_for("a status", || ben.ask("status", &[])["sign_state"]["proven"].as_bool());
+    assert!(is_proven);
+}
+
+#[test]
+fn lone_founder_begins_in_seconds_and_further_founders_get_two_minutes() {
+    let folder = tempfile::tempdir().expect("a folder");
+    let begins = |name: &str, more: &[&str]| {
+        let dir = folder.path().join(name).display().to_string();
+        let new = ["network", "new", "--for", "friends", "--name", name, "--as", "anna"];
+        text(&hypernode(&[&new[..], &["--no-start", "--dir", &dir], more].concat()))
+    };
+    assert!(begins("alone", &[]).contains("begins in 10 s"));
+    let key = folder.path().join("ben.pem").display().to_string();
+    let key = json(&hypernode(&["key", "new", "--json", &key]))["public_key"].clone();
+    let ben = format!("ben={}", key.as_str().expect("a key"));
+    assert!(begins("two", &["--member", &ben]).contains("begins in 2 min"));
 }

@@ -5,6 +5,8 @@
 #[derive(Debug, Clone, Copy)]
 #[repr(u8)]
 pub(crate) enum Extra {
+    /// Key of an applicant ‖ why its request to join is over → when its invitation ran out.
+    EndedRequest = b'J',
     /// Digest of a snapshot's description → the members that have written it, while they are too few.
     Holders = b'a',
     /// Topic ‖ 0 ‖ height, inverted → `Agreed`.

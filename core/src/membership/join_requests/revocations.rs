@@ -1,11 +1,13 @@
 //! Ends invitations and requests before their time.
 //!
 //! The member who has made an invitation can *revoke* it, and every member then refuses it. Any other member can only *decline* a request,
-//! which hides it on its own node: or a single one could keep all newcomers from being seen.
+//! which hides it on its own node and counts as its no: or a single one could keep all newcomers from being seen.
 //!
 //! A revocation is stored as if the inviter had used the invitation up. So a node that goes back to an older version still refuses it.
 
-use super::{Invited, JoinRequests, is_far};
+use std::collections::BTreeSet;
+
+use super::{Ending, Invited, JoinRequests, is_far};
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
 use crate::types::clock::Timestamp;
@@ -51,6 +53,9 @@ impl JoinRequests {
     /// Keeps a revocation that this member has signed.
     pub(crate) fn revoke(&mut self, db: &mut Overlay, revocation: Revocation, inviter: PublicKey) {
         let Revocation { invitation, voucher } = revocation;
+        if let Some(held) = self.requests.get(&invitation).copied() {
+            self.end(db, &held, Ending::Revoked { by: inviter });
+        }
         let name = Name::parse("revoked").expect("it is a name");
         let signature = voucher.signature;
         let request = JoinRequest { invitation, voucher, applicant: inviter, name, signature };
@@ -71,8 +76,28 @@ impl JoinRequests {
     /// Hides the request that was made with an invitation.
     pub(crate) fn decline(&mut self, db: &mut Overlay, invitation: &PublicKey) {
         if let Some(invited) = self.requests.get(invitation).copied() {
+            self.end(db, &invited, Ending::Declined);
             self.store(db, Invited { is_admitted: true, ..invited });
         }
+    }
+
+    /// Whether our operator has declined the request that was made with an invitation.
+    pub(crate) fn is_declined(&self, invitation: &PublicKey) -> bool {
+        self.requests.get(invitation).is_some_and(|it| it.is_admitted && self.is_undecided(it))
+    }
+
+    /// Another voter has declined the request that was made with an invitation.
+    pub(crate) fn declined_by(&mut self, invitation: &PublicKey, voter: PublicKey) {
+        if self.requests.get(invitation).is_some_and(|it| self.is_undecided(it)) {
+            self.declines.entry(*invitation).or_default().insert(voter);
+        }
+    }
+
+    /// Who has declined the request of an applicant. `own` is our key.
+    pub(crate) fn decliners(&self, applicant: &PublicKey, own: &PublicKey) -> BTreeSet<PublicKey> {
+        let Some(request) = self.undecided(applicant) else { return BTreeSet::new() };
+        let others = self.declines.get(&request.invitation).into_iter().flatten();
+        others.chain(self.is_declined(&request.invitation).then_some(own)).copied().collect()
     }
 
     /// Remembers an invitation of ours, and forgets those that have expired or are too many.

@@ -1,7 +1,11 @@
 //! Casts the votes of this node, and says what will come of them.
 
+use hypernode_core::membership::admission::Admission;
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::extension::join::JoinStage;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::{Name, is_called, title};
+use serde::Deserialize;
 
 use super::list;
 use crate::cli::exit::Exit;
@@ -9,6 +13,7 @@ use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::api::{self, Api};
 use crate::cli::input::host_name::typed;
 use crate::cli::text::output::{Output, note};
+use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{
     EndedInvitations, InvitationChange, MembersDocument, RequestDocument, VoteOrder, WantedDecision,
 };
@@ -17,6 +22,13 @@ use crate::shell::http::document::{
 pub struct Ballot<'a> {
     pub api: &'a Api,
     pub json: bool,
+}
+
+/// The part of `hypernode.members/1` that older nodes do not have.
+#[derive(Deserialize)]
+struct Admissions {
+    #[serde(default)]
+    admissions: Vec<Admission>,
 }
 
 impl Ballot<'_> {
@@ -84,7 +96,7 @@ impl Ballot<'_> {
         let EndedInvitations { revoked, .. } = api::parse(&text)?;
         out.line(match (self.json, revoked) {
             (true, _) => text,
-            (false, 0) => format!("This node no longer shows the request of {name}. The others still see it, unless {invited_by} declines it, too."),
+            (false, 0) => format!("This node no longer shows the request of {name}, who is told of your no if you have a vote. The others still see it, unless {invited_by} declines it, too."),
             (false, _) => format!("The request of {name} is over for all members, and its invitation is revoked."),
         })?;
         Ok(Exit::Done)
@@ -115,6 +127,13 @@ impl Ballot<'_> {
             ))?;
         }
         out.line(self.outcome(&answer, is_for))?;
+        let Admissions { mut admissions } = api::parse(&text)?;
+        admissions.retain(|it| keys.contains(&it.public_key));
+        admissions.sort_by_key(|it| it.expected_at);
+        let now = SystemClock::start().now().wall;
+        for line in admissions.iter().filter_map(|it| progress(it, now)) {
+            out.line(line)?;
+        }
         if !answer.decisions.is_empty() {
             out.line(format_args!("\n{}", list::decisions(&answer.decisions, out)))?;
         }
@@ -135,6 +154,18 @@ impl Ballot<'_> {
 
     fn members(&self) -> Result<MembersDocument, Failure> {
         self.api.value("/v1/members")
+    }
+}
+
+/// Where an admission stands, as its newcomer is told.
+fn progress(admission: &Admission, now: Timestamp) -> Option<String> {
+    let name = admission.name?;
+    match admission.stage {
+        JoinStage::Accepted => Some(format!("{name} is in {}.", admission.time_in_words(now)?)),
+        JoinStage::Waiting | JoinStage::Declined => {
+            Some(format!("{name} is not in yet: {}.", admission.votes_in_words()))
+        }
+        _ => None,
     }
 }
 

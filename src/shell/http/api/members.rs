@@ -1,14 +1,18 @@
 //! The part of the API that lists the members, votes, and finds the way on when voters are gone for good.
 
+use std::collections::BTreeSet;
+
 use hyper::StatusCode;
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::status::Status;
+use hypernode_core::membership::admission::Admission;
 use hypernode_core::node::Node;
 use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::Now;
 use hypernode_core::types::network::{Listed, Network};
+use serde::Serialize;
 
 use super::answer::{Answered, ask, failed, no_storage, ok, parse, unreadable};
 use super::{ApiContext, ApiError};
@@ -17,13 +21,30 @@ use crate::shell::http::document::{
     WithReach, called,
 };
 
+#[derive(Serialize)]
+struct Members {
+    #[serde(flatten)]
+    members: MembersDocument,
+    admissions: Vec<Admission>,
+}
+
 /// The members, and what they are deciding.
 pub fn list(context: &ApiContext) -> Answered {
     let engine = context.engine.borrow();
     let node = engine.node().map_err(failed)?;
     let now = context.clock.now();
-    let document = MembersDocument::new(node, engine.network(), now);
-    ok("hypernode.members/1", WithReach { document, reach: node.reach() })
+    let members = MembersDocument::new(node, engine.network(), now);
+    let voted = members.decisions.iter().filter(|it| it.kind == "admit");
+    let voted = voted.filter_map(|it| match it.decision {
+        Some(WantedDecision::Admit { public_key, .. }) => Some(public_key),
+        _ => None,
+    });
+    let keys: BTreeSet<_> = members.requests.iter().map(|it| it.public_key).chain(voted).collect();
+    let admissions = node.admissions(&Vec::from_iter(keys), now);
+    ok(
+        "hypernode.members/1",
+        WithReach { document: Members { members, admissions }, reach: node.reach() },
+    )
 }
 
 /// Votes for a decision, or takes the vote back.

@@ -10,7 +10,7 @@ use hypernode_core::types::name::title;
 use super::history::DELAY_BOUNDS_MS;
 use super::service::Service;
 use crate::shell::host::process;
-use crate::shell::http::document::{MemberDocument, MemberState, MembersDocument, verdict};
+use crate::shell::http::document::{MemberDocument, MemberState, MembersDocument, health_of};
 use crate::shell::net::byte_count;
 
 /// Its media type.
@@ -42,7 +42,7 @@ pub fn text(service: &Service) -> String {
     let (version, network) = (env!("CARGO_PKG_VERSION"), &engine.network().name);
     let labels = format!("{{version=\"{version}\",network=\"{network}\",name=\"{name}\"}}");
     metrics.family("info", "The version of the program, its network and its name.", [(labels, 1)]);
-    metrics.health(&verdict(status.as_ref().map_err(|failure| *failure)));
+    metrics.health(&health_of(&engine, &status));
     if let (Ok(status), Ok(node)) = (&status, engine.node()) {
         metrics.chain(status);
         metrics.node(status);

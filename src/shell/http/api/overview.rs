@@ -9,7 +9,7 @@ use super::error::ApiError;
 use super::query::{no_query, numbers};
 use super::service::Service;
 use crate::shell::host::tasks::TaskReport;
-use crate::shell::http::document::{DaysDocument, OverviewDocument, verdict, without_places};
+use crate::shell::http::document::{DaysDocument, OverviewDocument, health_of, without_places};
 
 #[derive(Serialize)]
 struct Overview {
@@ -71,8 +71,7 @@ pub fn days(service: &Service, query: &str) -> Answered {
 
 fn judge(service: &Service, access: Access) -> Verdict {
     let engine = service.context.engine.borrow();
-    let verdict =
-        verdict(engine.status(service.context.clock.now()).as_ref().map_err(|failure| *failure));
+    let verdict = health_of(&engine, &engine.status(service.context.clock.now()));
     if access == Access::None { without_places(verdict) } else { verdict }
 }
 

@@ -5,6 +5,7 @@ use std::ops::Range;
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables;
+use hypernode_core::membership::admission::Admission;
 use hypernode_core::node::Node;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Height, Round};
@@ -18,7 +19,7 @@ use super::super::document::{
     AccountDocument, BlockDocument, BlocksDocument, Document, FoundDocument, HaltDocument,
     HeaderDocument, HeadersDocument, ListingDocument, MempoolDocument, PeersDocument,
     ProofDocument, RecentDocument, RoundDocument, SealDocument, SpacesDocument, StatusDocument,
-    TxIdDocument, WithReach, called, verdict,
+    TxIdDocument, WithReach, called, health_of,
 };
 use super::answer::{Answered, ask, failed, no_storage, ok, status_code, unreadable};
 use super::query::{count, no_query, number, numbers};
@@ -156,7 +157,7 @@ fn proof(context: &ApiContext, id: &str, query: &str) -> Answered {
 fn health(context: &ApiContext) -> Answered {
     let engine = context.engine.borrow();
     let status = engine.status(context.clock.now());
-    let verdict = verdict(status.as_ref().map_err(|failure| *failure));
+    let verdict = health_of(&engine, &status);
     Ok((status_code(verdict.health), Document::new("hypernode.health/1", verdict).to_json()))
 }
 
@@ -166,6 +167,7 @@ pub fn status(context: &ApiContext, spaces: SpacesDocument, tasks: Vec<TaskRepor
     struct Status {
         #[serde(flatten)]
         node: StatusDocument,
+        admission: Option<Admission>,
         #[serde(flatten)]
         spaces: SpacesDocument,
         tasks: Vec<TaskReport>,
@@ -173,8 +175,11 @@ pub fn status(context: &ApiContext, spaces: SpacesDocument, tasks: Vec<TaskRepor
     let engine = context.engine.borrow();
     let now = context.clock.now();
     let status = engine.status(now);
+    let verdict = health_of(&engine, &status);
+    let admission = engine.node().ok().and_then(|node| node.own_admission());
     let node = StatusDocument::new(status, &context.refused.counts(), now.mono.0);
-    ok("hypernode.status/1", Status { node, spaces, tasks })
+    let node = StatusDocument { verdict, ..node };
+    ok("hypernode.status/1", Status { node, admission, spaces, tasks })
 }
 
 fn halt(context: &ApiContext) -> Answered {

@@ -208,7 +208,9 @@ pub(crate) fn without_places(mut verdict: Verdict) -> Verdict {
     let is_place = |word: &str| {
         let inner = word.trim_end_matches(['.', ',', ':', ';', ')', '`']);
         let is_page = inner.ends_with(".md") && inner.starts_with("docs/");
-        !is_page && (inner.len() > WORD_MAX || inner.contains(['.', ':', '@', '/']))
+        let is_time =
+            matches!(inner.as_bytes(), [b'0'..=b'2', b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9']);
+        !is_page && !is_time && (inner.len() > WORD_MAX || inner.contains(['.', ':', '@', '/']))
     };
     // Who asks to join is no member, and has not agreed to be shown.
     verdict.reasons.retain(|reason| reason.code != "applicants");
@@ -226,10 +228,10 @@ mod tests {
     #[test]
     fn strangers_get_the_advice_without_the_places() {
         let text = "anna at [2001:db8::1]:6969, 203.0.113.1, home.example.org: and t8vB5h6Cf3oZPxt8vB5h6Cf3oZPxt8vB5h; \
-                    tell a@b, see /var/lib, and run `hypernode check`.";
+                    tell a@b, see /var/lib, and run `hypernode check` at 14:05.";
         let mut verdict = Verdict::storage_failed("", "");
         verdict.reasons[0].text = text.to_owned();
         let shown = without_places(verdict).reasons.remove(0).text;
-        assert_eq!(shown, "anna at … … … and … tell … see … and run `hypernode check`.");
+        assert_eq!(shown, "anna at … … … and … tell … see … and run `hypernode check` at 14:05.");
     }
 }

@@ -14,6 +14,16 @@ const UNWELL = {
   storage_failed: ["bad", "The disk of this node has failed"],
 };
 const WELL = "This node does its work, and rounds are being sealed.";
+/**
+ * The titles for a newcomer, by the code of its first reason.
+ * @type {Record<string, [Summary["tone"], string]>}
+ */
+const JOINING = {
+  join_waiting: ["idle", "You have asked to join"],
+  join_accepted: ["idle", "The members said yes"],
+  join_declined: ["warn", "Your request to join was declined"],
+  join_expired: ["warn", "Your invitation has expired"],
+};
 const SIGNS = { good: "M7 12.5l3.5 3.5L17 9", warn: "M12 7v6M12 17v.01", bad: "M8 8l8 8M16 8l-8 8", idle: "M7 12h.01M12 12h.01M17 12h.01" };
 
 /** @param {import("./live.js").Live} live @returns {Summary} */
@@ -32,6 +42,8 @@ function summary({ overview, receivedAt, isFresh, error }) {
     down === null ? `The task ${name} runs; restarts: ${restarts}` : `The task ${name} is down: ${down}`,
   );
   const lines = [...overview.reasons.map((reason) => reason.text), ...tasks];
+  const joining = JOINING[overview.reasons[0]?.code];
+  if (joining) return { tone: joining[0], title: joining[1], lines };
   if (overview.health !== "healthy") {
     const [tone, title] = UNWELL[overview.health] ?? UNWELL.degraded;
     return { tone, title, lines };

@@ -1,0 +1,229 @@
+//! Works out how far the admission of a newcomer is, and which seal will carry it out.
+//!
+//! The sealed state shows a vote only when its round is over, and by then the newcomer is usually in. So a [`Forecast`] also counts
+//! the ballots that are on their way. It finds the round by letting `rules::decisions` make the next seals in advance, since each
+//! seal admits only one member.
+
+mod words;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use super::join_requests::{Ending, JoinRequests};
+use crate::rules::decisions::{self, Ballots, Decided};
+use crate::rules::quorum::is_two_thirds;
+use crate::rules::sealed::SealedState;
+use crate::types::address::Address;
+use crate::types::checkpoint::Voter;
+use crate::types::clock::{Round, Timestamp};
+use crate::types::decision::{BALLOT_MAX, Decision};
+use crate::types::extension::join::{JoinReport, JoinStage, NAMED_MAX};
+use crate::types::key::PublicKey;
+use crate::types::name::Name;
+use crate::types::network::Network;
+
+pub(crate) use words::list;
+
+/// How many seals are made in advance. Each voter supports only a ballot full of decisions, so no queue is longer.
+const SEALS_AHEAD: u64 = 2 * BALLOT_MAX as u64;
+
+/// Where an admission stands, with the members as people call them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct Admission {
+    /// The key of the newcomer.
+    pub public_key: PublicKey,
+    pub stage: JoinStage,
+    /// The name that it is to get.
+    pub name: Option<Name>,
+    /// The voters who are for it. Each list names 16 members at most.
+    pub yes: Vec<String>,
+    /// The voters who have declined it. After a revocation it is the member who had invited.
+    pub no: Vec<String>,
+    /// The voters who have said nothing, while their votes are needed.
+    pub waits_for: Vec<String>,
+    /// How many more voters must say yes, at least.
+    pub needed: u16,
+    /// Whether the invitation is revoked.
+    pub revoked: bool,
+    /// When the seal that admits the newcomer is expected. Null while votes are missing, or no seal can come.
+    pub expected_at: Option<Timestamp>,
+    /// The member who says all this. Null if this node has found it out by itself, or knows nothing.
+    pub told_by: Option<String>,
+}
+
+/// A ballot that no seal shows yet.
+pub(crate) struct ComingBallot {
+    /// The first round whose seal will count it.
+    pub round: Round,
+    pub member: PublicKey,
+    pub decisions: Vec<Decision>,
+}
+
+/// The votes as they will be when all coming ballots are in blocks.
+pub(crate) struct Forecast<'a> {
+    network: &'a Network,
+    state: &'a SealedState,
+    decided: Decided,
+    ballots: Ballots,
+    /// The newcomers that have enough votes: the round whose seal will register each, and the ballots that it will count. A vote
+    /// that is in a block counts there even if it is taken back.
+    accepted: BTreeMap<Address, (Round, Ballots)>,
+}
+
+impl Admission {
+    /// Says what a report says. `title` gives the name of a member.
+    pub(crate) fn new(
+        public_key: PublicKey,
+        report: &JoinReport,
+        title: impl Fn(&Address) -> String,
+    ) -> Admission {
+        let titles = |members: &[Address]| {
+            let mut titles: Vec<String> = members.iter().map(&title).collect();
+            titles.sort();
+            titles
+        };
+        Admission {
+            public_key,
+            stage: report.stage,
+            name: report.name,
+            yes: titles(&report.yes),
+            no: titles(&report.no),
+            waits_for: titles(&report.waits_for),
+            needed: report.needed,
+            revoked: report.is_revoked,
+            expected_at: report.expected,
+            told_by: None,
+        }
+    }
+}
+
+impl<'a> Forecast<'a> {
+    /// The next seal is of the round `next`. Of two `coming` ballots of one member, the one that is listed later replaces the other.
+    pub fn new(
+        network: &'a Network,
+        state: &'a SealedState,
+        next: Round,
+        coming: &[ComingBallot],
+    ) -> Forecast<'a> {
+        let sealed: Ballots =
+            state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect();
+        let mut ballots = sealed.clone();
+        for it in coming {
+            decisions::cast(&mut ballots, it.member, it.round, &it.decisions);
+        }
+        let decided = Decided::from(state);
+        let mut forecast = Forecast { network, state, decided, ballots, accepted: BTreeMap::new() };
+        forecast.seal_ahead(sealed, next, coming);
+        forecast
+    }
+
+    /// Where the admission of a key stands. `own` is our key, and `sealed_at` says when a round will be sealed, if it can be.
+    pub fn report(
+        &self,
+        applicant: &PublicKey,
+        (requests, own): (&JoinRequests, &PublicKey),
+        sealed_at: impl Fn(Round) -> Option<Timestamp>,
+    ) -> JoinReport {
+        let address = self.network.address_of(applicant);
+        if self.state.registered(&address).is_some() {
+            return JoinReport::at(JoinStage::Admitted);
+        }
+        let accepted = self.accepted.get(&address);
+        let ballots = accepted.map_or(&self.ballots, |(_, ballots)| ballots);
+        let (admission, request) =
+            (self.admission_of(&address, ballots), requests.undecided(applicant));
+        let mut report = self.count(admission, ballots, &requests.decliners(applicant, own));
+        report.name = match admission {
+            Some(Decision::Admit { name, .. }) => Some(name),
+            _ => request.map(|it| it.name),
+        };
+        match (requests.ending(applicant), request) {
+            _ if report.stage == JoinStage::Accepted => {
+                report.expected = accepted.and_then(|(round, _)| sealed_at(*round));
+                report
+            }
+            (Some(Ending::Revoked { by }), None) => JoinReport {
+                no: vec![self.network.address_of(&by)],
+                is_revoked: true,
+                ..JoinReport::at(JoinStage::Declined)
+            },
+            (Some(_), None) if admission.is_none() => JoinReport::at(JoinStage::Expired),
+            (None, None) if admission.is_none() => JoinReport::at(JoinStage::NotAsked),
+            _ => report,
+        }
+    }
+
+    /// Fills `accepted`, beginning with the `ballots` of the sealed state.
+    fn seal_ahead(&mut self, mut ballots: Ballots, next: Round, coming: &[ComingBallot]) {
+        let (mut decided, voters) = (self.decided.clone(), &self.state.voters);
+        let sealed = ballots.values().flatten().map(|choice| &choice.decision);
+        let all = sealed.chain(coming.iter().flat_map(|it| &it.decisions));
+        let mut newcomers: BTreeSet<Address> =
+            all.filter_map(admitted_by).filter(|it| !decided.is_registered(it)).collect();
+        for round in (next.0..next.0.saturating_add(SEALS_AHEAD)).map(Round) {
+            if newcomers.is_empty() {
+                return;
+            }
+            for it in coming.iter().filter(|it| it.round.max(next) == round) {
+                decisions::cast(&mut ballots, it.member, it.round, &it.decisions);
+            }
+            let counted = ballots.clone();
+            (decided, ballots) = decisions::decide(ballots, voters, decided, round, self.network);
+            let admitted = newcomers.iter().filter(|it| decided.is_registered(it));
+            self.accepted.extend(admitted.map(|address| (*address, (round, counted.clone()))));
+            newcomers.retain(|it| !self.accepted.contains_key(it));
+        }
+    }
+
+    /// The admission of an address that has most votes. Voters may differ on its name or weight, and those votes do not add up.
+    fn admission_of(&self, address: &Address, ballots: &Ballots) -> Option<Decision> {
+        let all = decisions::tally(ballots, &self.state.voters, &self.decided, self.network);
+        let all = all.into_iter().filter(|it| admitted_by(&it.decision) == Some(*address));
+        all.max_by_key(|it| it.weight).map(|it| it.decision)
+    }
+
+    /// Sorts the voters by what they have said.
+    fn count(
+        &self,
+        admission: Option<Decision>,
+        ballots: &Ballots,
+        decliners: &BTreeSet<PublicKey>,
+    ) -> JoinReport {
+        let address = |voter: &&Voter| self.network.address_of(&voter.public_key);
+        let is_for = |voter: &&Voter| {
+            let choices = ballots.get(&voter.public_key);
+            choices.into_iter().flatten().any(|it| Some(it.decision) == admission)
+        };
+        let voters = self.state.voters.iter();
+        let voters = voters.filter(|it| self.state.registered(&address(it)).is_some());
+        let (yes, others): (Vec<&Voter>, Vec<&Voter>) = voters.partition(is_for);
+        let (no, mut silent): (Vec<&Voter>, Vec<&Voter>) =
+            others.into_iter().partition(|it| decliners.contains(&it.public_key));
+        silent.sort_by_key(|it| Reverse(it.weight));
+        let weight = |voters: &[&Voter]| voters.iter().map(|it| u64::from(it.weight)).sum::<u64>();
+        let total = weight(&yes) + weight(&no) + weight(&silent);
+        let (mut reached, mut needed) = (weight(&yes), 0);
+        for voter in &silent {
+            if !is_two_thirds(reached, total) {
+                (reached, needed) = (reached + u64::from(voter.weight), needed + 1);
+            }
+        }
+        let named = |voters: &[&Voter]| voters.iter().take(NAMED_MAX).map(address).collect();
+        let report =
+            |stage| JoinReport { yes: named(&yes), no: named(&no), ..JoinReport::at(stage) };
+        match needed {
+            _ if !is_two_thirds(reached, total) => report(JoinStage::Declined),
+            0 => report(JoinStage::Accepted),
+            _ => JoinReport { waits_for: named(&silent), needed, ..report(JoinStage::Waiting) },
+        }
+    }
+}
+
+/// Whom a decision admits, if it is an admission.
+fn admitted_by(decision: &Decision) -> Option<Address> {
+    let Decision::Admit { member, .. } = decision else { return None };
+    Some(*member)
+}

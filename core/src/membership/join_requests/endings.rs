@@ -1,0 +1,102 @@
+//! Remembers why requests ended without an admission, so that their senders can be told.
+//!
+//! The list of requests cannot say that: a revocation takes the place of the request, and an expired request is deleted.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+
+use crate::contract::pruned;
+use crate::contract::tables::{Extra, Overlay, Reader, Table};
+use crate::types::clock::Timestamp;
+use crate::types::codec;
+use crate::types::key::PublicKey;
+
+/// The most endings that are kept. The oldest is evicted for a new one.
+const ENDINGS_MAX: usize = 64;
+
+/// Why a request is over.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum Ending {
+    /// Our operator has declined it. The other members still have it.
+    Declined,
+    /// The member who had invited has revoked the invitation.
+    Revoked { by: PublicKey },
+    /// It was not decided in time, or the member who had invited has left.
+    Expired,
+}
+
+/// The last ending of each applicant, and when its invitation ran out.
+pub(super) struct Endings(BTreeMap<PublicKey, (Ending, Timestamp)>);
+
+impl Endings {
+    /// The endings that the database has.
+    pub fn open(db: &dyn Reader) -> Endings {
+        let read = |(key, until): (Vec<u8>, Timestamp)| {
+            let (applicant, ending) = codec::decode(&key, key.len()).ok()?;
+            Some((applicant, (ending, until)))
+        };
+        Endings(pruned::rows(db, Extra::EndedRequest, &[]).filter_map(read).collect())
+    }
+
+    /// How the last request of an applicant ended.
+    pub fn of(&self, applicant: &PublicKey) -> Option<Ending> {
+        self.0.get(applicant).map(|(ending, _)| *ending)
+    }
+
+    /// Records an ending. The invitation was good `until` then.
+    pub fn add(
+        &mut self,
+        db: &mut Overlay,
+        applicant: PublicKey,
+        ending: Ending,
+        until: Timestamp,
+    ) {
+        self.remove(db, &applicant);
+        let oldest = self.0.iter().min_by_key(|(_, (_, until))| *until).map(|(key, _)| *key);
+        if let Some(oldest) = oldest.filter(|_| self.0.len() >= ENDINGS_MAX) {
+            self.remove(db, &oldest);
+        }
+        pruned::put(db, Extra::EndedRequest, &codec::encode(&(applicant, ending)), &until);
+        self.0.insert(applicant, (ending, until));
+    }
+
+    /// Forgets the ending of an applicant that has asked again.
+    pub fn remove(&mut self, db: &mut Overlay, applicant: &PublicKey) {
+        if let Some((ending, _)) = self.0.remove(applicant) {
+            let key = Extra::EndedRequest.key(&codec::encode(&(applicant, ending)));
+            db.delete(Table::OwnRecords, key);
+        }
+    }
+
+    /// Forgets the endings of those who have become members after all.
+    pub fn remove_members(&mut self, db: &mut Overlay, is_member: impl Fn(&PublicKey) -> bool) {
+        let members: Vec<PublicKey> = self.0.keys().copied().filter(is_member).collect();
+        members.iter().for_each(|key| self.remove(db, key));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::fixture::Disk;
+
+    #[test]
+    fn newest_endings_outlast_a_restart_in_rows_that_older_versions_read() {
+        let (mut disk, empty) = (Disk::default(), Disk::default());
+        let (mut db, mut endings) = (Overlay::new(&empty), Endings::open(&empty));
+        let revoked = Ending::Revoked { by: PublicKey([200; 32]) };
+        for number in 0..=u8::try_from(ENDINGS_MAX).unwrap() {
+            let (applicant, until) = (PublicKey([number; 32]), Timestamp(number.into()));
+            endings.add(&mut db, applicant, Ending::Declined, until);
+            endings.add(&mut db, applicant, revoked, until);
+        }
+        let batch = db.into_batch();
+        let mut rows = batch.0.iter().filter_map(|((_, key), value)| Some((key, value.as_ref()?)));
+        assert!(rows.all(|(key, value)| pruned::is_readable(key, value)));
+        disk.write(batch);
+        let endings = Endings::open(&disk);
+        assert_eq!(endings.0.len(), ENDINGS_MAX);
+        assert_eq!([0, 1].map(|it| endings.of(&PublicKey([it; 32]))), [None, Some(revoked)]);
+    }
+}

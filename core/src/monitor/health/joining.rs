@@ -1,0 +1,112 @@
+//! What a newcomer is told about its admission.
+//!
+//! [`judge`](super::judge) knows only that the node is no member, and that it is refused blocks. It would call a node that was
+//! declined *syncing* for ever.
+
+use super::{Health, Reason, Verdict};
+use crate::contract::status::{Standing, Status};
+use crate::membership::admission::{Admission, list};
+use crate::types::clock::Timestamp;
+use crate::types::extension::join::JoinStage;
+
+const ASK_AGAIN: &str = "ask a member for a new invitation, and run `hypernode join` with it";
+
+impl Verdict {
+    /// Adds where the admission of a node stands. `status` is the one that was judged.
+    pub fn with_admission(self, status: &Status, admission: Option<&Admission>) -> Verdict {
+        let Some(admission) = admission else { return self };
+        let Some(reason) = reason(status, admission) else { return self };
+        let mut reasons = self.reasons;
+        // The new reason says all that the hint for observers would guess at.
+        for hint in reasons.iter_mut().filter(|it| it.code == "observer") {
+            "this node is no member, and signs nothing".clone_into(&mut hint.text);
+        }
+        // The node is not catching up while the members send it nothing.
+        let is_out = admission.stage != JoinStage::Admitted;
+        for refusal in reasons.iter_mut().filter(|it| it.code == "not_served" && is_out) {
+            refusal.health = Health::Starting;
+        }
+        reasons.insert(0, reason);
+        Verdict::new(reasons)
+    }
+}
+
+/// Nothing if the node may be an observer on purpose, or if it has been dropped and has not asked again.
+fn reason(status: &Status, admission: &Admission) -> Option<Reason> {
+    // On a network that anybody may read, a node that is no member still does the work of an observer.
+    let is_refused = status.sync.refused;
+    let [waiting, failed] = [Health::Starting, Health::Degraded]
+        .map(|it| if is_refused { it } else { Health::Healthy });
+    let is_former = status.standing == Some(Standing::Former);
+    let votes = admission.votes_in_words();
+    let name = admission.name.map_or("NAME".to_owned(), |name| name.to_string());
+    let (code, health, text) = match admission.stage {
+        JoinStage::Unknown | JoinStage::NotAsked if is_former => return None,
+        JoinStage::NotAsked if !is_refused => return None,
+        JoinStage::Unknown => ("join_unknown", waiting, unknown(status)),
+        JoinStage::NotAsked => (
+            "join_not_asked",
+            waiting,
+            format!(
+                "the members have no request of this node, and none has voted for it: {ASK_AGAIN}. After `join --cold-key` they vote by themselves"
+            ),
+        ),
+        JoinStage::Expired => (
+            "join_expired",
+            failed,
+            format!(
+                "your invitation has expired before the members decided, or the member who made it has left: {ASK_AGAIN}"
+            ),
+        ),
+        JoinStage::Waiting => (
+            "join_waiting",
+            waiting,
+            format!(
+                "you have asked to join: {votes}. A member says yes with `hypernode members admit {name}`"
+            ),
+        ),
+        JoinStage::Declined if admission.revoked => (
+            "join_declined",
+            failed,
+            format!(
+                "{} has declined your request and revoked the invitation: switch this node off, or {ASK_AGAIN}",
+                list(&admission.no)
+            ),
+        ),
+        JoinStage::Declined => (
+            "join_declined",
+            failed,
+            format!(
+                "your request is declined: {votes}. Too few voters are left to admit you: talk to them, or switch this node off. \
+                 Who said no can still run `hypernode members admit {name} KEY`, with the key from your `hypernode key show`"
+            ),
+        ),
+        JoinStage::Accepted => ("join_accepted", waiting, accepted(admission, status.time)),
+        JoinStage::Admitted => (
+            "join_admitted",
+            waiting,
+            "you are in: the node takes part as soon as it has fetched the blocks".to_owned(),
+        ),
+    };
+    Some(Reason::new(code, health, text))
+}
+
+fn unknown(status: &Status) -> String {
+    let why = match status.peers.dialled + status.peers.accepted {
+        0 => "no member is connected",
+        _ => "no member has answered, and those of version 0.2.0 never do",
+    };
+    format!(
+        "it is unknown whether the members will admit this node: {why}; `hypernode members` on one of their nodes shows it"
+    )
+}
+
+fn accepted(admission: &Admission, now: Timestamp) -> String {
+    let yes = list(&admission.yes);
+    match admission.time_in_words(now) {
+        Some(time) => format!("{yes} said yes, you are in {time}"),
+        None => format!(
+            "{yes} said yes, but no seal can admit you at present: `hypernode status` on a member's node says why"
+        ),
+    }
+}
