@@ -219,11 +219,14 @@ pub fn verdict(status: Result<&Status, &Failure>) -> Verdict {
     }
 }
 
-/// The same with what a [`Status`] has no field for: where the admission of a newcomer stands.
+/// The same with what a [`Status`] has no field for: where the admission of a newcomer stands, and which ports are open.
 pub(crate) fn health_of(engine: &Engine, status: &Result<Status, &Failure>) -> Verdict {
     match (status, engine.node()) {
         (Ok(status), Ok(node)) => {
-            health::judge(status).with_admission(status, node.own_admission().as_ref())
+            let mut verdict =
+                health::judge(status).with_admission(status, node.own_admission().as_ref());
+            node.explain_reach(&mut verdict);
+            verdict
         }
         _ => verdict(status.as_ref().map_err(|failure| *failure)),
     }

@@ -13,7 +13,7 @@ use serde_json::Value;
 use smol::Timer;
 use smol::future::FutureExt;
 
-use super::super::document::{NewRecord, RecordDocument, WrittenDocument, verdict};
+use super::super::document::{NewRecord, RecordDocument, WrittenDocument, health_of};
 use super::answer::{Answered, ask, failed, no_storage, ok, parse, unreadable};
 use super::service::Service;
 use super::{ApiContext, ApiError, query, records};
@@ -198,7 +198,7 @@ fn refusal(context: &ApiContext, why: WriteRefusal) -> ApiError {
     let next = clock.at(now.wall).map_or(first, |(round, _)| round.next().max(first));
     let wait_ms = clock.start_of(next, Slot(0)).since(now.wall);
     let mut error = ApiError::refused_record(why, wait_ms.div_ceil(1000));
-    let verdict = verdict(engine.status(now).as_ref().map_err(|failure| *failure));
+    let verdict = health_of(&engine, &engine.status(now));
     let worst = verdict.reasons.first().filter(|reason| reason.health > Health::Healthy);
     match (why, health::why_no_seal(&verdict), worst) {
         (WriteRefusal::NotReady, _, _) if next == first => {
