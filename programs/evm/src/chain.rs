@@ -143,5 +143,7 @@ impl Program for Chain {
     }
 }
 
+#[cfg(all(test, target_pointer_width = "64"))]
+mod released;
 #[cfg(test)]
 mod tests;
