@@ -89,7 +89,7 @@ impl fmt::Display for Mapping {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Mapping::NotAsked => f.write_str("no router was asked to open it"),
-            Mapping::NoAnswer => f.write_str("the router does not answer PCP or NAT-PMP"),
+            Mapping::NoAnswer => f.write_str("the router does not answer PCP, NAT-PMP or UPnP"),
             Mapping::Refused => f.write_str("the router refuses to open it"),
             Mapping::Granted(outer) => write!(f, "the router forwards {outer}"),
         }

@@ -9,6 +9,7 @@ pub mod port_mapping;
 mod resolver;
 pub mod route;
 
+use std::cell::Cell;
 use std::net::IpAddr;
 use std::rc::Rc;
 use std::time::Duration;
@@ -23,7 +24,7 @@ use smol::future::FutureExt;
 use smol::{LocalExecutor, Task, Timer};
 
 use crate::shell::host::tasks::{Job, Tasks};
-use port_mapping::PortMapper;
+use port_mapping::{Forwarding, PortMapper};
 use resolver::Resolver;
 
 /// How often we look at the machine's address.
@@ -46,6 +47,8 @@ pub struct DiscoveryOptions {
 pub struct Discoverer {
     resolver: Resolver,
     results: Receiver<Discovery>,
+    /// A mapping that the router keeps until we release it.
+    permanent: Rc<Cell<Option<Forwarding>>>,
     _tasks: Vec<Task<()>>,
 }
 
@@ -68,12 +71,14 @@ impl Discoverer {
         (listen, network_id, key): (Endpoint, Hash, PublicKey),
     ) -> Discoverer {
         let (sender, results) = smol::channel::bounded(RESULTS_MAX);
-        let mut tasks = Vec::new();
+        let (mut tasks, permanent) = (Vec::new(), Rc::new(Cell::new(None)));
         for family in listen.listening_families().filter(|_| !listen.ip.is_loopback()) {
             let (uplinks, neighbours) = (sender.clone(), sender.clone());
+            let kept = Rc::clone(&permanent);
             tasks.push(supervisor.spawn(executor, Job::Uplink, async move || {
                 let mapper = options.port_mapping.then(|| PortMapper::new(&key, listen.port));
-                watch_uplink(listen, family, mapper, uplinks.clone()).await;
+                let mapper = mapper.map(PortMapper::with_upnp);
+                watch_uplink((listen, family), mapper, &kept, uplinks.clone()).await;
                 "nobody takes its results".to_owned()
             }));
             let job = if family == Family::V4 { Job::NeighboursV4 } else { Job::NeighboursV6 };
@@ -83,7 +88,8 @@ impl Discoverer {
             };
             tasks.extend(options.local_discovery.then(|| supervisor.spawn(executor, job, both)));
         }
-        Discoverer { resolver: Resolver::new(Rc::clone(executor), sender), results, _tasks: tasks }
+        let resolver = Resolver::new(Rc::clone(executor), sender);
+        Discoverer { resolver, results, permanent, _tasks: tasks }
     }
 
     /// Looks up a name that this member has given, or the operator.
@@ -102,11 +108,20 @@ impl Discoverer {
     }
 }
 
+impl Drop for Discoverer {
+    /// The node is ending, and its executor with it. So this waits for the router here, for two seconds at most.
+    fn drop(&mut self) {
+        if let Some(forwarding) = self.permanent.take() {
+            smol::block_on(forwarding.release());
+        }
+    }
+}
+
 /// Reports our address in one family and the router's answer. It repeats the report, because a core that was opened again has forgotten it.
 async fn watch_uplink(
-    listen: Endpoint,
-    family: Family,
+    (listen, family): (Endpoint, Family),
     mut mapper: Option<PortMapper>,
+    permanent: &Cell<Option<Forwarding>>,
     results: Sender<Discovery>,
 ) {
     let mut reported = None;
@@ -118,6 +133,9 @@ async fn watch_uplink(
             }
             None => None,
         };
+        if family == Family::V4 {
+            permanent.set(mapper.as_ref().and_then(PortMapper::permanent));
+        }
         match uplink {
             _ if uplink == reported => {}
             Some(Uplink { local, mapping }) => {

@@ -1,7 +1,9 @@
-//! Asks the router to let connections to our port through: with PCP (RFC 6887), then with its predecessor NAT-PMP (RFC 6886).
+//! Asks the router to let connections to our port through: with PCP (RFC 6887), then with its predecessor NAT-PMP (RFC 6886), then
+//! with UPnP (`port_mapping/upnp.rs`).
 //!
 //! For IPv4 the router forwards a port of its outer address. For IPv6, which only PCP knows, it opens its firewall. A mapping ends by itself
-//! unless it is requested again, so a node that was switched off leaves nothing open. Whether a mapping works, other members find out.
+//! unless it is requested again, so a node that was switched off leaves nothing open. The exception is a router whose UPnP takes only
+//! permanent mappings: those are released when the node stops. Whether a mapping works, other members find out.
 
 use std::io;
 use std::net::{IpAddr, Ipv6Addr, SocketAddr, UdpSocket};
@@ -15,14 +17,18 @@ use smol::future::FutureExt;
 use smol::{Async, Timer};
 
 use lease::Lease;
+pub(super) use upnp::Forwarding;
+use upnp::Upnp;
 
 mod lease;
+mod upnp;
 
-/// The UDP port of the router, in both protocols.
+/// The UDP port of the router, for PCP and NAT-PMP.
 pub const ROUTER_PORT: u16 = 5351;
 /// For how long we ask, in seconds: the least that RFC 6887 recommends. A router that restarts forgets its mappings, and we learn
 /// that when we renew.
 const LIFETIME: u32 = 120;
+const SILENCE: (Mapping, u32) = (Mapping::NoAnswer, 0);
 /// A request is sent up to three times. We wait so many milliseconds for each answer.
 const WAITS_MS: [u64; 3] = [250, 500, 1_000];
 /// The first byte of a packet is its version, the second its operation. An answer has the highest bit of that set.
@@ -44,20 +50,41 @@ pub struct PortMapper {
     port: u16,
     /// What the router has said, with our address and the router's at that time.
     lease: Option<((IpAddr, SocketAddr), Lease)>,
+    upnp: Option<Upnp>,
 }
 
 impl PortMapper {
-    /// For the node with this key, which listens on this port.
+    /// For the node with this key, which listens on this port. It speaks PCP and NAT-PMP.
     pub fn new(key: &PublicKey, port: u16) -> PortMapper {
         let nonce = *hash("port mapping", &[&key.0]).0.first_chunk().expect("a hash has 32 bytes");
-        PortMapper { nonce, port, lease: None }
+        PortMapper { nonce, port, lease: None, upnp: None }
     }
 
-    /// Makes or renews the mapping for our address `local`. Takes about five seconds at most.
+    /// The same, and it also speaks UPnP.
+    pub(super) fn with_upnp(self) -> PortMapper {
+        PortMapper { upnp: Some(Upnp::new(self.nonce, self.port)), ..self }
+    }
+
+    /// Makes or renews the mapping for our address `local`. Takes about five seconds at most, and ten more with UPnP.
     pub async fn request(&mut self, local: IpAddr, router: SocketAddr) -> Mapping {
         let before = self.lease_for(local, router);
         let outer_port = before.and_then(Lease::outer).map_or(self.port, |outer| outer.port);
-        let answer = self.ask(local, router, outer_port).await.unwrap_or((Mapping::NoAnswer, 0));
+        // The protocol that has worked is asked first. The next is asked if one grants nothing.
+        let prefers_upnp = self.upnp.as_ref().is_some_and(|it| it.is_known(local, router.ip()));
+        let mut answer = SILENCE;
+        for is_upnp in [prefers_upnp, !prefers_upnp] {
+            let next = match self.upnp.as_mut().filter(|_| local.is_ipv4()) {
+                _ if !is_upnp => self.ask(local, router, outer_port).await.unwrap_or(SILENCE),
+                Some(upnp) => upnp.ask(local, router.ip()).await,
+                None => SILENCE,
+            };
+            if next.0 != Mapping::NoAnswer {
+                answer = next;
+            }
+            if matches!(answer, (Mapping::Granted(_), _)) {
+                break;
+            }
+        }
         let lease = Lease::after(before, answer, now(), self.nonce[0]);
         self.lease = Some(((local, router), lease));
         lease.mapping(now())
@@ -76,11 +103,16 @@ impl PortMapper {
         self.lease.map(|(_, lease)| lease.due).filter(|due| *due > now())
     }
 
+    /// The mapping that has to be released when the node stops, since it does not end by itself.
+    pub(super) fn permanent(&self) -> Option<Forwarding> {
+        self.upnp.as_ref()?.permanent()
+    }
+
     fn lease_for(&self, local: IpAddr, router: SocketAddr) -> Option<Lease> {
         self.lease.filter(|(of, _)| *of == (local, router)).map(|(_, lease)| lease)
     }
 
-    /// The router's answer, and for how many seconds it holds.
+    /// The router's answer to PCP or NAT-PMP, and for how many seconds it holds.
     async fn ask(
         &self,
         local: IpAddr,

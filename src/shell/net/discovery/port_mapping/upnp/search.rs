@@ -1,0 +1,60 @@
+//! Finds the URL at which the router describes itself, with a search of SSDP (UPnP Device Architecture 1.1, section 1.3).
+
+use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
+use std::time::Duration;
+
+use smol::Async;
+
+use super::http::{HEADERS_MAX, Url, header, within};
+
+/// Where devices listen for searches.
+pub const PORT: u16 = 1900;
+const GROUP: Ipv4Addr = Ipv4Addr::new(239, 255, 255, 250);
+const DEVICE: &str = "urn:schemas-upnp-org:device:InternetGatewayDevice:";
+/// A device may wait for a second before it answers.
+const ANSWER_TIME: Duration = Duration::from_millis(1_500);
+/// So many datagrams are read in one search, so that a flood cannot keep us here.
+const DATAGRAMS_MAX: usize = 64;
+const DATAGRAM_BYTES_MAX: usize = 2_048;
+
+/// Searches from our address `local`. Nothing unless the gateway answers, and names itself.
+pub async fn find(local: IpAddr, gateway: SocketAddr) -> Option<Url> {
+    let socket = Async::<UdpSocket>::bind((local, 0)).ok()?;
+    let search = async {
+        // Older routers hear only the group. Some wifi networks do not pass on what is sent to a group.
+        for to in [gateway, (GROUP, gateway.port()).into()] {
+            for version in [1, 2] {
+                let request = format!(
+                    "M-SEARCH * HTTP/1.1\r\nHOST: {GROUP}:{PORT}\r\nMAN: \"ssdp:discover\"\r\n\
+                     MX: 1\r\nST: {DEVICE}{version}\r\n\r\n"
+                );
+                // The other way may work.
+                let _ = socket.send_to(request.as_bytes(), to).await;
+            }
+        }
+        let mut bytes = [0; DATAGRAM_BYTES_MAX];
+        for _ in 0..DATAGRAMS_MAX {
+            // The socket is not connected, since routers answer from any of their ports.
+            let (length, from) = socket.recv_from(&mut bytes).await.ok()?;
+            if from.ip() != gateway.ip() {
+                continue;
+            }
+            if let Some(url) = location(&bytes[..length], gateway.ip()) {
+                return Some(url);
+            }
+        }
+        None
+    };
+    within(ANSWER_TIME, search).await
+}
+
+fn location(datagram: &[u8], gateway: IpAddr) -> Option<Url> {
+    // Some routers leave out the empty line at the end.
+    let datagram = [datagram, b"\r\n\r\n"].concat();
+    let mut headers = [httparse::EMPTY_HEADER; HEADERS_MAX];
+    let mut answer = httparse::Response::new(&mut headers);
+    answer.parse(&datagram).ok()?;
+    // A router can be several devices, such as a media server, and some of these answer every search.
+    let is_router = answer.code == Some(200) && header(&answer, "st")?.starts_with(DEVICE);
+    Url::parse(header(&answer, "location")?, gateway).filter(|_| is_router)
+}

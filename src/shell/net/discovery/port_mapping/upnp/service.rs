@@ -1,0 +1,157 @@
+//! The router's service for its line, and the four actions that we call (WANIPConnection:2, section 2.5).
+
+use std::fmt::Write;
+use std::net::{IpAddr, Ipv4Addr};
+
+use hypernode_core::types::endpoint::Endpoint;
+
+use super::http::Url;
+use super::xml;
+
+/// The services that forward ports. Their actions are the same.
+const KINDS: [&str; 3] = [
+    "urn:schemas-upnp-org:service:WANIPConnection:2",
+    "urn:schemas-upnp-org:service:WANIPConnection:1",
+    "urn:schemas-upnp-org:service:WANPPPConnection:1",
+];
+/// So many services of one description are tried.
+const SERVICES_MAX: usize = 4;
+
+/// Why an action has no result. A greater one says more about the router.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Fault {
+    /// Also an answer that is late, too long, or none of UPnP.
+    NoAnswer,
+    /// The line of this service has no address.
+    Offline,
+    /// The router refuses, with this error of UPnP.
+    Code(u16),
+}
+
+/// One service, as asked from one address of ours.
+#[derive(Debug, Clone)]
+pub struct Service {
+    pub local: IpAddr,
+    kind: &'static str,
+    control: Url,
+}
+
+/// A mapping that the router has already.
+pub struct Entry {
+    /// Nothing if the mapping is switched off, or names its machine.
+    pub leads_to: Option<Endpoint>,
+    pub description: String,
+    /// The seconds that are left.
+    pub lease: Option<u32>,
+}
+
+impl Service {
+    /// The services in the description at this URL. Those whose control URL leads away from the gateway are left out.
+    pub async fn described_at(local: IpAddr, location: &Url) -> Vec<Service> {
+        let answer = location.get(local).await.filter(|answer| answer.status == 200);
+        let description = answer.map(|answer| answer.body).unwrap_or_default();
+        // A router that has moved to another address may still name its first one as the base.
+        let base = xml::value(&description, "URLBase").and_then(|it| Url::parse(it, location.ip()));
+        let base = base.as_ref().unwrap_or(location);
+        let (mut services, mut kind, mut control) = (Vec::new(), None, None);
+        for (name, text) in xml::elements(&description) {
+            match name {
+                "serviceType" => kind = KINDS.into_iter().find(|kind| *kind == text),
+                "controlURL" => control = base.join(&text.replace("&amp;", "&")),
+                "service" => {
+                    let found = kind.take().zip(control.take());
+                    services.extend(found.map(|(kind, control)| Service { local, kind, control }));
+                }
+                _ => {}
+            }
+        }
+        services.truncate(SERVICES_MAX);
+        services
+    }
+
+    /// Whether it is of this gateway, and asked from this address.
+    pub fn is_between(&self, local: IpAddr, gateway: IpAddr) -> bool {
+        (self.local, self.control.ip()) == (local, gateway)
+    }
+
+    /// The address of the router's line.
+    pub async fn outer_ip(&self) -> Result<IpAddr, Fault> {
+        let answer = match self.call("GetExternalIPAddress", &[]).await {
+            // Some routers say so with an error.
+            Err(Fault::Code(_)) => return Err(Fault::Offline),
+            answer => answer?,
+        };
+        let text = xml::value(&answer, "NewExternalIPAddress").ok_or(Fault::NoAnswer)?;
+        let ip = text.parse::<Ipv4Addr>().ok().filter(|ip| !ip.is_loopback()).map(IpAddr::from);
+        ip.filter(|ip| Endpoint { ip: *ip, port: 1 }.is_dialable()).ok_or(Fault::Offline)
+    }
+
+    /// The mapping of an outer port. Nothing if there is none, or if the router does not say.
+    pub async fn entry(&self, outer_port: u16) -> Result<Option<Entry>, Fault> {
+        let answer = match self.call("GetSpecificPortMappingEntry", &key(outer_port)).await {
+            Err(Fault::Code(_)) => return Ok(None),
+            answer => answer?,
+        };
+        let value = |name| xml::value(&answer, name).unwrap_or_default();
+        let (client, port) = (value("NewInternalClient"), value("NewInternalPort"));
+        let is_off = matches!(value("NewEnabled"), "0" | "false" | "no");
+        Ok((!client.is_empty()).then(|| Entry {
+            leads_to: format!("{client}:{port}").parse().ok().filter(|_| !is_off),
+            description: value("NewPortMappingDescription").to_owned(),
+            lease: value("NewLeaseDuration").parse().ok(),
+        }))
+    }
+
+    /// Has an outer port forwarded to a port of ours, for `lease` seconds.
+    pub async fn add(
+        &self,
+        outer_port: u16,
+        port: u16,
+        description: &str,
+        lease: u32,
+    ) -> Result<(), Fault> {
+        let rest = [
+            ("NewInternalPort", port.to_string()),
+            ("NewInternalClient", self.local.to_string()),
+            ("NewEnabled", "1".to_owned()),
+            ("NewPortMappingDescription", description.to_owned()),
+            ("NewLeaseDuration", lease.to_string()),
+        ];
+        self.call("AddPortMapping", &[&key(outer_port)[..], &rest].concat()).await.map(drop)
+    }
+
+    /// Ends the mapping of an outer port.
+    pub async fn delete(&self, outer_port: u16) -> Result<(), Fault> {
+        self.call("DeletePortMapping", &key(outer_port)).await.map(drop)
+    }
+
+    /// Returns the XML of the answer. The values must need no escaping, and routers expect them in the order of the standard.
+    async fn call(&self, action: &str, arguments: &[(&str, String)]) -> Result<String, Fault> {
+        let (kind, mut values) = (self.kind, String::new());
+        for (name, value) in arguments {
+            write!(values, "<{name}>{value}</{name}>").expect("a string takes all text");
+        }
+        let body = format!(
+            "<?xml version=\"1.0\"?>\r\n\
+             <s:Envelope xmlns:s=\"http://schemas.xmlsoap.org/soap/envelope/\" \
+             s:encodingStyle=\"http://schemas.xmlsoap.org/soap/encoding/\">\
+             <s:Body><u:{action} xmlns:u=\"{kind}\">{values}</u:{action}></s:Body></s:Envelope>\r\n"
+        );
+        let answer = self.control.post(self.local, &format!("{kind}#{action}"), &body).await;
+        let answer = answer.ok_or(Fault::NoAnswer)?;
+        match xml::value(&answer.body, "errorCode").map(str::parse) {
+            Some(Ok(code)) => Err(Fault::Code(code)),
+            None if answer.status == 200 => Ok(answer.body),
+            Some(Err(_)) | None => Err(Fault::NoAnswer),
+        }
+    }
+}
+
+/// The arguments that name a mapping: for connections from anywhere to this TCP port.
+fn key(outer_port: u16) -> [(&'static str, String); 3] {
+    [
+        ("NewRemoteHost", String::new()),
+        ("NewExternalPort", outer_port.to_string()),
+        ("NewProtocol", "TCP".to_owned()),
+    ]
+}

@@ -1,0 +1,29 @@
+//! Reads the few values that we need from a router's XML. It builds no tree and expands no entity that a document declares.
+
+use xmlparser::{ElementEnd, Token, Tokenizer};
+
+/// The end of each element, up to the first error: its name without a prefix, and the text just before it.
+pub fn elements(document: &str) -> impl Iterator<Item = (&str, &str)> {
+    let (mut opened, mut text) = ("", "");
+    // Routers put spaces before the declaration, and zeros after the end.
+    let tokens = Tokenizer::from(document.trim_start()).map_while(Result::ok);
+    tokens.filter_map(move |token| {
+        match token {
+            Token::ElementStart { local, .. } => (opened, text) = (local.as_str(), ""),
+            Token::Text { text: found } | Token::Cdata { text: found, .. } => {
+                text = Some(found.as_str().trim()).filter(|it| !it.is_empty()).unwrap_or(text);
+            }
+            Token::ElementEnd { end: ElementEnd::Empty, .. } => return Some((opened, "")),
+            Token::ElementEnd { end: ElementEnd::Close(_, local), .. } => {
+                return Some((local.as_str(), std::mem::take(&mut text)));
+            }
+            _ => {}
+        }
+        None
+    })
+}
+
+/// The text of the first element with this name.
+pub fn value<'a>(document: &'a str, name: &str) -> Option<&'a str> {
+    elements(document).find_map(|(found, text)| (found == name).then_some(text))
+}
