@@ -127,7 +127,7 @@ impl Invite {
         if report.is_private {
             let port = report.endpoints[0].port();
             note(format_args!(
-                "it works for friends in the same home network. For others, forward port {port} to this machine in your \
+                "it works for friends in the same home network or VPN. For others, forward port {port} to this machine in your \
                  router, and name your public address: --address ADDRESS:{port}"
             ));
         }
