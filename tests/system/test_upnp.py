@@ -1,4 +1,4 @@
-"""Routers that know only UPnP open a board's port: miniupnpd, which many routers run, and one with only permanent leases."""
+"""Routers that know only UPnP open a board's port: miniupnpd, and a mock that has only permanent leases."""
 
 import re
 import socket

@@ -41,7 +41,8 @@ def homes_with_tunnels(network, plan):
             settings += f"Endpoint = {other.router.ip}:{WIREGUARD_PORT}\n"
         board.machine.sh(f"wg setconf {device} /dev/stdin", settings)
         board.machine.sh(f"ip address add {ip}/{length} dev {device}; ip link set {device} up")
-        board.router.sh(f"nft add rule inet filter prerouting iifname eth0 udp dport {WIREGUARD_PORT} dnat ip to {board.ip}")
+        forward = f"iifname eth0 udp dport {WIREGUARD_PORT} dnat ip to {board.ip}"
+        board.router.sh(f"nft add rule inet filter prerouting {forward}")
     return addresses
 
 
@@ -52,7 +53,8 @@ def assert_all_meet_in_the_vpn(network, addresses):
     def knows_the_others(board):
         members, others = board.members(), addresses.keys() - {board}
         assert all(addresses[it] in members.get(it.name, {}).get("ips", []) for it in addresses), members
-        connected = {peer["name"]: peer["endpoint"].rpartition(":")[0].strip("[]") for peer in board.ask("peers")["peers"]}
+        peers = board.ask("peers")["peers"]
+        connected = {peer["name"]: peer["endpoint"].rpartition(":")[0].strip("[]") for peer in peers}
         assert connected == {other.name: addresses[other] for other in others}
         status = board.ask("status")
         ports = {port["endpoint"]: port["state"] for port in status["ports"]}
