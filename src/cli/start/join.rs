@@ -272,8 +272,8 @@ fn ask(invitation: &Invitation, applicant: PublicKey, name: Name) -> Result<Told
     }
     let all: Vec<&str> = failures.iter().map(Failure::message).collect();
     let action = if invitation.endpoints.iter().all(HostPort::is_private) {
-        "this invitation works only in your friend's home network. If you are there, ask whether the node runs; if not, ask for one made \
-         with `hypernode invite --address`"
+        "this invitation works only in your friend's home network or VPN. If you are in it, ask whether the node runs; if not, ask for one \
+         made with `hypernode invite --address`"
     } else if failures.iter().all(|failure| failure.advice() == Some(NO_ROUTE)) {
         NO_ROUTE
     } else {
