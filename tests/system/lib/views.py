@@ -49,8 +49,10 @@ def status(board, truth):
     codes = {reason["code"] for reason in answer["reasons"]}
     if is_isolated(board, truth):
         assert answer["health"] == "degraded", text
-        assert not answer["alerts"]["watchers"] or truth.present_outage().member == board.name, text
-        assert "port_lost" in codes or not truth.present_outage().splits, text
+        if truth.present_outage().splits:
+            assert "port_lost" in codes, text
+            promise = re.search(r"alerts ([\w, ]+) would tell you when this board vanishes", text)
+            assert not promise or promise.group(1) == "nobody", "no watcher could notice that this board vanishes"
         return
     assert answer["health"] == "healthy", text
     assert codes <= PORT_HINTS, text
