@@ -53,7 +53,16 @@ impl Node {
     pub fn explain_reach(&self, verdict: &mut Verdict) {
         let hint =
             |code: &str, text| Reason { code: code.to_owned(), health: Health::Healthy, text };
-        let Some(text) = self.lost_port() else {
+        let lost_port = self.lost_port();
+        if lost_port.is_some() || self.presence.cut_off().is_some() {
+            // The usual text would advise giving up on voters that may be running.
+            for reason in verdict.reasons.iter_mut().filter(|it| it.code == "votes_missing") {
+                reason.text =
+                    "no write could be sealed from here: this node reaches too few of the voters"
+                        .to_owned();
+            }
+        }
+        let Some(text) = lost_port else {
             return verdict.reasons.extend(self.single_port().map(|text| hint("one_port", text)));
         };
         // The usual text would send the owner to a line and a firewall that may be in order.

@@ -39,6 +39,10 @@ pub fn facts(status: &Status) -> Vec<Fact> {
             let text = "nobody would tell you when this board vanishes: other members do not write to a contact in a private network, or with a port";
             facts.push((Weight::Note, text.to_owned(), None));
         }
+        Some(_) if status.peers.masternodes == 0 && !alerts.watchers.is_empty() => {
+            let text = "it is unknown whether anybody would tell you when this board vanishes: no other member is connected";
+            facts.push((Weight::Warning, text.to_owned(), None));
+        }
         Some(_) => facts.push(watchers(alerts, status.uptime_ms < PICK_MS)),
     }
     if let Some(error) = &alerts.error {
