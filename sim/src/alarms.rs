@@ -6,6 +6,8 @@
 //! 2. An outage is told to its owner within [`TOLD_MS`], if it lasts so long and has a *witness*: a watcher of the member that was
 //!    connected with it. Member and witness have been up for [`SETTLED_MS`] before, and the witness stays up. So does the relay,
 //!    if their connection has one. A member that has said goodbye may be restarting, and has [`RESTART_MS`] more.
+//!    There is one exception. If no open port stays up, a witness does not hear the earlier watchers that it cannot reach
+//!    directly, and cannot know whether they have written. If one of them fails too, it has [`UNHEARD_MS`] more for each.
 //! 3. An outage is told only once, unless the second sender was down in between and could not hear of the first message.
 //! 4. When all have been up for [`SETTLED_MS`], no node calls itself cut off, every two are connected, and each has its watchers.
 //!    So no outage escapes the second limit for lack of a witness. `world/watch.rs` checks this one, since it looks into nodes.
@@ -24,6 +26,8 @@ const TOLD_MS: u64 = 180_000;
 pub const SETTLED_MS: u64 = 180_000;
 /// How much longer the others wait for a member that has said goodbye.
 const RESTART_MS: u64 = 300_000;
+/// How long a watcher leaves to an earlier one that it cannot hear.
+const UNHEARD_MS: u64 = 30 * 60_000;
 
 /// A message that has reached an owner. Hosts are named by their numbers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -40,10 +44,12 @@ pub struct Mail {
 }
 
 /// A watcher that is connected with the member that it watches.
-#[derive(Debug, Clone, Copy)]
+#[derive(Debug, Clone)]
 pub struct Witness {
     pub watcher: usize,
     pub relay: Option<usize>,
+    /// The watchers before it in the member's order that it can reach only through an open port.
+    pub unheard: Vec<usize>,
 }
 
 /// The truth about all members, and the messages that were sent about them.
@@ -136,18 +142,27 @@ impl Alarms {
     }
 
     /// Checks a member's outage if its deadline has come. Returns what is wrong.
-    pub fn check_deadline(&mut self, host: usize, now: u64) -> Option<String> {
-        let member = &mut self.members[host];
+    pub fn check_deadline(
+        &mut self,
+        host: usize,
+        now: u64,
+        open_ports: &[usize],
+    ) -> Option<String> {
+        let member = &self.members[host];
         let Outage { began, deadline, told, .. } = member.outage;
         if member.up_since.is_some() || now < deadline {
             return None;
         }
-        let mut witnesses = std::mem::take(&mut member.outage.witnesses).into_iter();
-        let has_stayed = |host: usize| self.is_settled(host, began);
-        let witness =
-            witnesses.find(|it| has_stayed(it.watcher) && it.relay.is_none_or(has_stayed))?;
+        let has_stayed = |host: &usize| self.is_settled(*host, began);
+        let is_due = |it: &&Witness| {
+            let may_wait = !it.unheard.iter().all(has_stayed) && !open_ports.iter().any(has_stayed);
+            let wait_ms = if may_wait { UNHEARD_MS * it.unheard.len() as u64 } else { 0 };
+            has_stayed(&it.watcher) && it.relay.iter().all(has_stayed) && now >= deadline + wait_ms
+        };
+        let watcher = member.outage.witnesses.iter().find(is_due)?.watcher;
+        self.members[host].outage.witnesses.clear();
         self.outages_checked += 1;
-        let (seconds, watcher) = ((deadline - began) / 1000, witness.watcher);
+        let seconds = (now - began) / 1000;
         told.is_none().then(|| {
             format!("untold outage: down for {seconds} s, and its owner is not told, although its watcher {watcher} is up")
         })
@@ -174,7 +189,12 @@ mod tests {
     fn outage() -> Alarms {
         let mut alarms = Alarms::new(4, 0);
         (0..4).for_each(|host| alarms.came_up(host, 0));
-        alarms.went_down(0, LOST_AT, false, vec![Witness { watcher: 1, relay: Some(2) }]);
+        alarms.went_down(
+            0,
+            LOST_AT,
+            false,
+            vec![Witness { watcher: 1, relay: Some(2), unheard: Vec::new() }],
+        );
         alarms
     }
 
@@ -198,8 +218,8 @@ mod tests {
             let mut alarms = outage();
             alarms.went_down(fails, LOST_AT + 1, false, Vec::new());
             alarms.came_up(fails, LOST_AT + 2);
-            assert_eq!(alarms.check_deadline(0, LOST_AT + TOLD_MS - 1), None);
-            assert_eq!(alarms.check_deadline(0, LOST_AT + TOLD_MS).is_some(), is_expected);
+            assert_eq!(alarms.check_deadline(0, LOST_AT + TOLD_MS - 1, &[2]), None);
+            assert_eq!(alarms.check_deadline(0, LOST_AT + TOLD_MS, &[2]).is_some(), is_expected);
         }
     }
 
@@ -207,7 +227,7 @@ mod tests {
     fn outage_is_told_once() {
         let mut alarms = outage();
         assert_eq!(alarms.mailed(mail(1, 100_000, Occasion::Away)), None);
-        assert_eq!(alarms.check_deadline(0, LOST_AT + TOLD_MS), None);
+        assert_eq!(alarms.check_deadline(0, LOST_AT + TOLD_MS, &[2]), None);
         assert!(alarms.mailed(mail(3, 200_000, Occasion::Away)).is_some());
         assert_eq!(alarms.outages_checked, 1);
     }

@@ -31,6 +31,11 @@ impl Router {
             Router::Random => "random",
         }
     }
+
+    /// Whether hosts behind these two routers can connect without a relay.
+    pub(crate) fn connects_with(self, other: Router) -> bool {
+        [self, other].contains(&Router::Open) || [self, other] == [Router::Ordinary; 2]
+    }
 }
 
 /// The last dial from each listening endpoint to each other one.

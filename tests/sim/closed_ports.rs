@@ -113,6 +113,34 @@ fn node_whose_line_was_dead_sends_nothing_false_afterwards() {
     }
 }
 
+#[test]
+fn owner_of_the_relay_is_told_late_and_once_if_watchers_die_with_it() {
+    for survivor in CLOSED {
+        let mut village = four_behind(Random);
+        (0..4)
+            .filter(|host| *host != survivor)
+            .for_each(|host| village.fail(host, Cause::PowerCut));
+        village.pass(64 * MINUTE);
+        assert_eq!(village.told(FOUNDER), [Away], "only host {survivor} runs");
+        assert_sound(&village);
+    }
+}
+
+#[test]
+fn members_write_again_after_the_relay_was_down_during_a_beat() {
+    let mut village = four_behind(Random);
+    // Round 30 is a beat, and begins after 31 minutes.
+    village.pass(30 * MINUTE - village.now());
+    village.fail(FOUNDER, Cause::DeadLine);
+    village.pass(5 * MINUTE);
+    village.repair(FOUNDER);
+    village.pass(2 * MINUTE);
+    village.write(1);
+    village.pass(MINUTE);
+    assert_eq!(CLOSED.map(|host| village.final_records(host)), [1; 3]);
+    assert_sound(&village);
+}
+
 /// The long form: `tests/campaign 1 300 --closed-ports`.
 #[test]
 fn drawn_networks_have_no_false_alarm_and_no_untold_outage() {

@@ -7,6 +7,7 @@ use hypernode_core::types::watch::{Notice, Occasion, WATCHERS_MAX, WatchCall};
 
 use super::{Task, World};
 use crate::alarms::{Alarms, Mail, Witness};
+use crate::router::Router;
 use crate::watch_client::WatchClient;
 
 /// How often a client asks its node.
@@ -44,15 +45,23 @@ impl World {
 
     /// A host's node or its line is about to end. `is_leaving` says whether the node says goodbye.
     pub(super) fn note_down(&mut self, host: usize, is_leaving: bool) {
-        let witness = |watcher| Some(Witness { watcher, relay: self.route(watcher, host)? });
-        let witnesses = self.watchers_of(host).into_iter().filter_map(witness).collect();
+        let watchers = self.watchers_of(host);
+        let witness = |(turn, &watcher): (usize, &usize)| {
+            let router = self.hosts[watcher].router;
+            let is_unheard = |other: &usize| !router.connects_with(self.hosts[*other].router);
+            let unheard = watchers[..turn].iter().copied().filter(is_unheard).collect();
+            Some(Witness { watcher, relay: self.route(watcher, host)?, unheard })
+        };
+        let witnesses = watchers.iter().enumerate().filter_map(witness).collect();
         self.alarms.went_down(host, self.now, is_leaving, witnesses);
     }
 
     /// The client of a host looks at its node, and again after a pause.
     pub(super) fn watch(&mut self, host: usize) {
         self.queue.add(self.now + PAUSE_MS, Task::Watch(host));
-        let untold = self.alarms.check_deadline(host, self.now);
+        let is_open = |host: &usize| self.hosts[*host].router == Router::Open;
+        let open_ports: Vec<usize> = (0..self.participants.nodes).filter(is_open).collect();
+        let untold = self.alarms.check_deadline(host, self.now, &open_ports);
         self.complain(host, untold);
         let is_isolated = self.is_isolated(host);
         self.clients[host].looked(is_isolated);

@@ -91,9 +91,9 @@ impl Homes {
         }
     }
 
-    /// Opens or closes the port of a host.
+    /// Opens or closes the port of a host. Hole punching does not get through a closed one.
     pub fn set_port_open(&mut self, host: usize, is_open: bool) {
-        self.world.hosts[host].router = if is_open { Router::Open } else { Router::Ordinary };
+        self.world.hosts[host].router = if is_open { Router::Open } else { Router::Random };
     }
 
     /// A host loses its power.
@@ -141,6 +141,11 @@ impl Homes {
     /// The status of a host that runs.
     pub fn status(&self, host: usize) -> Status {
         self.world.status(host).expect("the host runs")
+    }
+
+    /// How many members a host that runs is connected with, not counting relayed connections.
+    pub fn direct_members(&self, host: usize) -> usize {
+        (0..self.world.hosts.len()).filter(|to| self.world.route(host, *to) == Some(None)).count()
     }
 
     /// How often an address was dialled since this was last asked, by all hosts together.
