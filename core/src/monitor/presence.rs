@@ -98,6 +98,8 @@ struct Member {
     absence: Option<Absence>,
     /// How we have reached it last.
     way: Option<Way>,
+    /// Whether we have been without any connection, or not running, since we last heard from it.
+    has_gap: bool,
     /// When it was last known to be online.
     seen_at: Option<Timestamp>,
     /// When we last sent or passed on a search for it. Then we pass its next life sign on.
@@ -141,6 +143,10 @@ struct Absence {
     /// When it counts as away, unless there is a life sign before. That is `overdue_at`, or later while we are cut off.
     away_at: Monotonic,
     is_away: bool,
+    /// Whether we have stated that it is away. Unlike `is_away`, this stays set while we look again.
+    is_reported: bool,
+    /// Whether it has been stranded. An open port that has just come within reach does not show yet whether it runs.
+    was_stranded: bool,
 }
 
 /// A member that is away.
@@ -175,19 +181,37 @@ impl Presence {
     /// Since when a member has not been up, as far as we can tell: it is away, has said goodbye, or does not answer.
     pub fn not_up_since(&self, member: &PublicKey) -> Option<Timestamp> {
         let absence = self.members.get(member)?.absence?;
-        (absence.is_away || absence.is_leaving || absence.is_unanswered).then_some(absence.since)
+        (absence.is_reported || absence.is_leaving || absence.is_unanswered)
+            .then_some(absence.since)
     }
 
     /// Whether a member does not answer, and we cannot say that it is away: it may still answer, or we are cut off, or it is stranded.
     pub fn is_unknown(&self, member: &PublicKey) -> bool {
         let absence = self.members.get(member).and_then(|member| member.absence);
-        absence.is_some_and(|it| it.is_unanswered && !it.is_away && !it.is_leaving)
+        absence
+            .is_some_and(|it| (it.is_unanswered || it.is_reported) && !it.is_away && !it.is_leaving)
     }
 
     /// Whether a member is silent, and would be also if it ran: we reached it only through others, and no open port is left.
     pub fn is_stranded(&self, member: &PublicKey) -> bool {
         let is_silent = self.is_unknown(member);
         is_silent && self.members.get(member).is_some_and(|it| it.is_stranded(self.has_open_port))
+    }
+
+    /// Whether we have been without any connection, or not running, since we last heard from a member.
+    pub(crate) fn has_gap(&self, member: &PublicKey) -> bool {
+        self.members.get(member).is_some_and(|it| it.has_gap)
+    }
+
+    /// Whether a missing member may be running, and what it says has had no way to us.
+    pub(crate) fn is_unheard(&self, member: &PublicKey) -> bool {
+        let absence = self.members.get(member).and_then(|member| member.absence);
+        absence.is_some_and(|it| it.was_stranded && !it.is_away)
+    }
+
+    /// Whether we are alone, and have lost a member that we reached directly. It is down if our own line works.
+    pub(crate) fn is_down_unless_we_are(&self, member: &PublicKey) -> bool {
+        self.is_alone && self.members.get(member).is_some_and(|it| it.way == Some(Way::Direct))
     }
 
     /// Whether no other member is connected.
@@ -205,7 +229,10 @@ impl Presence {
         let Some(member) = self.members.get(member) else { return false };
         // A member that we know only by its life signs is missing again right after each of them.
         let is_routine = |it: Absence| {
-            member.way == Some(Way::Hearsay) && !it.is_unanswered && !it.is_leaving && !it.is_away
+            member.way == Some(Way::Hearsay)
+                && !it.is_unanswered
+                && !it.is_leaving
+                && !it.is_reported
         };
         member.seen_at.is_some() && member.absence.is_none_or(is_routine)
     }
@@ -278,7 +305,7 @@ impl Presence {
             let Some(key) = peer.key else { continue };
             is_alone = false;
             let member = self.members.entry(key).or_default();
-            member.way = Some(Way::of(peer));
+            (member.way, member.has_gap) = (Some(Way::of(peer)), false);
             let mut at = ctx.now.wall;
             if let Some(absence) = member.absence {
                 // Others may miss it, too, without being connected with it. Its life sign is on its way to us: we pass it on to them.
@@ -289,8 +316,10 @@ impl Presence {
             self.found(ctx, &key, at);
         }
         if std::mem::replace(&mut self.is_alone, is_alone) && !is_alone {
-            // Our searches have reached nobody so far.
-            for absence in self.absences_mut() {
+            // Our searches have reached nobody so far, and who was away may have come back unnoticed.
+            for member in self.members.values_mut() {
+                let Some(absence) = &mut member.absence else { continue };
+                (absence.is_away, member.has_gap) = (false, true);
                 absence.begin_again(ctx.now.mono, GRACE_MS);
             }
         }
@@ -305,6 +334,7 @@ impl Presence {
             if member.way.is_none() && peers.knows_way_to(key) {
                 member.way = Some(Way::Direct);
             }
+            member.has_gap |= member.seen_at.is_none();
             let since = member.last_seen(ctx.now);
             let absence = match member.sign.is_some_and(|sign| sign.is_leaving) {
                 true => Absence::after_goodbye(ctx.now),
@@ -365,6 +395,7 @@ impl Presence {
             let is_stranded = member.is_stranded(self.has_open_port);
             let Some(absence) = member.absence.as_mut().filter(|it| !it.is_away) else { continue };
             if is_stranded {
+                absence.was_stranded = true;
                 // When a port is open again, the member needs time to find it. The next search comes before this time is over.
                 absence.postpone(now.plus(SEARCH_AGAIN_MS + GRACE_MS + ANSWER_MS));
             }
@@ -375,7 +406,9 @@ impl Presence {
             if absence.away_at <= now {
                 absence.is_away = true;
                 let (member, is_leaving) = (*key, absence.is_leaving);
-                ctx.out.note(Note::MemberAway { member, since: absence.since, is_leaving });
+                if !std::mem::replace(&mut absence.is_reported, true) {
+                    ctx.out.note(Note::MemberAway { member, since: absence.since, is_leaving });
+                }
                 continue;
             }
             if absence.search_at <= now {
@@ -489,7 +522,7 @@ impl Presence {
         member.sign = Some(*sign);
         if !sign.is_leaving {
             if is_back && peers.member(&sign.member).is_none() {
-                member.way = Some(Way::Hearsay);
+                (member.way, member.has_gap) = (Some(Way::Hearsay), false);
             }
             self.found(ctx, &sign.member, sign.at);
         } else if peers.member(&sign.member).is_none()
@@ -521,7 +554,7 @@ impl Presence {
         member.seen_at = member.seen_at.max(Some(at));
         let Some(absence) = member.absence.filter(|absence| at >= absence.lost_at) else { return };
         member.absence = None;
-        if absence.is_away {
+        if absence.is_reported {
             ctx.out.note(Note::MemberBack { member: *key, since: absence.since });
         }
     }
@@ -603,6 +636,8 @@ impl Absence {
             is_overdue: false,
             away_at: now.mono.plus(grace_ms + ANSWER_MS),
             is_away: false,
+            is_reported: false,
+            was_stranded: false,
         }
     }
 

@@ -43,6 +43,8 @@ mod senders;
 const TURN_MS: u64 = 60_000;
 /// The same after a watcher that may be running, and whose statement would not reach us.
 const UNHEARD_TURN_MS: u64 = 30 * 60_000;
+/// How much longer a watcher waits that has been away itself. The others may be giving a member that has said goodbye five minutes.
+const RETURNED_MS: u64 = 7 * 60_000;
 /// A client that has not polled for this long counts as stopped, and this node as one that cannot send messages.
 const CLIENT_MS: u64 = 3 * 60_000;
 /// How often we check whether we need other watchers. The first check comes so late that most members are connected.
@@ -230,7 +232,12 @@ impl Watchers {
             let since = self.owed.get(&(*member, occasion)).copied().unwrap_or(now.mono);
             owed.insert((*member, occasion), since);
             let before = watched.request.watchers.iter().take_while(|key| **key != self.own);
-            let wait_ms: u64 = before.map(|key| turn_ms(key, presence)).sum();
+            let mut wait_ms: u64 = before.map(|key| turn_ms(key, presence)).sum();
+            // The member may have replaced us while we were away, and then the other watchers would not believe our statement.
+            let is_there = |key: &PublicKey| presence.is_there(key) && presence.can_tell(key);
+            if presence.has_gap(member) && watched.request.watchers.iter().any(is_there) {
+                wait_ms += RETURNED_MS;
+            }
             let (day, count) = watched.sent;
             let is_too_much = count >= DAILY_MAX && now.wall < day.plus(DAY_MS);
             if now.mono >= since.plus(wait_ms) && !is_too_much {
@@ -414,10 +421,10 @@ impl Watchers {
 
 /// How long we leave a watcher that comes before us to write its message.
 fn turn_ms(watcher: &PublicKey, presence: &Presence) -> u64 {
-    if presence.suspected(watcher).is_some() {
+    if presence.suspected(watcher).is_some() || presence.is_down_unless_we_are(watcher) {
         // If our message arrives, then that watcher is down, too.
         0
-    } else if presence.is_stranded(watcher) {
+    } else if presence.is_unheard(watcher) {
         UNHEARD_TURN_MS
     } else if presence.can_tell(watcher) {
         TURN_MS
