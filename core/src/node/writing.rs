@@ -160,11 +160,14 @@ impl Node {
         let start = Round(self.network.first_round.0.saturating_sub(1));
         let last = self.chain.tip().at.map_or(start, |(round, _)| round);
         let beats = self.chain.beats(present);
+        // A beat has no block if the network is split during it. Then no member has a recent one until somebody writes.
+        let is_recent = present.0 < beats.from(last.next()).0.saturating_add(ROUNDS_BEHIND_MAX)
+            || self.has_caught_up && beats != Beats::ALWAYS && self.has_common_tip();
         !self.is_signing_blocked()
             && self.timekeeper.distrust().is_none()
             && self.knows_rules_of(present)
             && present >= self.network.first_round
-            && present.0 < beats.from(last.next()).0.saturating_add(ROUNDS_BEHIND_MAX)
+            && is_recent
             && (self.has_caught_up || beats == Beats::ALWAYS || self.has_common_tip())
     }
 
