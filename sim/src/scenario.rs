@@ -127,7 +127,8 @@ pub fn sync(seed: &str) -> Sync {
     // The jurors of the fork have signed two blocks for their slots, and the newcomer may find that out.
     participants.keys.iter().for_each(|key| world.checks.distrust(&key.public()));
     world.hosts[DROPPER].drops_after_bodies = true;
-    // The peers know of nobody but the newcomer: each keeps the chain that it has.
+    // The peers know of nobody but the newcomer, which relays for nobody: each keeps the chain that it has.
+    world.hosts[NEWCOMER].is_metered = true;
     for one in STALLER..=FULL {
         for other in STALLER..=FULL {
             world.net.cut(one, other);
