@@ -98,8 +98,8 @@ struct Member {
     absence: Option<Absence>,
     /// How we have reached it last.
     way: Option<Way>,
-    /// Whether we have been without any connection, or not running, since we last heard from it.
-    has_gap: bool,
+    /// When we last heard from it, if we have been without any connection since. 0 if we have not heard from it since our start.
+    gap_since: Option<Timestamp>,
     /// When it was last known to be online.
     seen_at: Option<Timestamp>,
     /// When we last sent or passed on a search for it. Then we pass its next life sign on.
@@ -198,9 +198,9 @@ impl Presence {
         is_silent && self.members.get(member).is_some_and(|it| it.is_stranded(self.has_open_port))
     }
 
-    /// Whether we have been without any connection, or not running, since we last heard from a member.
-    pub(crate) fn has_gap(&self, member: &PublicKey) -> bool {
-        self.members.get(member).is_some_and(|it| it.has_gap)
+    /// When we last heard from a member, if we have been off or without any connection since.
+    pub(crate) fn gap_since(&self, member: &PublicKey) -> Option<Timestamp> {
+        self.members.get(member)?.gap_since
     }
 
     /// Whether a missing member may be running, and what it says has had no way to us.
@@ -305,7 +305,7 @@ impl Presence {
             let Some(key) = peer.key else { continue };
             is_alone = false;
             let member = self.members.entry(key).or_default();
-            (member.way, member.has_gap) = (Some(Way::of(peer)), false);
+            (member.way, member.gap_since) = (Some(Way::of(peer)), None);
             let mut at = ctx.now.wall;
             if let Some(absence) = member.absence {
                 // Others may miss it, too, without being connected with it. Its life sign is on its way to us: we pass it on to them.
@@ -319,7 +319,8 @@ impl Presence {
             // Our searches have reached nobody so far, and who was away may have come back unnoticed.
             for member in self.members.values_mut() {
                 let Some(absence) = &mut member.absence else { continue };
-                (absence.is_away, member.has_gap) = (false, true);
+                absence.is_away = false;
+                member.gap_since.get_or_insert(absence.since);
                 absence.begin_again(ctx.now.mono, GRACE_MS);
             }
         }
@@ -334,7 +335,9 @@ impl Presence {
             if member.way.is_none() && peers.knows_way_to(key) {
                 member.way = Some(Way::Direct);
             }
-            member.has_gap |= member.seen_at.is_none();
+            if member.seen_at.is_none() {
+                member.gap_since = Some(Timestamp(0));
+            }
             let since = member.last_seen(ctx.now);
             let absence = match member.sign.is_some_and(|sign| sign.is_leaving) {
                 true => Absence::after_goodbye(ctx.now),
@@ -352,6 +355,10 @@ impl Presence {
         let Some(member) = peer.key.and_then(|key| self.members.get_mut(&key)) else { return };
         let heard_at = Timestamp(now.wall.0.saturating_sub(now.mono.since(peer.heard_at)));
         member.seen_at = Some(heard_at);
+        // `tick` may have missed the member already, earlier in this event.
+        if let Some(absence) = member.absence.as_mut().filter(|it| heard_at <= it.lost_at) {
+            absence.since = heard_at;
+        }
     }
 
     /// The absences of the members that are not away yet.
@@ -380,7 +387,7 @@ impl Presence {
         };
         let away = members().filter(|it| it.absence.is_some_and(|it| it.is_away)).count();
         let others = state.active().count().saturating_sub(1 + away);
-        let since = self.cut_off.or(missing().map(|it| it.since).min());
+        let since = self.cut_off.or(missing().map(|it| it.lost_at).min());
         let is_long = since.is_some_and(|since| now.wall >= since.plus(CUT_OFF_MS));
         let missing = missing().count();
         let is_cut_off = missing >= 2 && (self.is_alone || 2 * missing > others && !is_long);
@@ -522,7 +529,7 @@ impl Presence {
         member.sign = Some(*sign);
         if !sign.is_leaving {
             if is_back && peers.member(&sign.member).is_none() {
-                (member.way, member.has_gap) = (Some(Way::Hearsay), false);
+                (member.way, member.gap_since) = (Some(Way::Hearsay), None);
             }
             self.found(ctx, &sign.member, sign.at);
         } else if peers.member(&sign.member).is_none()

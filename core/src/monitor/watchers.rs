@@ -233,9 +233,13 @@ impl Watchers {
             owed.insert((*member, occasion), since);
             let before = watched.request.watchers.iter().take_while(|key| **key != self.own);
             let mut wait_ms: u64 = before.map(|key| turn_ms(key, presence)).sum();
-            // The member may have replaced us while we were away, and then the other watchers would not believe our statement.
+            // If we were called away after we last heard from the member, it has probably replaced us. Then the other watchers would
+            // not believe our statement.
+            let called_away_at = self.watched[&self.own].last_told().map(|told| told.at);
+            let is_replaced =
+                presence.gap_since(member).is_some_and(|at| Some(at) < called_away_at);
             let is_there = |key: &PublicKey| presence.is_there(key) && presence.can_tell(key);
-            if presence.has_gap(member) && watched.request.watchers.iter().any(is_there) {
+            if is_replaced && watched.request.watchers.iter().any(is_there) {
                 wait_ms += RETURNED_MS;
             }
             let (day, count) = watched.sent;
