@@ -59,7 +59,8 @@ fn assert_is_kept(released: &[String], today: &[String]) {
     assert!(released.len() > 90, "{released:?}");
     let today = parsed(today);
     for (name, old) in parsed(released) {
-        let new = today.get(name).unwrap_or_else(|| panic!("`{name}` is gone"));
+        assert!(today.contains_key(name), "`{name}` is gone");
+        let new = &today[name];
         for part in &old {
             let is_there = new.contains(part) || new.contains(&*format!("{part}?"));
             assert!(is_there, "`{name}` no longer takes {part}");
