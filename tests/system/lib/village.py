@@ -52,18 +52,18 @@ class Village:
         """From nothing to four members with a vote, each with a cold key and with somebody who would tell its owner."""
         everybody, friends = list(self.boards.values()), [self.boards[name] for name in FRIENDS]
         self.founder.forward_port()
+        founded = time.time()
         self.founder.found()
         for board in friends:
             self._ask_to_join(board)
         self.founder.admit(*friends)
-        admitted = time.time()
         self._expect_join_state(friends[0], {"join_accepted", "join_admitted"}, "anna said yes|you are in")
 
         def all_vote():
             return all([it["votes"] for it in board.members().values()] == [True] * 4 for board in everybody)
 
         wait("a vote for all four", 120 + self.network.rounds(12), all_vote)
-        self._figure(f"all four have a vote {time.time() - admitted:.0f} s after `admit`")
+        self._figure(f"all four have a vote {time.time() - founded:.0f} s after `network new`")
         for board in everybody:
             wait(f"{board} to be healthy", self.network.rounds(5), lambda it=board: it.fetch("/health")[0] == 200)
         self.truth.members = {board.name: time.time() for board in everybody}
