@@ -12,5 +12,6 @@ pub mod note;
 pub mod pruned;
 pub mod snapshot;
 pub mod status;
-pub mod step;
 pub mod tables;
+
+pub use event::step;

@@ -82,12 +82,11 @@ use crate::rules::plan::Plans;
 use crate::rules::sealed::Anchor;
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Round, Timestamp};
-use crate::types::hash::{TxId, hash};
+use crate::types::hash::TxId;
 use crate::types::key::{SecretKey, Verifier};
 use crate::types::message::Message;
 use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
-use crate::types::rng::Rng;
 use crate::types::sign::SignState;
 use crate::validator::double_sign::DoubleSignProtection;
 use crate::validator::duty::{self, DutyKeeper};
@@ -178,6 +177,7 @@ pub struct Node {
 impl Node {
     /// Opens a node on its database and goes on where it stopped.
     pub fn open(setup: Setup, now: Now, db: &dyn Reader) -> Result<Node, OpenError> {
+        let peers = setup.peers();
         let Setup { network, key, seed, built, mut signed, seen, verifier, limits, .. } = setup;
         let plans = Rc::new(Plans::new(network.clone(), Rc::new(Anchor::genesis(&network))));
         let certificates = Certificates::open(network.clone(), verifier.clone(), db)
@@ -189,10 +189,6 @@ impl Node {
         let (public, tip, known) = (key.public(), &chain.tip().point, verifier.clone());
         let double_sign =
             DoubleSignProtection::open(public, network.clone(), known, tip, signs, db);
-        let rng = Rng::new(&seed).fork("peers");
-        let mut peers = Peers::new(network.clone(), key.clone(), verifier.clone(), limits, rng);
-        peers.set_entry_points([setup.entry_points, network.peers.clone()].concat());
-        peers.set_up_relay(hash("tickets", &[&seed.0]), setup.is_metered);
         let mut node = Node {
             duty: DutyKeeper::open(own, &network, now, db),
             consensus: Consensus::new(network.clone(), key.clone(), verifier.clone()),

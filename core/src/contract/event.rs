@@ -8,6 +8,8 @@
 //! driver drops the effects that follow, and the node too, and opens it again (`node/supervisor.rs`). So no peer sees a signature
 //! that a restart would forget.
 
+pub mod step;
+
 use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
@@ -15,7 +17,6 @@ use serde::{Deserialize, Serialize};
 use super::discovery::{DialFailure, Discovery};
 use super::ledger_news::LedgerNews;
 use super::note::Note;
-use super::step::Output;
 use super::tables::Batch;
 use crate::rules::refusal::Refusal;
 use crate::types::clock::Height;
@@ -32,6 +33,8 @@ pub use crate::types::peer::PeerId;
 use crate::types::sign::SignRecord;
 use crate::types::tx::Tx;
 use crate::types::watch::{Notice, SendingReport, WatchCall};
+
+use step::Output;
 
 /// A request from outside the peer protocol, numbered by the shell.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]

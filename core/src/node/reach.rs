@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Node;
 use crate::monitor::health::{Health, Reason, Verdict};
+use crate::p2p::peers::Peer;
 use crate::types::key::PublicKey;
 use crate::types::name::title;
 
@@ -93,33 +94,41 @@ impl Node {
     /// Warns while at most one port is open. Two members need no more: when one of them is gone, there is nobody left to reach.
     fn single_port(&self) -> Option<String> {
         let ports: Vec<_> = self.ports().collect();
-        if ports.len() < 3 || ports.iter().any(|(_, is_open)| is_open.is_none()) {
+        // A node that is too old to speak of its port is not waited for.
+        let is_coming = |peer: &Peer| peer.knows_extensions() && peer.has_open_port().is_none();
+        let is_untested = self.peers.is_port_open().is_none()
+            || self.peers.ready().any(|peer| peer.masternode && is_coming(peer));
+        if ports.len() < 3 || is_untested {
             return None;
         }
+        let has = match ports.iter().all(|(_, is_open)| is_open.is_some()) {
+            true => "has",
+            false => "is known to have",
+        };
         let mut open = ports.iter().filter(|(_, is_open)| *is_open == Some(true));
         let relayed: Vec<String> = self.reach().relayed.into_iter().map(|it| it.member).collect();
         let (fact, risk) = match (open.next(), open.next()) {
             (Some(_), Some(_)) => return None,
             (Some((key, _)), None) if *key == self.key.public() => (
-                "only this node has an open port".to_owned(),
+                format!("only this node {has} an open port"),
                 "if it fails, members that cannot connect directly lose each other",
             ),
             (Some((key, _)), None) if !relayed.is_empty() => {
                 let (owner, relayed) = (self.title_of(key), relayed.join(", "));
                 let fact = format!(
-                    "only {owner} has an open port, and this node reaches {relayed} through it"
+                    "only {owner} {has} an open port, and this node reaches {relayed} through it"
                 );
                 (fact, "if it fails, the network falls apart")
             }
             (Some((key, _)), None) => {
-                let fact = format!("only {} has an open port", self.title_of(key));
+                let fact = format!("only {} {has} an open port", self.title_of(key));
                 (
                     fact,
                     "while it is down, nobody can join, and a member whose address changes stays out",
                 )
             }
             (None, _) => (
-                "no member that is connected has an open port".to_owned(),
+                format!("no member that is connected {has} an open port"),
                 "nobody can join, and a member whose address changes stays out",
             ),
         };

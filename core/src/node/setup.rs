@@ -4,13 +4,15 @@ use std::fmt;
 use std::rc::Rc;
 
 use crate::contract::limits::Limits;
+use crate::p2p::peers::Peers;
 use crate::types::clock::Timestamp;
 use crate::types::contact::Contact;
 use crate::types::endpoint::Endpoint;
-use crate::types::hash::Hash;
+use crate::types::hash::{Hash, hash};
 use crate::types::host_port::HostPort;
 use crate::types::key::{SecretKey, Verifier};
 use crate::types::network::Network;
+use crate::types::rng::Rng;
 use crate::types::sign::SignState;
 
 /// The key, network and settings with which a node starts.
@@ -45,6 +47,18 @@ pub struct Setup {
 pub enum OpenError {
     /// A record that must be there is missing or damaged.
     Damaged(&'static str),
+}
+
+impl Setup {
+    /// The connections of a node that has just been opened: none yet.
+    pub(super) fn peers(&self) -> Peers {
+        let (network, key) = (self.network.clone(), self.key.clone());
+        let rng = Rng::new(&self.seed).fork("peers");
+        let mut peers = Peers::new(network, key, self.verifier.clone(), self.limits, rng);
+        peers.set_entry_points([&self.entry_points[..], &self.network.peers].concat());
+        peers.set_up_relay(hash("tickets", &[&self.seed.0]), self.is_metered);
+        peers
+    }
 }
 
 impl fmt::Display for OpenError {

@@ -28,7 +28,6 @@ use crate::types::extension::relay::{MESH_MAX, RelayMessage, Ticket};
 use crate::types::hash::{Hash, hash};
 use crate::types::key::PublicKey;
 use crate::types::message::ByeReason;
-use crate::types::version::FIRST_WITH_EXTENSIONS;
 
 /// How long a member may be missing until the one with the lower key asks a relay. The other one waits twice as long, so that they
 /// seldom ask at once.
@@ -202,7 +201,7 @@ impl Peers {
         let wanted = self.wanted_members().filter(|_| self.mesh.is_small);
         let missing: Vec<PublicKey> = wanted.filter(|key| self.needs_relay(key)).collect();
         self.mesh.missing.retain(|key, _| missing.contains(key));
-        let relays = self.possible_relays().filter(|peer| knows_relays(peer));
+        let relays = self.possible_relays().filter(|peer| peer.knows_extensions());
         let relays: Vec<PeerId> = relays.map(|peer| peer.id).collect();
         if relays.is_empty() {
             return None;
@@ -235,7 +234,7 @@ impl Peers {
         }
         let other = self.member(&member).filter(|other| *other != from);
         let other = other.filter(|id| self.direct_member(*id).is_some());
-        let other = other.filter(|id| self.get(*id).is_some_and(knows_relays));
+        let other = other.filter(|id| self.get(*id).is_some_and(Peer::knows_extensions));
         let (Some(asker), Some(other)) = (self.direct_member(from), other) else { return };
         let (now, pair) = (ctx.now.mono, [asker.min(member), asker.max(member)]);
         self.mesh.offered.retain(|_, at| now < at.plus(OFFER_MS));
@@ -325,8 +324,4 @@ impl Relayed {
         let hours = (self.punches + 1).saturating_sub(PUNCH_AFTER_MS.len()) as u64;
         PUNCH_AFTER_MS.get(self.punches).copied().unwrap_or(hours * HOUR_MS)
     }
-}
-
-fn knows_relays(peer: &Peer) -> bool {
-    peer.version >= Some(FIRST_WITH_EXTENSIONS)
 }

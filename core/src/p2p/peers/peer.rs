@@ -136,8 +136,12 @@ impl Peer {
 
     /// Whether its port is open, if that is known. A node that is too old to say it can be dialled only through an open port.
     pub(crate) fn has_open_port(&self) -> Option<bool> {
-        let is_old = self.version < Some(version::FIRST_WITH_EXTENSIONS);
-        self.is_port_open.or((is_old && self.is_of_dial()).then_some(true))
+        self.is_port_open.or((!self.knows_extensions() && self.is_of_dial()).then_some(true))
+    }
+
+    /// Whether its version knows the frames that release 0.2.0 skips.
+    pub(crate) fn knows_extensions(&self) -> bool {
+        self.version >= Some(version::FIRST_WITH_EXTENSIONS)
     }
 
     /// Whether the connection came of a dial of the dialler or of a probe.

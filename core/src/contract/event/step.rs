@@ -8,7 +8,7 @@ use std::rc::Rc;
 
 use serde::{Deserialize, Serialize};
 
-use super::event::{Effect, Event, PeerId};
+use super::{Effect, Event, PeerId};
 use crate::types::endpoint::Endpoint;
 use crate::types::extension::Extension;
 use crate::types::extension::relay::Ticket;
@@ -37,6 +37,10 @@ pub enum Input {
 /// What the driver is to do.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
+#[allow(
+    clippy::large_enum_variant,
+    reason = "nearly all outputs are effects, and a box would cost each an allocation"
+)]
 pub enum Output {
     /// Something that release 0.2.0 knows, too.
     Effect(Effect),
