@@ -18,7 +18,6 @@ use crate::types::extension::join::{JoinMessage, JoinReport, JoinStage};
 use crate::types::key::PublicKey;
 use crate::types::name::title;
 use crate::types::tx::{Body, Statement, Subject, TxKey};
-use crate::types::version::FIRST_WITH_EXTENSIONS;
 use crate::validator::duty::UNTIL_PERCENT;
 
 /// Reports are worked out at most this often, however many events strangers cause.
@@ -129,7 +128,7 @@ impl Node {
     }
 
     fn knows_join_reports(&self, peer: PeerId) -> bool {
-        self.peers.get(peer).is_some_and(|it| it.version >= Some(FIRST_WITH_EXTENSIONS))
+        self.peers.get(peer).is_some_and(|it| it.knows_extensions())
     }
 
     fn ask_for_reports(&mut self, ctx: &mut EventContext) {
