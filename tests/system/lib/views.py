@@ -65,7 +65,7 @@ def one_port_warning(board, truth):
     if not truth.present_outage():
         assert "one_port" in {reason["code"] for reason in board.ask("status")["reasons"]}
         warnings = [it["message"] for it in board.ask("check")["findings"] if it["level"] == "warning"]
-        assert any(re.search("only (anna|this node) has an open port", it) for it in warnings), warnings
+        assert re.search("only (anna|this node) (has|is known to have) an open port", " ".join(warnings)), warnings
 
 
 def peers(board, truth):
