@@ -141,6 +141,20 @@ fn new_key_signs_at_once_and_existing_key_waits_first() {
 }
 
 #[test]
+fn vote_after_many_quick_seals_is_imported() {
+    let folder = tempfile::tempdir().unwrap();
+    let node = Node::new(&folder.path().join("one"));
+    let network = Network::parse(&network_text(&[1, 1], &[])).unwrap();
+    // One seal a second since the origin, which is many in each round.
+    let index = std::time::UNIX_EPOCH.elapsed().unwrap().as_secs() - network.clock.origin.0 / 1000;
+    let vote = VoteRecord { index, view: 0, step: Step::Commit, value: None, lock: None };
+    node.guard().record(SignRecord::Vote(vote)).unwrap();
+    let second = node.second(&folder.path().join("two"));
+    assert_eq!(second.import(&node.good(&["export", "--retire"])), Some(0));
+    assert_eq!(second.show()["vote"]["index"], index);
+}
+
+#[test]
 fn exported_sign_state_is_imported_completely() {
     let folder = tempfile::tempdir().unwrap();
     let node = Node::new(&folder.path().join("one"));

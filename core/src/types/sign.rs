@@ -350,9 +350,9 @@ impl fmt::Display for ProtectionState {
         match self {
             ProtectionState::Proven => f.write_str("the sign state is proven"),
             ProtectionState::New => {
-                f.write_str("the sign state is new: two rounds of listening come first")
+                f.write_str("the sign state is new: the node listens before it signs")
             }
-            ProtectionState::Waiting => f.write_str("two rounds of listening come first"),
+            ProtectionState::Waiting => f.write_str("the node listens before it signs"),
             ProtectionState::Unproven(reason) => reason.fmt(f),
         }
     }

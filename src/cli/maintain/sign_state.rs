@@ -91,8 +91,8 @@ pub struct Import {
     pub file: Option<PathBuf>,
 }
 
-/// Let a stopped node, when it runs again, listen for two full rounds before it signs. You say with it that no other node
-/// has this key.
+/// Let a stopped node, when it runs again, listen for two full rounds before it signs. An idle network must come to its next
+/// beat first. You say with it that no other node has this key.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "wait")]
 pub struct Wait {
@@ -192,13 +192,15 @@ fn import(out: &mut Output, json: bool, config: Option<&Path>, file: Option<&Pat
 /// silence the key for good.
 fn refuse_far_signatures(state: &sign::SignState, network: &Network) -> Result<(), Failure> {
     let now = SystemClock::start().now().wall;
-    let rounds = network.clock.at(now).map_or(0, |(round, _)| round.0 + 1);
+    // The network file does not say which rules hold. At the quickest pace of rules 2, each millisecond has a block and its seal.
+    // Each round adds a round seal, and one more round is allowed because clocks differ.
+    let rounds = network.clock.at(now).map_or(0, |(round, _)| round.0 + 1) + 1;
+    let seals_max = rounds.saturating_mul(network.clock.round_ms() + 1);
     // A key whose clock was ahead has signed far slots, too. But its sign state knows that the slots before them are free.
     let is_taken = |ms| network.clock.at(now.plus(ms)).is_some_and(|at| !state.is_free(at.0, at.1));
     let why = match state.vote {
-        // Each round has one seal at most. One more is allowed, because clocks differ.
-        Some(VoteRecord { index, .. }) if index > rounds + 1 => format!(
-            "it has a vote on seal {index}, and by this machine's clock the network has had only {rounds} rounds"
+        Some(VoteRecord { index, .. }) if index > seals_max => format!(
+            "it has a vote on seal {index}, and by this machine's clock the network is too young for so many seals"
         ),
         Some(VoteRecord { view, .. }) if view > VIEW_MAX => {
             format!("it has a vote in view {view}, and no seal takes so many views")

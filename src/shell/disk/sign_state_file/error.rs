@@ -47,8 +47,8 @@ impl SignStateError {
                 SignError::Unproven { .. } => "see `hypernode sign-state show`",
             },
             SignStateError::Missing { .. } => {
-                "bring it from where the key was used with `hypernode sign-state import`, or let the node listen for \
-                 two rounds first with `hypernode sign-state wait`"
+                "bring it from where the key was used with `hypernode sign-state import`, or let the node listen \
+                 first with `hypernode sign-state wait`"
             }
             SignStateError::Locked { .. } => "stop the node that uses it first",
             SignStateError::OtherKey { .. } => "give each key its own directory for its sign state",
@@ -58,7 +58,7 @@ impl SignStateError {
             SignStateError::NewerFormat { .. } => "run the version that wrote it, or a later one",
             SignStateError::Damaged { .. } => {
                 "replace the disk if it is failing; then `hypernode sign-state wait` puts the file aside and lets \
-                 the node listen for two rounds before it signs"
+                 the node listen before it signs"
             }
             SignStateError::Io { source, .. } if source.kind() == io::ErrorKind::StorageFull => {
                 "free some space"
