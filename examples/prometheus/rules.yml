@@ -41,11 +41,15 @@ groups:
           description: No new record becomes final. Run `hypernode status` to see which voters are missing, and tell their owners.
 
       - alert: HypernodeSlotsMissed
-        # A restart can cost a slot or two, which does no harm.
-        expr: round(increase(hypernode_slots_missed_total[1h])) >= 3
+        # A restart can cost a slot or two, which does no harm. An idle network needs blocks only every half hour, so a member has
+        # few slots in an hour. There the share of six hours counts: a fifth or more.
+        expr: >-
+          round(increase(hypernode_slots_missed_total[1h])) >= 3
+          or round(increase(hypernode_slots_missed_total[6h])) >= 3
+          and 4 * increase(hypernode_slots_missed_total[6h]) >= increase(hypernode_slots_forged_total[6h])
         labels: {severity: warning}
         annotations:
-          summary: "{{ $labels.instance }} has missed {{ $value }} slots in the last hour"
+          summary: "{{ $labels.instance }} has missed {{ $value }} slots lately"
           description: Run `hypernode duties` on it for the reason, and look that up in docs/operate/status.md.
 
       - alert: HypernodeDiskNearlyFull
