@@ -23,7 +23,7 @@ mod rules;
 mod storage;
 
 pub use owner::{AlertStatus, Standing};
-pub use rules::{BeatStatus, QuickSealStatus, RulesStatus, UpgradeStatus};
+pub use rules::{BeatStatus, FreshReadFailure, QuickSealStatus, RulesStatus, UpgradeStatus};
 pub use storage::{DiskLimit, DiskStatus, Fetching, JumpState, KeptStatus};
 
 /// The state of a node at a moment. In JSON, what is not known is null.
@@ -224,7 +224,8 @@ pub struct OpenSeal {
     pub step: Step,
     /// For how long we have followed this voting.
     pub open_ms: u64,
-    /// Whether it takes longer than it should: the voters did not agree in the first view, or not within a slot.
+    /// Whether it takes longer than it should: the voters did not agree within a slot, or not in the first view (under rules 2: the
+    /// first three).
     pub late: bool,
     /// Weight of the voters that take part, and how much of it is needed, in percent of all.
     pub voted_percent: u8,

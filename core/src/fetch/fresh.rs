@@ -116,6 +116,10 @@ impl FreshReads {
     }
 }
 
-fn is_quorum<'a>(voters: &Electorate, keys: impl Iterator<Item = &'a PublicKey>) -> bool {
+/// Whether these keys have more than two thirds of the voters' weight. None may come twice.
+pub(crate) fn is_quorum<'a>(
+    voters: &Electorate,
+    keys: impl Iterator<Item = &'a PublicKey>,
+) -> bool {
     voters.is_quorum(keys.filter_map(|key| voters.position(key)).map(|at| voters.weight(at)).sum())
 }

@@ -164,7 +164,7 @@ pub(crate) fn refused(refusal: &Refusal) -> Response<Parts> {
             "ask for a revision between the last compaction and the present one",
         ),
         12 => (400, "not_here", "leave that out, or ask there"),
-        14 => (503, "unavailable", "try again later; a write may still happen"),
+        14 => (503, "unavailable", "try again later; if this was a write, it may still happen"),
         15 => (500, "result_lost", "read the keys"),
         16 => (401, "no_token", "send one as `Authorization: Bearer TOKEN`"),
         BAD_TOKEN => (401, "bad_token", "send the right one as `Authorization: Bearer TOKEN`"),

@@ -198,8 +198,9 @@ impl<P: Program> Executor<P> {
         record: &Sealed,
         batch: Batch,
     ) -> Result<bool, Fault> {
-        // Another member can copy our nonce.
-        let answers = record.is_own.then(|| self.expected.remove(&batch.nonce)).flatten();
+        // Another member can copy our nonce. If a call stops the space, its caller must wait until the reason is known, so
+        // `expected` keeps the answers until all have run.
+        let answers = record.is_own.then(|| self.expected.get(&batch.nonce).cloned()).flatten();
         let (mut answers, time_ms) =
             (answers.into_iter().flatten(), record.time_ms.max(batch.time_ms));
         let run = |state: &mut State<'_>, bytes: &[u8]| {
@@ -229,6 +230,9 @@ impl<P: Program> Executor<P> {
             };
             // The caller may have gone.
             let _ = answers.next().map(|answer| answer.try_send(result));
+        }
+        if record.is_own {
+            self.expected.remove(&batch.nonce);
         }
         Ok(batch.entries.contains(&Entry::Mark))
     }

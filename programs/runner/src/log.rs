@@ -19,6 +19,11 @@ pub trait Log: Send + 'static {
     /// A height above which no block was final anywhere before this call.
     async fn fresh(&self) -> Result<u64, Error>;
 
+    /// The same, or nothing if the voters cannot be asked although they run. Only then does a read write a record in its place.
+    async fn fresh_if_possible(&self) -> Result<Option<u64>, Error> {
+        Ok(self.fresh().await.ok())
+    }
+
     /// Says how the space is.
     async fn report(&self, report: &Report) -> Result<Outlook, Error>;
 

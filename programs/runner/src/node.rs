@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, OnceLock};
+use std::time::Duration;
 
 use http_body_util::BodyExt;
 use hyper::body::{Bytes, Incoming};
@@ -10,10 +11,16 @@ use hyper::{Request, Response};
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
+use smol::Timer;
+use smol::future::poll_once;
 
 use crate::error::Error;
 use crate::http::{self, Server, failed};
 use crate::log::{Log, News, Outlook, Report, Sealed, Snapshot};
+
+/// For so long a read asks again, with this pause, while the node restarts or its voters are slow.
+const READ_PATIENCE: Duration = Duration::from_secs(10);
+const READ_PAUSE: Duration = Duration::from_millis(200);
 
 /// The node of this member.
 #[derive(Debug, Clone)]
@@ -37,6 +44,23 @@ struct Status {
 #[derive(Deserialize)]
 struct Fresh {
     height: u64,
+}
+
+/// The node's answer to a question for a fresh height.
+#[derive(Deserialize)]
+#[serde(untagged)]
+enum FreshAnswer {
+    Known(Fresh),
+    Refused { error: Refusal },
+}
+
+#[derive(Deserialize)]
+struct Refusal {
+    code: String,
+    message: String,
+    action: String,
+    /// In seconds.
+    retry_after: Option<u64>,
 }
 
 #[derive(Deserialize)]
@@ -144,6 +168,32 @@ impl Log for Node {
 
     async fn fresh(&self) -> Result<u64, Error> {
         self.json(get("/v1/fresh")).await.map(|Fresh { height }| height)
+    }
+
+    async fn fresh_if_possible(&self) -> Result<Option<u64>, Error> {
+        let read =
+            async |response| serde_json::from_slice(&http::whole(response).await?).map_err(failed);
+        let mut patience = Timer::after(READ_PATIENCE);
+        loop {
+            let error = match self.server.ask(get("/v1/fresh"), read).await {
+                Ok(FreshAnswer::Known(Fresh { height })) => return Ok(Some(height)),
+                Ok(FreshAnswer::Refused {
+                    error: Refusal { code, message, action, retry_after },
+                }) => {
+                    let error = failed(format_args!("{message}; {action}"));
+                    match retry_after {
+                        None if code == "no_quorum" => return Ok(None),
+                        Some(seconds) if seconds > READ_PATIENCE.as_secs() => return Err(error),
+                        None | Some(_) => error,
+                    }
+                }
+                Err(error) => error,
+            };
+            if poll_once(&mut patience).await.is_some() {
+                return Err(error);
+            }
+            Timer::after(READ_PAUSE).await;
+        }
     }
 
     async fn report(&self, report: &Report) -> Result<Outlook, Error> {

@@ -31,13 +31,14 @@ const INPUTS_MAX: usize = 64;
 const LAST_REPORT: Duration = Duration::from_secs(2);
 
 type Call = (Entry, Answer);
+/// Is told the height that it has to wait for, or nothing if the voters cannot be asked.
+type Read = Sender<Result<Option<u64>, Error>>;
 
 /// A running key space. Dropping it stores its state, and ends its threads.
 pub struct Space {
     calls: Sender<Call>,
     inputs: Sender<Input>,
-    /// Each is told the height that it has to wait for, if the voters answer.
-    reads: Sender<Sender<Option<u64>>>,
+    reads: Sender<Read>,
     shared: Shared,
     ranges: Rows,
     /// Nothing is sent. It ends when the space has stopped, and the node knows.
@@ -50,7 +51,7 @@ struct Link<L> {
     log: L,
     dir: PathBuf,
     calls: (Sender<Call>, Receiver<Call>),
-    reads: Receiver<Sender<Option<u64>>>,
+    reads: Receiver<Read>,
     inputs: Sender<Input>,
     shared: Shared,
 }
@@ -131,12 +132,13 @@ impl Space {
         }
     }
 
-    /// Returns when this member has run every call that was final anywhere before. A read after it is linearizable. It writes
-    /// nothing if enough voters answer.
+    /// Returns when this member has run every call that was final anywhere before. A read after it is linearizable. It asks the
+    /// voters, and fails if too few answer. Only where the node is not connected with enough of them, although they run, does it
+    /// write a record.
     pub async fn catch_up(&self) -> Result<(), Error> {
         let (answer, answered) = channel::bounded(1);
         self.reads.send(answer).await.map_err(|_| self.stop_error())?;
-        match answered.recv().await.ok().flatten() {
+        match answered.recv().await.map_err(|_| self.stop_error())?? {
             Some(height) if self.shared.with(|it| it.through >= Some(height)) => Ok(()),
             Some(height) => self.look(move |_, at| Ok((at >= Some(height)).then_some(()))).await,
             None => self.submit(Entry::Barrier).await.map(drop),
@@ -252,9 +254,9 @@ impl<L: Log> Link<L> {
         while let Ok(first) = self.reads.recv().await {
             let all: Vec<_> =
                 std::iter::successors(Some(first), |_| self.reads.try_recv().ok()).collect();
-            let height = self.log.fresh().await.ok();
+            let height = self.log.fresh_if_possible().await;
             // A reader may have gone.
-            all.iter().for_each(|read| _ = read.try_send(height));
+            all.iter().for_each(|read| _ = read.try_send(height.clone()));
         }
     }
 }

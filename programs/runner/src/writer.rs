@@ -34,6 +34,10 @@ pub(crate) async fn write(
     loop {
         if left_over.is_none() {
             let Ok(first) = calls.recv().await else { return };
+            // A read that has given up needs no record.
+            if matches!(first.0, Entry::Barrier) && first.1.is_closed() {
+                continue;
+            }
             left_over = Some(first);
             while 1 + calls.len() < expected && !calls.is_full() && Instant::now() < until {
                 Timer::after(GATHER_STEP).await;

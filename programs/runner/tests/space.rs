@@ -3,13 +3,15 @@
 #![allow(clippy::unwrap_used, clippy::panic, reason = "what fails here fails the test")]
 
 use std::collections::BTreeSet;
+use std::io::{BufRead, BufReader, Write};
+use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
 use hypernode_runner::ranges::{Numbered, Outcome, Ran};
 use hypernode_runner::{
-    CALL_BYTES_MAX, Call, Error, Fault, Log, News, Outlook, Program, Report, Sealed, Snapshot,
-    Space, State,
+    CALL_BYTES_MAX, Call, Error, Fault, Log, News, Node, Outlook, Program, Report, Sealed,
+    Snapshot, Space, State,
 };
 use smol::block_on;
 use smol::channel::Sender;
@@ -201,4 +203,34 @@ fn numbered_calls_run_once_and_in_order_through_any_member() {
     assert_eq!(bring(0, 1, 0, &["a", "b"]), Ran::Used);
     assert_eq!(text(&spaces[1]), b"ab");
     assert_eq!(block_on(spaces[1].epoch()).unwrap().ranges, [(7, 3)].into());
+}
+
+/// What a read gets from a node that refuses with these errors, and then names the height 7.
+#[allow(clippy::disallowed_methods, reason = "the node is another process")]
+fn fresh_after(errors: &[&str]) -> Result<Option<u64>, Error> {
+    let dir = tempfile::tempdir().unwrap();
+    let socket = dir.path().join("api.sock");
+    let listener = UnixListener::bind(&socket).unwrap();
+    let error = |more| {
+        (503, format!(r#"{{"error":{{"code":"no_quorum","message":"why","action":"do"{more}}}}}"#))
+    };
+    let answers: Vec<_> =
+        errors.iter().map(error).chain([(200, r#"{"height":7}"#.into())]).collect();
+    std::thread::spawn(move || {
+        for ((status, body), stream) in answers.iter().zip(listener.incoming()) {
+            let mut stream = stream.unwrap();
+            BufReader::new(&stream).lines().find(|line| line.as_ref().unwrap().is_empty());
+            let length = body.len();
+            write!(stream, "HTTP/1.1 {status} \r\ncontent-length: {length}\r\n\r\n{body}").unwrap();
+        }
+    });
+    block_on(Node::at(&socket).fresh_if_possible())
+}
+
+#[test]
+fn read_writes_only_if_the_node_knows_no_other_way() {
+    assert_eq!(fresh_after(&[r#","retry_after":1"#; 2]), Ok(Some(7)));
+    assert_eq!(fresh_after(&[r#","retry_after":30"#]), Err(Error::Unavailable("why; do".into())));
+    // In a large network, and on any node of 0.2.0.
+    assert_eq!(fresh_after(&[""]), Ok(None));
 }

@@ -8,6 +8,7 @@ use std::rc::Rc;
 use hypernode_core::contract::event::{Answer, Effect, Event, Request, WriteOrder};
 use hypernode_core::contract::pruned;
 use hypernode_core::contract::snapshot::{self, Snapshot};
+use hypernode_core::contract::status::FreshReadFailure;
 use hypernode_core::contract::tables::Table;
 use hypernode_core::retention::import::ImportError;
 use hypernode_core::retention::policy::Keep;
@@ -17,10 +18,11 @@ use hypernode_core::types::message::Message;
 use hypernode_core::types::message::past::PastAnswer;
 use hypernode_core::types::message::space::SpaceMessage;
 
-use super::honest_network::{round_ms, run_while};
+use super::honest_network::{honest_network, round_ms, run_while};
 use super::quick::{paced, write};
 use super::quiet::{NODES, assert_sound, run_to};
 use crate::oracle::CALLS;
+use crate::participants::Shape;
 use crate::pruning::{export, import};
 use crate::script::{Scene, Script};
 use crate::world::World;
@@ -119,6 +121,31 @@ fn fresh_read_writes_nothing_and_fails_without_a_quorum() {
     assert_eq!(read(&mut world, 4), (Some(final_height(&world, 4)), false));
     world.split(&vec![0, 0, 0, 1, 1], false);
     assert_eq!((read(&mut world, 0).0, read(&mut world, 4).0), (None, None));
+}
+
+fn read_failure(world: &World, host: usize) -> FreshReadFailure {
+    let host = &world.hosts[host];
+    host.node().unwrap().fresh_read_failure(host.clock.now(world.now))
+}
+
+#[test]
+fn read_is_never_told_to_write_while_the_voters_are_off() {
+    let mut world = paced("off", 10, 30, 1);
+    (3..NODES).for_each(|host| world.switch_off(host));
+    for _ in 0..60 {
+        assert_eq!(read(&mut world, 0).0, None);
+        assert_ne!(read_failure(&world, 0), FreshReadFailure::NotConnected);
+        world.run_until(world.now + 10_000);
+    }
+    assert_eq!(read_failure(&world, 0), FreshReadFailure::VotersAway);
+}
+
+#[test]
+fn read_in_a_large_network_is_told_to_write() {
+    let mut world = honest_network("large", &Shape::new(48));
+    run_to(&mut world, 4);
+    assert_eq!(read(&mut world, 7).0, None);
+    assert_eq!(read_failure(&world, 7), FreshReadFailure::NotConnected);
 }
 
 fn order(world: &mut World, host: usize, topic: &str, content: String) {

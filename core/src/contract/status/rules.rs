@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::SealStatus;
 use crate::types::clock::Height;
 use crate::types::clock::{Round, Timestamp};
 
@@ -51,6 +52,33 @@ pub struct QuickSealStatus {
     pub height: Height,
     /// The time that its voters vouch for; null if they vouch for none.
     pub time: Option<Timestamp>,
+}
+
+/// Why a fresh read has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FreshReadFailure {
+    /// Enough voters are connected, but too few have answered in time.
+    NoAnswer,
+    /// Connections with voters have just ended, or are still being made.
+    Connecting,
+    /// So many voters are away that nothing could be sealed either.
+    VotersAway,
+    /// The voters run, but this node is not connected with enough of them: the network is large, or some run an older version
+    /// behind closed ports. Only in this case does it help to write a record and wait for its seal.
+    NotConnected,
+}
+
+impl SealStatus {
+    /// The index of the newest seal, be it a round seal or a quick one.
+    pub fn newest_index(&self) -> u64 {
+        self.quick.map_or(self.index, |quick| quick.index)
+    }
+
+    /// The height up to which blocks are final.
+    pub fn final_height(&self) -> Height {
+        self.quick.map_or(self.height, |quick| quick.height)
+    }
 }
 
 impl UpgradeStatus {

@@ -5,6 +5,7 @@ use std::path::Path;
 use hyper::StatusCode;
 use hypernode_core::contract::event::{Answer, Request, WriteOrder};
 use hypernode_core::contract::snapshot::{self, Snapshot};
+use hypernode_core::contract::status::FreshReadFailure;
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::{Height, Monotonic};
@@ -29,19 +30,43 @@ const SILENT_MS: u64 = 15_000;
 const FORGOTTEN_MS: u64 = 24 * 3_600_000;
 /// A program is told of so many snapshots.
 const SNAPSHOTS_MAX: usize = 3;
+/// Voters that are away do not come back within a moment.
+const AWAY_RETRY_SECONDS: u64 = 30;
 
 /// `GET /v1/fresh`.
 pub async fn fresh(context: &ApiContext) -> Answered {
     // A program that could read but not write would look healthy.
     need_rules_2(context)?;
     let Answer::Fresh(Some(height)) = ask(context, Request::Fresh).await? else {
-        return Err(unavailable(
-            "no_quorum",
-            "too few voters answer",
-            "try again, or write a record and wait for its seal",
+        let engine = context.engine.borrow();
+        return Err(no_quorum(
+            engine.node().map_err(failed)?.fresh_read_failure(context.clock.now()),
         ));
     };
     ok("hypernode.fresh/1", json!({ "height": height }))
+}
+
+/// An error without `retry_after` tells a program that only a write can help. The answers of 0.2.0 never have it.
+fn no_quorum(failure: FreshReadFailure) -> ApiError {
+    let (message, action, retry_after) = match failure {
+        FreshReadFailure::NotConnected => (
+            "this node is not connected with enough voters to ask them",
+            "write a record and wait for its seal",
+            None,
+        ),
+        FreshReadFailure::VotersAway => (
+            "too many voters are away to know the newest state",
+            "`hypernode members` says who",
+            Some(AWAY_RETRY_SECONDS),
+        ),
+        FreshReadFailure::Connecting => (
+            "too few voters are connected at present to know the newest state",
+            "`hypernode status` says who is missing",
+            Some(1),
+        ),
+        _ => ("too few voters answer", "`hypernode peers` shows how slow they are", Some(1)),
+    };
+    ApiError { retry_after, ..unavailable("no_quorum", message, action) }
 }
 
 /// No call can be written before.
