@@ -290,7 +290,10 @@ impl Consensus {
             adopted: chain.sealed().seal.index,
             age_rounds: round.map(|round| round.0.saturating_sub(certified.round.0)),
             delay_ms: self.delay_of(certified.index),
-            open: self.open.as_ref().and_then(|open| open.status(now.mono, names)),
+            open: self
+                .open
+                .as_ref()
+                .and_then(|open| open.status(now.mono, names, chain.has_rules_2())),
             quick: Some(chain.adopted()).filter(|it| it.index > certified.index).map(|it| {
                 QuickSealStatus { index: it.index, height: it.height, time: it.vouched_time() }
             }),

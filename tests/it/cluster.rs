@@ -20,6 +20,7 @@ mod http;
 mod joining;
 mod ledger;
 mod members;
+mod quiet;
 mod records;
 mod seals;
 mod standing;

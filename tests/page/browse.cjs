@@ -162,6 +162,16 @@ const STEPS = {
     await tab.press("nav a[href='#/']");
   },
 
+  async "the calls of the store are hidden among the records, until their topic is chosen"(tab) {
+    await tab.sees("#hidden", "Records of programs are hidden", "kv1:default");
+    assert.ok(!(await tab.texts("#records .tag")).includes("kv1:default"));
+    await tab.press("#hidden button");
+    await tab.sees("#records li .tag", "kv1:default");
+    await tab.look("calls");
+    await tab.press("#hidden button");
+    await tab.sees("#records li", "test/html");
+  },
+
   async "logging out forgets the token, and a reading token gets no buttons"(tab, net) {
     await tab.press("#logout");
     await tab.sees("#login");
@@ -186,6 +196,20 @@ const STEPS = {
     await tab.look("silent");
     net.signal(1, "SIGCONT");
     await tab.sees(".view:not(.old)");
+  },
+
+  async "an idle network for friends shows idle slots, and no missed ones"(tab, net) {
+    const dir = `${net.directory}/friends`;
+    const words = "network new --for friends --name quiet --as anna --slot 1s --slots 3 --start 1s --clock local --listen 127.0.0.1:7010";
+    process.env.HYPERNODE_HTTP = "127.0.0.1:7011";
+    net.start("friends", ...words.split(" "), "--dir", dir);
+    delete process.env.HYPERNODE_HTTP;
+    await tab.page.goto(await until("its page", () => net.log("friends").match(/the API are at (\S+)/)?.[1]));
+    await tab.sees("#idle", "The network is idle");
+    await tab.sees(".slots .idle:not(.sealing)", "anna", "idle");
+    await tab.sees(".slots .sealing", "idle");
+    assert.deepEqual(await tab.texts(".slots .missed"), []);
+    await tab.look("idle");
   },
 };
 

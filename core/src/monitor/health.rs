@@ -32,7 +32,7 @@ mod storage;
 #[cfg(test)]
 mod tests;
 
-pub use quiet::seal_age;
+pub use quiet::{idle_ms, seal_age};
 
 /// A node that has just started may not have reached anybody yet. For so long it is *starting* where it would be *degraded*
 /// later.
@@ -267,7 +267,13 @@ fn sign_state(status: &Status) -> Option<Reason> {
         return Some(Reason::new("sign_state", Health::Degraded, text));
     }
     let until = match state.ready_in {
-        Some(round) => format!("until round {round}"),
+        Some(round) => {
+            let rounds = round.0.saturating_sub(status.round.unwrap_or_default().0).max(1);
+            format!("until round {round}, within {}", words(rounds.saturating_mul(status.round_ms)))
+        }
+        None if status.beats.is_some_and(|beats| beats.beat_rounds > 1) => {
+            "through the next beat, once it has peers and the newest seal".to_owned()
+        }
         None => "for two rounds, once it has peers and the newest seal".to_owned(),
     };
     let text = format!(

@@ -18,13 +18,13 @@ use crate::p2p::peers::Peer;
 use crate::rules::refusal::Refusal;
 use crate::rules::validity::FUTURE_MS;
 use crate::types::block::messages_root;
-use crate::types::clock::{Monotonic, Now, Round};
+use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
 use crate::types::evidence::Evidence;
 use crate::types::hash::TxId;
 use crate::types::header::SignedHeader;
 use crate::types::key::PublicKey;
 use crate::types::message::{ByeReason, Message, Tip};
-use crate::types::point::Point;
+use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
 use crate::validator::duty::Forged;
 
@@ -257,6 +257,21 @@ impl Node {
         let plan = self.chain.plan(round);
         let anchor = self.chain.anchor_of(round);
         anchor.state.active_at(plan.juror(slot)?).map(|active| active.public_key)
+    }
+
+    /// Whether a round is a beat, if this seal is its anchor. Nothing if that is not known any more.
+    pub fn is_beat(&self, anchor: &SealRef, round: Round) -> Option<bool> {
+        self.chain.is_beat(anchor, round)
+    }
+
+    /// Whether a slot that is over needed a block. Nothing unless this node was connected at the time, and has run since.
+    pub fn was_block_needed(&self, round: Round, slot: Slot) -> Option<bool> {
+        self.duty.was_block_needed(self.network.clock.start_of(round, slot))
+    }
+
+    /// When the vote on the seal of a round begins, by the present rules.
+    pub fn voting_starts_at(&self, round: Round) -> Timestamp {
+        self.chain.finish_of(round)
     }
 
     /// When the next early block's time comes.

@@ -6,9 +6,11 @@
 
 use std::collections::BTreeSet;
 
+use crate::contract::snapshot;
 use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
 use crate::types::address::Address;
 use crate::types::clock::Height;
+use crate::types::cold_key;
 use crate::types::key::PublicKey;
 
 /// The height in the key of a list's last row.
@@ -28,6 +30,19 @@ pub struct Filter {
 /// The beginning of the keys of a list.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Term(Vec<u8>);
+
+/// Whether programs write the records of a topic, in a form that is not for people: calls, snapshots and cold keys.
+pub fn is_of_programs(topic: &str) -> bool {
+    snapshot::is_topic_of_calls(topic) || [snapshot::TOPIC, cold_key::TOPIC].contains(&topic)
+}
+
+/// The topics of the indexed records. Nothing if there are too many.
+pub fn indexed_topics(db: &dyn Reader) -> Option<Vec<String>> {
+    // Without the zero at its end, this term is what all those of topics begin with.
+    let start = Term::topic("").0.len() - 1;
+    let text = |Term(key): Term| String::from_utf8_lossy(&key[start..key.len() - 1]).into_owned();
+    Some(topics_with(db, "")?.into_iter().map(text).collect())
+}
 
 impl Filter {
     /// Whether a record of this sender and topic is wanted.

@@ -53,6 +53,13 @@ impl RecordIndex {
         Selection { index: *self, terms: filter.terms(db) }
     }
 
+    /// The same for those records of a filter that have one of these topics.
+    pub fn select_among(&self, db: &dyn Reader, filter: &Filter, topics: &[String]) -> Selection {
+        let mut selection = self.select(db, filter);
+        selection.terms.push(topics.iter().map(|topic| Term::topic(topic)).collect());
+        selection
+    }
+
     /// Whether a block that a round seal covers has a record of this topic.
     pub fn has_topic(db: &dyn Reader, topic: &str) -> bool {
         Term::topic(topic).at_or_above(db, Height(1)).is_some()

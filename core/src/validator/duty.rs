@@ -18,6 +18,7 @@
 
 mod expected;
 mod further;
+mod needed;
 #[cfg(test)]
 mod tests;
 
@@ -47,6 +48,7 @@ use crate::types::sign::{BlockRecord, SignRecord, SignState};
 use crate::types::tx::{Body, Tx};
 
 use expected::Expected;
+use needed::NeededBlocks;
 
 /// We try to forge from the first of these parts of our slot until the second, in percent (§8).
 const FROM_PERCENT: u64 = 10;
@@ -101,6 +103,7 @@ pub struct DutyKeeper {
     /// Why the last try to forge in it failed.
     why: Option<MissReason>,
     expected: Expected,
+    needed: NeededBlocks,
     /// Our last block since the start, and when we may try to forge a further one on it.
     last: Option<(Point, Timestamp)>,
     heartbeat_sent: Option<Round>,
@@ -120,6 +123,7 @@ impl DutyKeeper {
             open: None,
             why: None,
             expected: Expected::default(),
+            needed: NeededBlocks::default(),
             last: None,
             heartbeat_sent: None,
             recent: VecDeque::new(),
@@ -143,6 +147,11 @@ impl DutyKeeper {
     /// How many signatures were refused because they conflict with an earlier one.
     pub fn refused_signature(&self) -> u64 {
         self.refused_signature
+    }
+
+    /// Whether the slot that began at this time needed a block, as far as this node saw.
+    pub(crate) fn was_block_needed(&self, start: Timestamp) -> Option<bool> {
+        self.needed.was_needed(start)
     }
 
     /// Milliseconds of wall time from `now` to the next thing to do.
@@ -190,6 +199,7 @@ impl DutyKeeper {
     ) -> Option<Forged> {
         let clock = &inputs.network.clock;
         let at = clock.at(ctx.now.wall);
+        self.needed.look(ctx.now.wall, inputs);
         if self.open.is_some() && self.open != at {
             let (round, slot) = self.open.expect("just looked");
             self.finish(ctx, round, slot, DutyRecord::Missed(self.reason()));

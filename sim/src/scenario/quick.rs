@@ -81,6 +81,52 @@ fn writes_go_on_with_a_dead_member() {
 }
 
 #[test]
+fn seal_that_skips_an_absent_proposer_is_not_late() {
+    let mut world = paced("skips", 10, 30, 1_000);
+    world.switch_off(NODES - 1);
+    run_to(&mut world, 20);
+    let mut later_views = 0;
+    for _ in 0..2 * NODES {
+        world.write_texts(0, world.round().unwrap(), 1);
+        for _ in 0..2_000 {
+            world.run_until(world.now + 10);
+            let open = world.status(0).unwrap().seal.open.filter(|open| open.view > 0);
+            later_views += u32::from(open.is_some());
+            assert!(open.as_ref().is_none_or(|open| !open.late), "{open:?}");
+        }
+    }
+    assert!(later_views > 0);
+}
+
+#[test]
+fn slot_needs_a_block_only_while_a_record_waits() {
+    let mut world = paced("needed", 10, 30, 1_000);
+    world.switch_off(NODES - 1);
+    let absent = world.participants.keys[NODES - 1].public();
+    let needed =
+        |world: &World, (round, slot)| world.hosts[0].node().unwrap().was_block_needed(round, slot);
+    let mut slots_of_absent = Vec::new();
+    for writes in [false, true] {
+        let until = world.now + 10 * round_ms(&world);
+        let is_its_turn = |world: &World| {
+            let status = world.status(0).unwrap();
+            let at = status.round.zip(status.slot).filter(|at| !slots_of_absent.contains(at));
+            at.filter(|_| status.juror == Some(absent) && !status.seal_slot)
+        };
+        world.run_until(world.start_of(world.round().unwrap().0 + 1) + 500);
+        assert!(run_while(&mut world, until, 500, |world| is_its_turn(world).is_none()));
+        let at = is_its_turn(&world).unwrap();
+        writes.then(|| world.write_texts(1, at.0, 1));
+        world.run_until(world.now + 11_000);
+        assert_eq!(needed(&world, at), Some(writes));
+        slots_of_absent.push(at);
+    }
+    world.restart(0, 100);
+    world.run_until(world.now + 30_000);
+    assert!(slots_of_absent.iter().all(|at| needed(&world, *at).is_none()));
+}
+
+#[test]
 fn proof_ends_with_a_time_that_the_voters_vouch_for() {
     let mut world = paced("proof", 10, 30, 1_000);
     let asked = world.hosts[0].clock.now(world.now).wall;

@@ -134,6 +134,16 @@ fn seal_is_late_when_a_beat_or_a_record_has_none() {
 }
 
 #[test]
+fn voters_that_only_seem_away_are_no_reason_to_go_on_without_them() {
+    let mut world = quiet("away");
+    (3..NODES).for_each(|host| world.switch_off(host));
+    run_to(&mut world, 17);
+    let reasons = judge(&world.status(0).unwrap()).reasons;
+    let reason = reasons.iter().find(|it| it.code == "votes_missing").unwrap();
+    assert!(!reason.text.contains("members gone"), "{reason:?}");
+}
+
+#[test]
 fn node_that_may_have_a_twin_listens_through_a_beat() {
     let mut world = quiet("twin");
     world.switch_off(1);

@@ -12,7 +12,9 @@ use crate::cli::text::duration::words;
 use crate::cli::text::number::{count, whole};
 use crate::cli::text::output::Output;
 use crate::cli::text::table::Table;
-use crate::shell::http::document::{RoundDocument, SlotDocument, SlotState, StatusDocument};
+use crate::shell::http::document::{
+    JudgedRound, JudgedSlot, SlotDocument, SlotOutcome, StatusDocument,
+};
 
 /// Show a round, the present one by default: the juror of each slot, its block, and why ours were missed.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -46,92 +48,115 @@ impl Round {
         if self.json {
             return api.print(&path, out);
         }
-        let document: RoundDocument = api.value(&path)?;
+        let document: JudgedRound = api.value(&path)?;
         let status: StatusDocument = api.value("/v1/status")?;
         let now = status.status.map_or(document.ends_at, |status| status.time);
         out.line(head(&document, now))?;
         out.line("")?;
         let text = slots(&document, out);
         out.line(text)?;
+        if document.all_slots().any(|slot| slot.outcome() == SlotOutcome::Unknown) {
+            out.line(
+                "\nunknown: there is no block, and this node did not see whether one was needed",
+            )?;
+        }
         Ok(Exit::Done)
     }
 }
 
 /// Where it stands.
-fn head(document: &RoundDocument, now: Timestamp) -> String {
-    let RoundDocument { round, starts_at, forged_until, ends_at, drawn_from, .. } = document;
+fn head(document: &JudgedRound, now: Timestamp) -> String {
+    let JudgedRound { round, starts_at, forged_until, ends_at, drawn_from, .. } = document;
+    let is_voting =
+        now >= document.voting_starts_at.unwrap_or(*forged_until) && !document.is_idle();
     let phase = match () {
         () if now < *starts_at => format!("begins in {}", words(starts_at.since(now))),
-        () if now < *forged_until => {
-            format!("its last slot ends in {}", words(forged_until.since(now)))
-        }
-        () if now < *ends_at => format!("is being sealed, ends in {}", words(ends_at.since(now))),
-        () => format!("ended {} ago", words(now.since(*ends_at))),
+        () if now >= *ends_at => format!("ended {} ago", words(now.since(*ends_at))),
+        () if is_voting => format!("is being sealed, ends in {}", words(ends_at.since(now))),
+        () => format!("ends in {}", words(ends_at.since(now))),
     };
     let drawn = match drawn_from {
         Some(0) => "drawn from genesis".to_owned(),
         Some(index) => format!("drawn from seal {index}"),
         None => "its draw is not kept any more".to_owned(),
     };
-    let sealed = if document.sealed { "sealed" } else { "not sealed yet" };
-    let blocks = count(u64::from(document.blocks), "block");
-    let missed = count(u64::from(document.missed), "slot");
-    format!("round {round} {phase}; {drawn}; {blocks}, {missed} missed; {sealed}")
+    format!("round {round} {phase}; {drawn}; {}", result(document))
 }
 
-fn slots(document: &RoundDocument, out: &Output) -> String {
+/// Its blocks, and whether they are final.
+fn result(document: &JudgedRound) -> String {
+    let has = |outcome| document.all_slots().any(|slot| slot.outcome() == outcome);
+    if document.blocks == 0 && document.missed == 0 {
+        if has(SlotOutcome::Unknown) {
+            return "no blocks".to_owned();
+        }
+        if document.is_idle() || has(SlotOutcome::Idle) {
+            return "idle: nothing to forge or seal".to_owned();
+        }
+    }
+    let sealed = match (document.sealed, document.is_final) {
+        (true, _) => "sealed",
+        (false, true) => "its blocks are final",
+        (false, false) => "not sealed yet",
+    };
+    let blocks = count(u64::from(document.blocks), "block");
+    let missed = count(u64::from(document.missed), "slot");
+    format!("{blocks}, {missed} missed; {sealed}")
+}
+
+fn slots(document: &JudgedRound, out: &Output) -> String {
     let mut table = Table::new(&[">slot", "juror", "", ">height", "block", ">messages", ""]);
-    for slot in &document.slots {
-        let SlotDocument { juror, juror_name, own, height, hash, messages, why, .. } = slot;
-        let state = match slot.state {
-            SlotState::Forged => "forged",
-            SlotState::Missed => "missed",
-            SlotState::Now => "now",
-            SlotState::ToCome => "to come",
-        };
-        let notes = match (own, why) {
-            (true, Some(why)) => format!("ours: {why}"),
-            (true, None) => "ours".to_owned(),
-            (false, _) => String::new(),
+    for slot in document.all_slots() {
+        let SlotDocument { juror, juror_name, height, hash, messages, .. } = &slot.facts;
+        let outcome = match slot.outcome() {
+            SlotOutcome::Forged => "forged",
+            SlotOutcome::Missed => "missed",
+            SlotOutcome::Idle => "idle",
+            SlotOutcome::Unknown => "unknown",
+            SlotOutcome::Now => "now",
+            SlotOutcome::ToCome => "to come",
         };
         table.row(vec![
-            slot.slot.to_string(),
+            slot.facts.slot.to_string(),
             juror
                 .as_ref()
                 .map_or_else(|| "-".to_owned(), |address| out.member(*juror_name, address)),
-            state.to_owned(),
+            outcome.to_owned(),
             height.map(|height| height.to_string()).unwrap_or_default(),
             hash.map(|hash| hash.0.short()).unwrap_or_default(),
             messages.map(|count| count.to_string()).unwrap_or_default(),
-            notes,
+            notes(slot),
         ]);
     }
     table.text()
 }
 
+fn notes(slot: &JudgedSlot) -> String {
+    let SlotDocument { own, why, .. } = slot.facts;
+    let ours = own.then(|| why.map_or_else(|| "ours".to_owned(), |why| format!("ours: {why}")));
+    let further = u64::from(slot.further_blocks);
+    let further = (further > 0).then(|| count(further, "further block"));
+    ours.into_iter().chain(further).collect::<Vec<_>>().join("; ")
+}
+
 #[cfg(test)]
 mod tests {
-    use hypernode_core::types::clock::Round as Number;
-
     use super::*;
+
+    /// As a node of 0.2.0 answers.
+    fn round() -> JudgedRound {
+        let json = r#"{"round": 7, "starts_at": 10000, "forged_until": 20000, "ends_at": 24000,
+            "drawn_from": 5, "sealed": false, "blocks": 3, "missed": 1, "slots": []}"#;
+        serde_json::from_str(json).expect("it is valid")
+    }
 
     #[test]
     fn round_is_shown_with_its_present_phase() {
-        let mut document = RoundDocument {
-            round: Number(7),
-            starts_at: Timestamp(10_000),
-            forged_until: Timestamp(20_000),
-            ends_at: Timestamp(24_000),
-            drawn_from: Some(5),
-            sealed: false,
-            blocks: 3,
-            missed: 1,
-            slots: Vec::new(),
-        };
+        let mut document = round();
         let rest = "; drawn from seal 5; 3 blocks, 1 slot missed; not sealed yet";
         for (now, phase) in [
             (9_000, "begins in 1 s"),
-            (10_000, "its last slot ends in 10 s"),
+            (10_000, "ends in 14 s"),
             (20_000, "is being sealed, ends in 4 s"),
             (24_500, "ended 500 ms ago"),
         ] {
@@ -140,5 +165,12 @@ mod tests {
         (document.drawn_from, document.sealed) = (None, true);
         let text = head(&document, Timestamp(30_000));
         assert!(text.contains("not kept any more") && text.ends_with("; sealed"), "{text}");
+    }
+
+    #[test]
+    fn idle_round_is_not_being_sealed() {
+        let document = JudgedRound { beat: Some(false), blocks: 0, missed: 0, ..round() };
+        let said = "round 7 ends in 4 s; drawn from seal 5; idle: nothing to forge or seal";
+        assert_eq!(head(&document, Timestamp(20_000)), said);
     }
 }

@@ -6,7 +6,7 @@ use std::time::Duration;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::note::MissReason;
 use hypernode_core::contract::status::{Duties as Report, Duty, Status};
-use hypernode_core::monitor::health::why_unsigned;
+use hypernode_core::monitor::health::{idle_ms, why_unsigned};
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use serde::Serialize;
 
@@ -16,7 +16,7 @@ use crate::cli::input::api::Api;
 use crate::cli::text::duration::words;
 use crate::cli::text::output::Output;
 use crate::cli::text::style::Style;
-use crate::shell::http::document::{RoundDocument, SlotState};
+use crate::shell::http::document::{JudgedRound, SlotOutcome};
 
 /// Pause between two looks while waiting.
 const PAUSE: Duration = Duration::from_secs(1);
@@ -50,7 +50,7 @@ pub struct Duties {
 struct Look {
     status: Status,
     /// From two rounds ago to the next one; none before the network begins.
-    rounds: Vec<RoundDocument>,
+    rounds: Vec<JudgedRound>,
 }
 
 /// A slot of ours to come, or running.
@@ -59,6 +59,8 @@ struct ToCome {
     round: Round,
     slot: Slot,
     starts_at: Timestamp,
+    /// Whether it needs a block in any case. Between beats it does only if a message waits.
+    beat: bool,
 }
 
 /// The answer.
@@ -74,6 +76,8 @@ struct Answer {
     recent: Vec<Duty>,
     /// What keeps it from signing anything now.
     why_unsigned: Option<String>,
+    /// While the network is idle: the time to the next beat.
+    idle_ms: Option<u64>,
 }
 
 impl Duties {
@@ -86,12 +90,13 @@ impl Duties {
         };
         let will_forge = look.rounds.iter().flat_map(to_come).collect();
         let Status { masternode, time, .. } = look.status;
-        let why_unsigned = why_unsigned(&look.status);
+        let (why_unsigned, idle_ms) = (why_unsigned(&look.status), idle_ms(&look.status));
         let Report { forged, missed, mut recent, .. } = look.status.duties;
         recent.extend(look.rounds.iter().flat_map(unrecorded));
         recent.sort_by_key(|duty| (duty.round, duty.slot));
         recent.dedup_by_key(|duty| (duty.round, duty.slot));
-        let answer = Answer { masternode, will_forge, forged, missed, recent, why_unsigned };
+        let answer =
+            Answer { masternode, will_forge, forged, missed, recent, why_unsigned, idle_ms };
         if self.json {
             out.json("duties", &answer)?;
         } else {
@@ -112,6 +117,11 @@ impl Look {
         let rounds = rounds.map(document).filter(is_here).collect::<Result<_, _>>()?;
         Ok(Look { status, rounds })
     }
+
+    fn is_busy(&self) -> bool {
+        let is_idle = idle_ms(&self.status).is_some();
+        self.status.masternode && is_busy(&self.rounds, self.status.time, is_idle)
+    }
 }
 
 /// The first look at which nothing is missed by a restart.
@@ -119,7 +129,7 @@ fn wait_for_gap(api: &Api) -> Result<Look, Failure> {
     let mut look = Look::at(api)?;
     let patience = PATIENCE * look.rounds.first().map_or(0, slot_ms);
     let until = look.status.time.plus(patience);
-    while look.status.masternode && is_busy(&look.rounds, look.status.time) {
+    while look.is_busy() {
         if look.status.time >= until {
             let message = format!("no gap between the node's slots in {}", words(patience));
             return Err(Failure::new(Exit::Later, "no_gap", message)
@@ -131,34 +141,47 @@ fn wait_for_gap(api: &Api) -> Result<Look, Failure> {
     Ok(look)
 }
 
-/// Whether a slot of ours, or the vote on a seal, runs or begins within half a slot, which is the time to start again.
-fn is_busy(rounds: &[RoundDocument], now: Timestamp) -> bool {
-    rounds.iter().any(|round| {
+/// Whether a slot of ours, or the vote on a seal, runs or begins within half a slot, which is the time to start again. While the
+/// network `is_idle`, only beats have either.
+fn is_busy(rounds: &[JudgedRound], now: Timestamp, is_idle: bool) -> bool {
+    rounds.iter().filter(|round| !is_idle || is_beat(round)).any(|round| {
         let is_near = |time: Timestamp| time.since(now) <= slot_ms(round) / 2;
-        let votes = !round.sealed && is_near(round.forged_until) && now < round.ends_at;
+        let from = round.voting_starts_at.unwrap_or(round.forged_until);
+        let until = from.plus(round.ends_at.since(round.forged_until));
+        let votes = !round.sealed && is_near(from) && now < until;
         votes || to_come(round).any(|slot| is_near(slot.starts_at))
     })
 }
 
-fn slot_ms(round: &RoundDocument) -> u64 {
+/// A node of 0.2.0 does not say, and then any round may be one.
+fn is_beat(round: &JudgedRound) -> bool {
+    round.beat != Some(false)
+}
+
+fn slot_ms(round: &JudgedRound) -> u64 {
     let slots = u64::try_from(round.slots.len().max(1)).unwrap_or(u64::MAX);
     round.forged_until.since(round.starts_at) / slots
 }
 
-/// Our slots of a round that are not over.
-fn to_come(document: &RoundDocument) -> impl Iterator<Item = ToCome> {
-    let RoundDocument { round, slots, .. } = document;
-    let ours = slots
-        .iter()
-        .filter(|slot| slot.own && matches!(slot.state, SlotState::Now | SlotState::ToCome));
-    ours.map(|slot| ToCome { round: *round, slot: slot.slot, starts_at: slot.starts_at })
+/// Our forging slots of a round that are not over.
+fn to_come(document: &JudgedRound) -> impl Iterator<Item = ToCome> {
+    let (round, beat) = (document.round, is_beat(document));
+    let open = document.slots.iter();
+    let open = open.filter(|slot| matches!(slot.outcome(), SlotOutcome::Now | SlotOutcome::ToCome));
+    let ours = open.map(|slot| &slot.facts).filter(|slot| slot.own);
+    ours.map(move |slot| ToCome { round, slot: slot.slot, starts_at: slot.starts_at, beat })
 }
 
-/// Our slots of a round that passed without the node, which has no record of them.
-fn unrecorded(document: &RoundDocument) -> impl Iterator<Item = Duty> {
-    let RoundDocument { round, slots, .. } = document;
-    let missed = slots.iter().filter(|slot| slot.why == Some(MissReason::NotRunning));
-    missed.map(|slot| Duty { round: *round, slot: slot.slot, forged: None, missed: slot.why })
+/// Our slots of a round that needed a block and passed without the node, which has no record of them.
+fn unrecorded(document: &JudgedRound) -> impl Iterator<Item = Duty> {
+    let slots = document.all_slots().map(|slot| &slot.facts);
+    let missed = slots.filter(|slot| slot.why == Some(MissReason::NotRunning));
+    missed.map(|slot| Duty {
+        round: document.round,
+        slot: slot.slot,
+        forged: None,
+        missed: slot.why,
+    })
 }
 
 /// What became of a slot of ours.
@@ -175,12 +198,17 @@ pub fn line(duty: &Duty, style: Style) -> String {
 impl Answer {
     fn text(&self, now: Timestamp, style: Style) -> String {
         let mut lines = Vec::new();
-        for ToCome { round, slot, starts_at } in &self.will_forge {
+        for ToCome { round, slot, starts_at, beat } in &self.will_forge {
             let when = match starts_at.since(now) {
                 0 => style.bold("now"),
                 ms => format!("in {}", words(ms)),
             };
-            lines.push(format!("will forge  round {round} slot {slot}, {when}"));
+            lines.push(match beat {
+                true => format!("will forge  round {round} slot {slot}, {when}"),
+                false => format!(
+                    "may forge   round {round} slot {slot}, {when}, if something is written"
+                ),
+            });
         }
         if self.will_forge.is_empty() {
             lines.push(match self.masternode {
@@ -188,6 +216,9 @@ impl Answer {
                 false => "will forge  nothing: it is an observer, not registered".to_owned(),
             });
         }
+        lines.extend(
+            self.idle_ms.map(|ms| format!("idle        the next beat is in {}", words(ms))),
+        );
         lines.extend(self.why_unsigned.as_ref().map(|why| style.warn(why)));
         let Answer { forged, missed, recent, .. } = self;
         let missed = format!("missed {missed}");
@@ -203,7 +234,7 @@ mod tests {
     use hypernode_core::types::hash::{BlockHash, Hash};
 
     use super::*;
-    use crate::shell::http::document::SlotDocument;
+    use crate::shell::http::document::{JudgedSlot, SlotDocument, SlotState};
 
     #[test]
     fn duties_list_future_slots_first_and_misses_with_reason() {
@@ -213,8 +244,12 @@ mod tests {
             forged: forged.map(|byte| BlockHash(Hash([byte; 32]))),
             missed,
         };
-        let to_come =
-            |slot, at| ToCome { round: Round(5), slot: Slot(slot), starts_at: Timestamp(at) };
+        let to_come = |slot, at| ToCome {
+            round: Round(5),
+            slot: Slot(slot),
+            starts_at: Timestamp(at),
+            beat: true,
+        };
         let mut answer = Answer {
             masternode: true,
             will_forge: vec![to_come(1, 90), to_come(3, 4_100)],
@@ -222,6 +257,7 @@ mod tests {
             missed: 1,
             recent: vec![duty(0, Some(0xab), None), duty(2, None, Some(MissReason::Peers))],
             why_unsigned: None,
+            idle_ms: None,
         };
         let plain = Style::for_terminal(false);
         let text = answer.text(Timestamp(100), plain);
@@ -241,7 +277,7 @@ mod tests {
 
     #[test]
     fn maintenance_gap_avoids_our_slots_and_votes() {
-        let slot = |index, own, state| SlotDocument {
+        let facts = |index, own, state| SlotDocument {
             slot: Slot(index),
             starts_at: Timestamp(10_000 + u64::from(index) * 2_000),
             own,
@@ -254,7 +290,16 @@ mod tests {
             why: None,
             tests: Vec::new(),
         };
-        let mut round = RoundDocument {
+        let slot = |index, own, state| JudgedSlot {
+            facts: facts(index, own, state),
+            outcome: None,
+            further_blocks: 0,
+        };
+        let mut round = JudgedRound {
+            beat: Some(true),
+            is_final: false,
+            voting_starts_at: None,
+            seal_slots: Vec::new(),
             round: Round(7),
             starts_at: Timestamp(10_000),
             forged_until: Timestamp(18_000),
@@ -272,18 +317,25 @@ mod tests {
         };
         assert_eq!(slot_ms(&round), 2_000);
         let busy =
-            |round: &RoundDocument, now| is_busy(std::slice::from_ref(round), Timestamp(now));
+            |round: &JudgedRound, now| is_busy(std::slice::from_ref(round), Timestamp(now), false);
         // Ours is from 12 s on, and half a slot before.
         assert!(!busy(&round, 10_999) && busy(&round, 11_000) && busy(&round, 13_000));
         // Forged or missed, it is over.
-        round.slots[1].state = SlotState::Forged;
+        round.slots[1].facts.state = SlotState::Forged;
         assert!(!busy(&round, 12_500) && !busy(&round, 16_999));
         // The vote: from half a slot before the seal slot until the seal, or the end of the round.
         assert!(busy(&round, 17_000) && busy(&round, 19_999) && !busy(&round, 20_000));
+        // With a pace the vote comes after the round.
+        round.voting_starts_at = Some(round.ends_at);
+        assert!(!busy(&round, 18_999) && busy(&round, 21_999) && !busy(&round, 22_000));
+        // Between beats an idle network neither votes nor forges.
+        (round.beat, round.slots[3].facts.own) = (Some(false), true);
+        assert!(!is_busy(std::slice::from_ref(&round), Timestamp(20_000), true));
+        (round.beat, round.slots[3].facts.own) = (Some(true), false);
         round.sealed = true;
         assert!(!busy(&round, 18_500));
         // What is not ours is no reason, and neither is a network that has not begun.
-        round.slots[0].state = SlotState::ToCome;
-        assert!(!busy(&round, 10_000) && !is_busy(&[], Timestamp(0)));
+        round.slots[0].facts.state = SlotState::ToCome;
+        assert!(!busy(&round, 10_000) && !is_busy(&[], Timestamp(0), false));
     }
 }

@@ -9,7 +9,7 @@ use hypernode_core::contract::status::{
     ClockStatus, ConflictStatus, EvidenceStatus, PeerCounts, SealStatus, Status as Report,
     SyncStatus,
 };
-use hypernode_core::monitor::health::{Health, Verdict};
+use hypernode_core::monitor::health::{Health, Verdict, idle_ms, seal_age};
 use hypernode_core::types::name::title;
 
 use super::alerts::{self, Weight};
@@ -128,7 +128,7 @@ pub(super) fn screen(answer: &StatusDocument, style: Style) -> String {
         "tip",
         format!("{} {hash}  {place}", style.bold(format_args!("height {}", tip.point.height))),
     );
-    put("seal", sealed(&report.seal));
+    put("seal", sealed(&report.seal, seal_age(report) >= Some(2)));
     if let Some(quick) = report.seal.quick {
         put("", format!("quick seal {}, height {}", quick.index, quick.height));
     }
@@ -318,6 +318,9 @@ fn node(report: &Report, style: Style) -> String {
 fn moment(report: &Report) -> String {
     match (report.round, report.slot) {
         (Some(round), Some(slot)) => {
+            if let Some(ms) = idle_ms(report) {
+                return format!("round {round}, slot {slot} (idle; next beat in {})", words(ms));
+            }
             let kind = if report.seal_slot { "seal" } else { "forging" };
             format!("round {round}, slot {slot} ({kind})")
         }
@@ -325,7 +328,8 @@ fn moment(report: &Report) -> String {
     }
 }
 
-fn sealed(seal: &SealStatus) -> String {
+/// Its age is a warning, and shown only if the next one `is_overdue`. On an idle network the newest seal is old by right.
+fn sealed(seal: &SealStatus, is_overdue: bool) -> String {
     let mut text = match seal.index {
         0 => "none yet".to_owned(),
         index => format!("{index} of round {}, height {}", seal.round, seal.height),
@@ -333,7 +337,7 @@ fn sealed(seal: &SealStatus) -> String {
     if let Some(delay_ms) = seal.delay_ms {
         text += &format!(", {} after its last slot", precise(delay_ms));
     }
-    if let Some(age @ 2..) = seal.age_rounds.filter(|_| seal.index > 0) {
+    if let Some(age @ 2..) = seal.age_rounds.filter(|_| seal.index > 0 && is_overdue) {
         text += &format!(", {age} rounds ago");
     }
     if seal.adopted < seal.index {
@@ -447,14 +451,14 @@ mod tests {
             open: None,
             quick: None,
         };
-        assert_eq!(sealed(&seal), "none yet");
+        assert_eq!(sealed(&seal, false), "none yet");
         (seal.index, seal.adopted, seal.round, seal.height) = (7, 7, Round(9), Height(31));
         (seal.age_rounds, seal.delay_ms) = (Some(1), Some(850));
-        assert_eq!(sealed(&seal), "7 of round 9, height 31, 850 ms after its last slot");
+        assert_eq!(sealed(&seal, false), "7 of round 9, height 31, 850 ms after its last slot");
         (seal.age_rounds, seal.delay_ms, seal.adopted) = (Some(4), None, 5);
         let said =
             "7 of round 9, height 31, 4 rounds ago; its block is not here, only that of seal 5";
-        assert_eq!(sealed(&seal), said);
+        assert_eq!(sealed(&seal, true), said);
     }
 
     #[test]

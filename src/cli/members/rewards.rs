@@ -115,6 +115,13 @@ impl Rewards {
         let FiguresDocument { from, to, rounds, members } = figures;
         let members = payees(members, left);
         by_days.then(|| note(BY_DAYS));
+        let is_quiet = api.status().is_ok_and(|it| it.beats.is_some_and(|it| it.beat_rounds > 1));
+        if is_quiet && (from > to || rounds == 0) {
+            let code = if from > to { "sealed_together" } else { "nobody" };
+            let message = "only beats count for rewards, and these rounds have no beat with blocks";
+            return Err(Failure::new(Exit::Failed, code, message)
+                .action("choose a longer time; `hypernode status` says how often beats come"));
+        }
         if from > to {
             let message = "these rounds were sealed together with rounds before them";
             return Err(Failure::new(Exit::Failed, "sealed_together", message)
@@ -151,8 +158,9 @@ impl Rewards {
                 let to = reward_address.clone().unwrap_or_else(|| "-".to_owned());
                 table.row(vec![title(*name, address), rounds.to_string(), amount.clone(), to]);
             }
+            let counted = if is_quiet { "are beats with blocks" } else { "have blocks" };
             out.line(format_args!(
-                "{} shared for rounds {from} to {to}, of which {rounds} have blocks\n\n{}",
+                "{} shared for rounds {from} to {to}, of which {rounds} {counted}\n\n{}",
                 text(self.amount),
                 table.text()
             ))?;

@@ -14,6 +14,8 @@ use crate::shell::http::document::{NewRecord, RecordDocument, StatusDocument};
 
 /// Between two questions to the node.
 const PAUSE: Duration = Duration::from_millis(500);
+/// A record is normally sealed within this time. What the node's health says before then is no reason to worry the writer.
+const USUAL_WAIT: Duration = Duration::from_secs(3);
 /// How long we ask again when the node may have taken an order without answering it.
 const ANSWER_MS: u64 = 30_000;
 /// How long we wait for a node that has accepted the record and is gone. An update takes less.
@@ -46,7 +48,7 @@ impl Order<'_> {
         })
     }
 
-    /// Returns when a seal covers the record. Says so once when that cannot happen soon.
+    /// Returns when a seal covers the record. If that takes long, says once what stands against it.
     pub fn wait(&self, mut record: RecordDocument) -> Result<RecordDocument, Failure> {
         let (clock, mut last_answer) = (SystemClock::start(), 0);
         let (mut said_gone, mut said_stuck) = (false, false);
@@ -58,7 +60,8 @@ impl Order<'_> {
             match self.look(record.number) {
                 Ok((found, why_no_seal)) => {
                     (record, last_answer) = (found, clock.now().mono.0);
-                    if let Some(why) = why_no_seal.filter(|_| !record.sealed && !said_stuck) {
+                    let is_overdue = !record.sealed && waited >= USUAL_WAIT;
+                    if let Some(why) = why_no_seal.filter(|_| is_overdue && !said_stuck) {
                         said_stuck = true;
                         note(format_args!(
                             "{accepted}: {why}. Ctrl-C ends the waiting, and the node keeps the record"

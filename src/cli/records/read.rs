@@ -1,9 +1,11 @@
 //! `read`: what the members have written into the chain.
 
+use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::records::filter::is_of_programs;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::name::title;
 use hypernode_core::types::record::is_topic_of_rules_2;
@@ -17,12 +19,12 @@ use crate::cli::text::date;
 use crate::cli::text::number::{positive, whole};
 use crate::cli::text::output::{Output, note};
 use crate::cli::text::progress::Progress;
-use crate::shell::http::document::{RecordDocument, RecordsDocument};
+use crate::shell::http::document::{RecordDocument, RecordsDocument, RecordsPage};
 
 /// Between two looks for new blocks.
 const PAUSE: Duration = Duration::from_millis(500);
 
-/// Show what members have written: time, who, number, topic, text. By default the newest 100 records, and all of the last 1000 blocks.
+/// Show what members have written: time, who, number, topic, text. By default the newest 100 records, and all of the last 1000 blocks. Records of programs, such as cold keys and the calls of the store, are shown only with --topic, --prefix or --json.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "read")]
 pub struct Read {
@@ -71,6 +73,26 @@ struct Place {
     surplus: usize,
     /// Whether no record was there yet.
     is_empty: bool,
+    /// The topics of programs whose records were left out.
+    hidden: BTreeSet<String>,
+}
+
+impl Place {
+    fn at(next: Height) -> Place {
+        Place { next, surplus: 0, is_empty: true, hidden: BTreeSet::new() }
+    }
+
+    /// Says which records are not shown, unless it has said so before.
+    fn note_hidden(&mut self, topics: Vec<String>) {
+        let new = topics.into_iter().filter(|topic| self.hidden.insert(topic.clone()));
+        let options: Vec<String> = new.map(|topic| format!("--topic {topic}")).collect();
+        if !options.is_empty() {
+            note(format_args!(
+                "records of programs are hidden; to see them: {}",
+                options.join(", ")
+            ));
+        }
+    }
 }
 
 /// Why a node has none.
@@ -88,7 +110,7 @@ impl Read {
         for (option, text) in [("--topic", &self.topic), ("--prefix", &self.prefix)] {
             if !text.as_deref().is_none_or(is_topic_of_rules_2) {
                 return Err(Failure::usage(format!(
-                    "{option}: at most 32 letters, digits, and the characters . - _ /"
+                    "{option}: at most 32 letters, digits, and the characters . - _ / :"
                 )));
             }
         }
@@ -96,7 +118,7 @@ impl Read {
             (Some(_), Some(_)) => {
                 return Err(Failure::usage("--from and --last exclude each other"));
             }
-            (Some(from), None) => Place { next: Height(from), surplus: 0, is_empty: true },
+            (Some(from), None) => Place::at(Height(from)),
             (None, _) => self.beginning(&api)?,
         };
         let mut is_gone = false;
@@ -114,6 +136,8 @@ impl Read {
                             "no record has this topic"
                         } else if self.prefix.is_some() || self.sender.is_some() {
                             "there is no such record"
+                        } else if !place.hidden.is_empty() {
+                            "there are no other records yet"
                         } else {
                             no_records(&api)
                         });
@@ -147,11 +171,9 @@ impl Read {
         Ok(match self.last {
             Some(_) => {
                 let surplus = heights.iter().skip(count).filter(|it| **it == first).count();
-                Place { next: first, surplus, is_empty: true }
+                Place { surplus, ..Place::at(first) }
             }
-            None => {
-                Place { next: first.min(RecordsDocument::recent(tip)), surplus: 0, is_empty: true }
-            }
+            None => Place::at(first.min(RecordsDocument::recent(tip))),
         })
     }
 
@@ -164,7 +186,7 @@ impl Read {
     ) -> Result<(Vec<Height>, Height), Failure> {
         let (mut heights, mut top, mut progress) = (Vec::new(), Height(0), Progress::new());
         loop {
-            let answer = self.ask(api, "before", before)?;
+            let answer = self.ask(api, "before", before)?.document;
             heights.extend(answer.records.iter().rev().filter_map(|record| record.height));
             top = top.max(answer.searched.to);
             match answer.older.filter(|_| heights.len() < count) {
@@ -175,14 +197,38 @@ impl Read {
         }
     }
 
-    fn ask(&self, api: &Api, way: &str, height: Height) -> Result<RecordsDocument, Failure> {
+    /// One answer of the node, without the records of programs unless they are asked for.
+    fn ask(&self, api: &Api, way: &str, height: Height) -> Result<RecordsPage, Failure> {
+        let path = self.path(way, height);
+        if self.json || self.topic.is_some() || self.prefix.is_some() {
+            return self.fetch(api, &path);
+        }
+        match self.fetch(api, &format!("{path}&programs=0")) {
+            // A node of 0.2.0 cannot leave them out.
+            Err(failure) if failure.is("bad_query") => {
+                let mut page = self.fetch(api, &path)?;
+                let records = page.document.records.drain(..);
+                let (hidden, shown): (Vec<_>, _) =
+                    records.partition(|it| is_of_programs(&it.topic));
+                page.document.records = shown;
+                page.hidden_topics = Some(hidden.into_iter().map(|it| it.topic).collect());
+                Ok(page)
+            }
+            answer => answer,
+        }
+    }
+
+    fn path(&self, way: &str, height: Height) -> String {
         let mut query = form_urlencoded::Serializer::new(String::new());
         let filter = [("topic", &self.topic), ("prefix", &self.prefix), ("sender", &self.sender)];
         query.extend_pairs(
             filter.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?))),
         );
-        let path = format!("/v1/records?{}", query.append_pair(way, &height.to_string()).finish());
-        let (mut answer, mut progress) = (api.value(&path), Progress::new());
+        format!("/v1/records?{}", query.append_pair(way, &height.to_string()).finish())
+    }
+
+    fn fetch(&self, api: &Api, path: &str) -> Result<RecordsPage, Failure> {
+        let (mut answer, mut progress) = (api.value(path), Progress::new());
         let is_early = |it: &&Failure| self.follow && it.is("fetching_records");
         answer
             .as_ref()
@@ -192,14 +238,16 @@ impl Read {
         while let Some(failure) = answer.as_ref().err().filter(is_early) {
             progress.show(failure.message());
             smol::block_on(Timer::after(PAUSE));
-            answer = api.value(&path);
+            answer = api.value(path);
         }
         answer
     }
 
     /// Prints some blocks' records. Returns whether there are more blocks.
     fn look(&self, api: &Api, place: &mut Place, out: &mut Output) -> Result<bool, Failure> {
-        let mut answer = self.ask(api, "from", place.next)?;
+        let RecordsPage { document: mut answer, hidden_topics, .. } =
+            self.ask(api, "from", place.next)?;
+        place.note_hidden(hidden_topics.unwrap_or_default());
         let surplus = std::mem::take(&mut place.surplus).min(answer.records.len());
         answer.records.drain(..surplus);
         let end = if self.follow { answer.follow_from } else { answer.searched.to.next() };

@@ -4,6 +4,7 @@ use std::io::{self, IsTerminal};
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use hypernode_core::records::filter::is_of_programs;
 use hypernode_core::types::hex;
 use hypernode_core::types::record::LONG_CONTENT_MAX;
 
@@ -66,6 +67,12 @@ impl Write {
             record = order.wait(record)?;
         }
         let number = record.number;
+        if is_of_programs(&new.topic) && !self.json {
+            let topic = &new.topic;
+            note(format_args!(
+                "such topics are for programs: `hypernode read` shows it only with --topic {topic}"
+            ));
+        }
         if self.json {
             out.json("record", &record)?;
         } else if record.sealed {

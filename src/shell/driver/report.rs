@@ -81,7 +81,7 @@ impl Driver {
 fn summary(status: &Status) -> String {
     let peers = status.peers.dialled + status.peers.accepted;
     let (height, seal) = (status.tip.point.height, &status.seal);
-    format!("height {height}, seal {}, {peers} peers", seal.index)
+    format!("height {height}, seal {}, {peers} peers", seal.newest_index())
 }
 
 fn lines(status: &Status) -> Vec<String> {
@@ -94,7 +94,7 @@ fn lines(status: &Status) -> Vec<String> {
         "{at}; tip {} of round {}; sealed up to height {}",
         status.tip.point.hash,
         status.tip.round.map_or("none".to_owned(), |round| round.to_string()),
-        status.seal.height
+        status.seal.final_height()
     ));
     let clock = match status.clock.distrust {
         Some(why) => format!("clock not trusted: {why}"),

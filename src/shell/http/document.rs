@@ -58,7 +58,8 @@ pub(crate) use overview::{OverviewDocument, Sighting, TrafficKind, without_place
 pub(crate) use presence::DaysDocument;
 pub(crate) use record::WrittenDocument;
 pub use record::{NewRecord, ProofDocument, RecordDocument, RecordsDocument};
-pub(crate) use record_search::{Part, RecordSearch};
+pub(crate) use record_search::{Part, RecordSearch, RecordsPage};
+pub(crate) use round::{JudgedRound, JudgedSlot, SlotOutcome};
 pub use round::{RoundDocument, SlotDocument, SlotState};
 pub use seal::{SealDocument, VoterDocument};
 pub use search::{AccountDocument, FoundDocument, SentDocument};

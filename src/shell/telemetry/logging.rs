@@ -227,7 +227,9 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         }
         Note::SignatureRefused { asked } => (Level::Warn, refused_line(asked)),
         Note::ViewEntered { index, view } => {
-            (Level::Info, format!("sealing: view {view} of seal {index}"))
+            // While a member is away, each seal that it should have proposed takes a second view.
+            let level = if *view > 1 { Level::Info } else { Level::Debug };
+            (level, format!("sealing: view {view} of seal {index}"))
         }
         Note::JoinRequested { name, inviter } => (Level::Info, request_line(*name, *inviter)),
         Note::SealConflict { index, ruling } => (Level::Error, conflict_line(*index, *ruling)),

@@ -18,6 +18,12 @@ impl Chain {
         self.beats_by(&self.state.anchor_of(round))
     }
 
+    /// Whether a round with this anchor is a beat. Nothing if the anchor's state is gone, since the members can change the beats.
+    pub(crate) fn is_beat(&self, anchor: &SealRef, round: Round) -> Option<bool> {
+        let is_known = !self.has_rules_2() || self.plans.anchor(anchor).is_some();
+        is_known.then(|| self.beats_by(anchor).has(round))
+    }
+
     /// Whether the newest adopted seal has rules 2.
     pub fn has_rules_2(&self) -> bool {
         self.sealed().state.has_rules_2()

@@ -18,6 +18,19 @@ pub fn seal_age(status: &Status) -> Option<u64> {
     Some(age - u64::from(is_on_its_way))
 }
 
+/// While the network has nothing to do: the milliseconds from the start of this slot to the next beat.
+pub fn idle_ms(status: &Status) -> Option<u64> {
+    let beats = status.beats.filter(|beats| beats.waiting_since.is_none())?;
+    let (round, slot) = status.round.zip(status.slot)?;
+    let rounds = Beats::every(beats.beat_rounds).from(round).0 - round.0;
+    // A node that is alone, has missed a beat, or lacks blocks does not know what the network does.
+    let is_connected = status.peers.masternodes > 0 || status.peers.to_dial == 0;
+    let is_up_to_date = is_connected && !status.sync.behind && seal_age(status)? <= 1;
+    let passed_ms = u64::from(slot.0) * status.slot_ms;
+    (rounds > 0 && is_up_to_date)
+        .then(|| rounds.saturating_mul(status.round_ms).saturating_sub(passed_ms))
+}
+
 /// Rounds since our newest block. Nothing before the first block.
 pub fn tip_age(status: &Status) -> Option<u64> {
     let last = status.tip.round?;
@@ -31,10 +44,11 @@ fn silent_after(status: &Status, last: Round) -> u64 {
     beats.waiting_since.map_or(beat, |since| since.min(beat)).0.saturating_sub(last.next().0)
 }
 
-/// Between beats no seal is late, so only the members that are away show that none could come.
+/// Between beats no seal is late, so only the members that are away show that none could come. That is a guess, so it must not advise
+/// `members gone`, which can split the network. A seal that is really late does.
 pub fn voters_away(status: &Status) -> Option<Reason> {
-    let text = "no write could be sealed: a third of the voters or more is away; `hypernode members` says who. Tell their \
-                operators, or see `hypernode members gone --help` if they will never come back";
+    let text = "no write could be sealed: a third of the voters or more is away or cannot be reached; `hypernode members` \
+                says who. Tell their operators";
     status.beats?.lacks_voters.then(|| Reason::new("votes_missing", Health::Degraded, text))
 }
 

@@ -55,7 +55,7 @@ fn health(document: &StatusDocument) -> Vec<Finding> {
     });
     let mut findings: Vec<Finding> = reasons.collect();
     if let (Health::Healthy, Some(status)) = (document.verdict.health, &document.status) {
-        let (height, seal) = (status.tip.point.height, status.seal.index);
+        let (height, seal) = (status.tip.point.height, status.seal.newest_index());
         findings.push(Finding::good("node", format!("healthy: height {height}, seal {seal}")));
     }
     findings

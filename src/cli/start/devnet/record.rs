@@ -205,7 +205,9 @@ impl Record {
     pub fn newest(&self, now: (Round, Slot), most: usize) -> Vec<SeenSlot<'_>> {
         let blocks = self.blocks.iter().rev().take(most);
         let blocks = blocks.map(|((round, slot, _), it)| ((*round, *slot), SeenSlot::Block(it)));
-        let before = self.jurors.range(..now).rev();
+        // The juror of a seal slot forges only for records.
+        let is_forging = |slot: &Slot| self.network.clock.is_forging(*slot);
+        let before = self.jurors.range(..now).rev().filter(|((_, slot), _)| is_forging(slot));
         let empty = before.filter(|((round, slot), _)| !self.is_filled(*round, *slot)).take(most);
         let missed = empty.map(|(place @ &(round, slot), juror)| {
             (*place, SeenSlot::Missed { round, slot, juror: *juror, why: self.reason(place) })

@@ -93,16 +93,8 @@ impl Metrics {
         let refused =
             status.refused_blocks.iter().map(|(code, count)| (label("code", code), count));
         self.family("blocks_refused_total", "Blocks that were against the rules.", refused);
-        self.one(
-            "seal_index",
-            "Number of the newest seal.",
-            seal.quick.map_or(seal.index, |it| it.index),
-        );
-        self.one(
-            "seal_height",
-            "Height up to which blocks are final.",
-            seal.quick.map_or(seal.height, |it| it.height),
-        );
+        self.one("seal_index", "Number of the newest seal.", seal.newest_index());
+        self.one("seal_height", "Height up to which blocks are final.", seal.final_height());
         self.some(
             "seal_age_rounds",
             "Rounds since the newest round seal, without those in which the network is idle.",
@@ -126,7 +118,11 @@ impl Metrics {
             "Slots of this node in which it forged.",
             status.duties.forged,
         );
-        self.one("slots_missed_total", "Slots of this node that it missed.", status.duties.missed);
+        self.one(
+            "slots_missed_total",
+            "Slots of this node that needed a block and got none.",
+            status.duties.missed,
+        );
         self.flag(
             "sign_state_proven",
             "Whether the sign state lets the node sign.",

@@ -16,7 +16,7 @@ const COUNT_MAX: u64 = 1_000;
 
 /// What members have written: from a height on, before one, or the newest.
 pub fn list(context: &ApiContext, query: &str) -> Answered {
-    let known = ["from", "before", "last", "limit", "skip"];
+    let known = ["from", "before", "last", "limit", "skip", "programs"];
     let numbers = query::numbers_beside(query, &known, &["topic", "prefix", "sender"])?;
     if numbers.contains_key("last") && numbers.contains_key("limit") {
         return Err(ApiError::bad("bad_query", "last and limit exclude each other"));
@@ -33,7 +33,10 @@ pub fn list(context: &ApiContext, query: &str) -> Answered {
     let node = engine.node().map_err(failed)?;
     let filter = filter(node, engine.network(), query)?;
     let found = engine.read(|db| {
-        let search = RecordSearch::new(db, node, &filter);
+        let mut search = RecordSearch::new(db, node, &filter);
+        if numbers.get("programs") == Some(&0) {
+            search = search.without_programs();
+        }
         match before.is_some() || counted == Some("last") {
             true => search
                 .downwards((from.unwrap_or_default(), before.unwrap_or(Height(u64::MAX))), part),

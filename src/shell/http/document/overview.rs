@@ -2,7 +2,7 @@
 
 use hypernode_core::contract::status::PeerStatus;
 use hypernode_core::contract::tables::Reader;
-use hypernode_core::monitor::health::Verdict;
+use hypernode_core::monitor::health::{Verdict, idle_ms};
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Now, Round, Slot, Timestamp};
 use hypernode_core::types::name::{Name, title};
@@ -11,7 +11,7 @@ use hypernode_core::types::record::{CONTENT_MAX, LONG_CONTENT_MAX};
 use serde::Serialize;
 
 use super::members::{MemberState, MembersDocument};
-use super::round::{RoundDocument, SlotState};
+use super::round::{JudgedRound, SlotOutcome, SlotState};
 use super::seal::SealDocument;
 
 /// The most members that are shown.
@@ -33,6 +33,8 @@ pub(crate) struct OverviewDocument {
     text_max: usize,
     height: Height,
     seal: Option<SealView>,
+    /// While the network is idle: the time from the start of this slot to the next beat.
+    idle_ms: Option<u64>,
     member_count: usize,
     members: Vec<MemberView>,
     round: Option<RoundView>,
@@ -87,7 +89,10 @@ struct RoundView {
     starts_at: Timestamp,
     forged_until: Timestamp,
     ends_at: Timestamp,
+    voting_starts_at: Option<Timestamp>,
     sealed: bool,
+    #[serde(rename = "final")]
+    is_final: bool,
     slots: Vec<SlotView>,
 }
 
@@ -96,6 +101,7 @@ struct SlotView {
     slot: Slot,
     starts_at: Timestamp,
     state: SlotState,
+    outcome: SlotOutcome,
     juror: Option<String>,
     own: bool,
     height: Option<Height>,
@@ -146,11 +152,10 @@ impl OverviewDocument {
             connected: peer_of(&member.address).is_some(),
             round_trip_ms: peer_of(&member.address).and_then(|peer| peer.round_trip_ms),
         });
-        let index = status.seal.quick.map_or(status.seal.index, |quick| quick.index);
+        let index = status.seal.newest_index();
         let voters = SealDocument::at(db, node.names(), index).map(|seal| seal.voters);
         let signers = voters.iter().flatten().filter(|voter| voter.signed == Some(true));
-        let round =
-            status.round.map(|round| RoundDocument::at(db, (node, network), now.wall, round));
+        let round = status.round.map(|round| JudgedRound::at(db, (node, network), now.wall, round));
         let seal = &status.seal;
         OverviewDocument {
             text_max: if status.beats.is_some() { LONG_CONTENT_MAX } else { CONTENT_MAX },
@@ -158,9 +163,10 @@ impl OverviewDocument {
             seal: (seal.index > 0).then_some(SealView {
                 index,
                 round: seal.round,
-                height: seal.quick.map_or(seal.height, |quick| quick.height),
+                height: seal.final_height(),
                 delay_ms: seal.delay_ms.filter(|_| seal.quick.is_none()),
             }),
+            idle_ms: idle_ms(&status),
             member_count,
             members: members.collect(),
             round: round.map(RoundView::from),
@@ -172,19 +178,31 @@ impl OverviewDocument {
     }
 }
 
-impl From<RoundDocument> for RoundView {
-    fn from(round: RoundDocument) -> RoundView {
-        let RoundDocument { round, starts_at, forged_until, ends_at, sealed, slots, .. } = round;
+impl From<JudgedRound> for RoundView {
+    fn from(judged: JudgedRound) -> RoundView {
+        let JudgedRound { round, starts_at, forged_until, ends_at, voting_starts_at, .. } = judged;
+        let JudgedRound { sealed, is_final, slots, .. } = judged;
         let slots = slots.into_iter().map(|slot| SlotView {
-            slot: slot.slot,
-            starts_at: slot.starts_at,
-            state: slot.state,
-            juror: slot.juror.map(|address| label(slot.juror_name, &address)),
-            own: slot.own,
-            height: slot.height,
-            messages: slot.messages,
+            outcome: slot.outcome(),
+            slot: slot.facts.slot,
+            starts_at: slot.facts.starts_at,
+            state: slot.facts.state,
+            juror: slot.facts.juror.map(|address| label(slot.facts.juror_name, &address)),
+            own: slot.facts.own,
+            height: slot.facts.height,
+            messages: slot.facts.messages,
         });
-        RoundView { round, starts_at, forged_until, ends_at, sealed, slots: slots.collect() }
+        let slots = slots.collect();
+        RoundView {
+            round,
+            starts_at,
+            forged_until,
+            ends_at,
+            voting_starts_at,
+            sealed,
+            is_final,
+            slots,
+        }
     }
 }
 

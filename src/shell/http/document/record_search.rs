@@ -1,17 +1,23 @@
 //! Looks for records in the chain, with the help of their index.
 
+use std::cell::RefCell;
+use std::collections::BTreeSet;
+
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::Node;
-use hypernode_core::records::filter::Filter;
+use hypernode_core::records::filter::{Filter, indexed_topics, is_of_programs};
 use hypernode_core::records::index::Selection;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::record::Record;
-use serde::Serialize;
+use serde::{Deserialize, Serialize};
 
 use super::record::{RecordDocument, RecordsDocument, of_block};
 use super::round::tip;
 use super::search::{self, Allowance, Searched};
+
+/// So many topics that were left out are named at most.
+const HIDDEN_MAX: usize = 16;
 
 /// One question for records.
 pub(crate) struct RecordSearch<'a> {
@@ -19,6 +25,8 @@ pub(crate) struct RecordSearch<'a> {
     node: &'a Node,
     filter: &'a Filter,
     selection: Selection,
+    /// If the records of programs are left out: their topics, as far as we have met them.
+    hidden: Option<RefCell<BTreeSet<String>>>,
 }
 
 /// How much of what is found is wanted.
@@ -31,12 +39,16 @@ pub(crate) struct Part {
 }
 
 /// `hypernode.records/1`, which may end within a block.
-#[derive(Debug, Serialize)]
+#[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct RecordsPage {
     #[serde(flatten)]
     pub document: RecordsDocument,
     /// What to give as `skip`, beside `next` or `older`.
+    #[serde(default)]
     pub skip: usize,
+    /// Only there with `programs=0`: topics of programs whose records this node has, and leaves out.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hidden_topics: Option<Vec<String>>,
 }
 
 impl RecordsDocument {
@@ -62,7 +74,19 @@ impl RecordsDocument {
 
 impl<'a> RecordSearch<'a> {
     pub(crate) fn new(db: &'a dyn Reader, node: &'a Node, filter: &'a Filter) -> RecordSearch<'a> {
-        RecordSearch { db, node, filter, selection: node.record_index().select(db, filter) }
+        let selection = node.record_index().select(db, filter);
+        RecordSearch { db, node, filter, selection, hidden: None }
+    }
+
+    /// Leaves out the records of programs. The index skips their blocks, unless there are too many topics.
+    pub(crate) fn without_programs(mut self) -> RecordSearch<'a> {
+        let mut hidden = BTreeSet::new();
+        if let Some(mut topics) = indexed_topics(self.db) {
+            hidden.extend(topics.iter().filter(|it| is_of_programs(it)).take(HIDDEN_MAX).cloned());
+            topics.retain(|topic| !is_of_programs(topic));
+            self.selection = self.node.record_index().select_among(self.db, self.filter, &topics);
+        }
+        RecordSearch { hidden: Some(RefCell::new(hidden)), ..self }
     }
 
     /// The oldest records from a height on.
@@ -128,13 +152,25 @@ impl<'a> RecordSearch<'a> {
 
     fn block(&self, allowance: &mut Allowance, height: Height) -> Vec<RecordDocument> {
         let Some((point, messages)) = allowance.read(self.db, height) else { return Vec::new() };
-        let is_wanted =
-            |sender: &PublicKey, record: &Record| self.filter.matches(sender, &record.topic);
+        let is_wanted = |sender: &PublicKey, record: &Record| {
+            self.filter.matches(sender, &record.topic) && !self.hide(&record.topic)
+        };
         let place = (&point, self.node.sealed_height());
         let mut records = of_block(self.db, self.node.names(), place, messages, is_wanted);
         // In a block messages stand in the order of their ids. Those of one sender are read in that of their numbers.
         records.sort_by_key(|record| (record.sender, record.number));
         records
+    }
+
+    /// Whether the records of a topic are left out. If so, the topic is noted.
+    fn hide(&self, topic: &str) -> bool {
+        let Some(hidden) = self.hidden.as_ref().filter(|_| is_of_programs(topic)) else {
+            return false;
+        };
+        if hidden.borrow().len() < HIDDEN_MAX {
+            hidden.borrow_mut().insert(topic.to_owned());
+        }
+        true
     }
 
     /// Far enough back for the last blocks and for the newest records.
@@ -148,6 +184,11 @@ impl<'a> RecordSearch<'a> {
     fn page(&self, records: Vec<RecordDocument>, searched: Searched, skip: usize) -> RecordsPage {
         let follow_from = searched.to.min(self.node.sealed_height()).next().max(searched.from);
         let older = self.selection.below(self.db, searched.from).map(|_| searched.from);
-        RecordsPage { document: RecordsDocument { records, searched, follow_from, older }, skip }
+        let hidden_topics = self.hidden.as_ref().map(|it| it.borrow().iter().cloned().collect());
+        RecordsPage {
+            document: RecordsDocument { records, searched, follow_from, older },
+            skip,
+            hidden_topics,
+        }
     }
 }

@@ -1,4 +1,7 @@
-//! A round as JSON: whose slots it has, and what became of them on the best chain.
+//! A round as JSON: whose slots it has, and what became of them on the best chain. Only this file judges whether a slot without a
+//! block was idle or missed; `round`, `duties` and the page show what it finds.
+
+use std::ops::Range;
 
 use hypernode_core::contract::note::{MissReason, miss_name};
 use hypernode_core::contract::tables::{self, DutyRecord, MainRecord, Reader, StoredHeader, Table};
@@ -22,10 +25,10 @@ pub struct RoundDocument {
     pub ends_at: Timestamp,
     /// The seal that jurors and tests are drawn from, as far as the chain goes; null when its state is not kept any more.
     pub drawn_from: Option<u64>,
-    /// Whether a seal holds its blocks for good.
+    /// Whether a round seal has closed it, so that it gets no more blocks.
     pub sealed: bool,
     pub blocks: u32,
-    /// Slots that are over without a block.
+    /// Slots that needed a block and got none.
     pub missed: u32,
     pub slots: Vec<SlotDocument>,
 }
@@ -45,20 +48,20 @@ pub struct SlotDocument {
     pub hash: Option<BlockHash>,
     /// Of its block; null where the block is not here.
     pub messages: Option<u32>,
-    /// Why we missed it; null for slots of others. Of a slot that is over and that this node has no record of, it is
+    /// Why we missed it; null for slots of others. Of a missed slot that this node has no record of, it is
     /// `not_running`.
     #[serde(with = "miss_name")]
     pub why: Option<MissReason>,
     pub tests: Vec<TestDocument>,
 }
 
-/// What became of a slot.
+/// Whether a slot is over, and has a block. The key `outcome` beside it says more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SlotState {
     /// The best chain has its block.
     Forged,
-    /// It is over without one.
+    /// It is over without one, whether one was needed or not.
     Missed,
     Now,
     ToCome,
@@ -72,10 +75,72 @@ pub struct TestDocument {
     pub kind: TestKind,
 }
 
+/// `hypernode.round/1` with the keys that rules 2 need. A node of 0.2.0 answers without them.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct JudgedRound {
+    pub round: Round,
+    pub starts_at: Timestamp,
+    pub forged_until: Timestamp,
+    pub ends_at: Timestamp,
+    pub drawn_from: Option<u64>,
+    pub sealed: bool,
+    pub blocks: u32,
+    pub missed: u32,
+    /// Whether each of its forging slots needs a block; null if that is not known any more.
+    pub beat: Option<bool>,
+    /// Whether it has blocks, and all of them are final. Quick seals see to that before the round is over.
+    #[serde(default, rename = "final")]
+    pub is_final: bool,
+    /// When the vote on its seal begins.
+    pub voting_starts_at: Option<Timestamp>,
+    pub slots: Vec<JudgedSlot>,
+    /// With a pace these have jurors too, who forge only for records.
+    #[serde(default)]
+    pub seal_slots: Vec<JudgedSlot>,
+}
+
+/// A slot, and what became of it.
+#[derive(Debug, Serialize, Deserialize)]
+pub(crate) struct JudgedSlot {
+    #[serde(flatten)]
+    pub facts: SlotDocument,
+    pub outcome: Option<SlotOutcome>,
+    /// Blocks of this slot after its first one, at the next heights.
+    #[serde(default)]
+    pub further_blocks: u32,
+}
+
+/// What became of a slot.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub(crate) enum SlotOutcome {
+    Forged,
+    /// A block was needed, and the best chain has none.
+    Missed,
+    /// There was nothing to forge.
+    Idle,
+    /// It has no block, and this node did not see whether one was needed.
+    Unknown,
+    Now,
+    ToCome,
+}
+
 /// A block of the best chain.
 struct Held {
     point: Point,
     stored: StoredHeader,
+}
+
+/// What the slots of one round are judged by.
+struct Judge<'a> {
+    db: &'a dyn Reader,
+    node: &'a Node,
+    network: &'a Network,
+    now: Timestamp,
+    round: Round,
+    plan: Option<&'a Plan>,
+    is_beat: Option<bool>,
+    blocks: &'a [Held],
 }
 
 impl RoundDocument {
@@ -86,47 +151,114 @@ impl RoundDocument {
         now: Timestamp,
         round: Round,
     ) -> RoundDocument {
-        let clock = &network.clock;
-        let first = first_of(db, round);
-        let before = first.0.checked_sub(1).and_then(|height| held(db, Height(height)));
-        let seal = before.map_or(Anchor::genesis(network).seal, |it| it.stored.header.header.seal);
-        let plan = node.plan(&seal, round);
-        let heights = (first.0..).map(Height);
-        let blocks = heights.map_while(|height| held(db, height));
-        let blocks: Vec<Held> =
-            blocks.take_while(|it| it.stored.header.header.round == round).collect();
-        let slot = |slot| {
-            let block = blocks.iter().find(|it| it.stored.header.header.slot == slot);
-            SlotDocument::new(db, (node, network), now, (round, slot), plan.as_deref(), block)
-        };
-        let slots: Vec<SlotDocument> = (0..clock.slots).map(Slot).map(slot).collect();
-        let missed = slots.iter().filter(|slot| slot.state == SlotState::Missed).count();
-        let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
-        let newest = tables::last_seal(db).ok().flatten();
+        let judged = JudgedRound::at(db, (node, network), now, round);
+        let JudgedRound { starts_at, forged_until, ends_at, drawn_from, .. } = judged;
+        let JudgedRound { sealed, blocks, missed, slots, .. } = judged;
+        let slots = slots.into_iter().map(|slot| slot.facts).collect();
         RoundDocument {
             round,
-            starts_at: clock.start_of(round, Slot(0)),
-            forged_until: clock.end_of_forging(round),
-            ends_at: clock.start_of(round.next(), Slot(0)),
-            drawn_from: plan.as_ref().map(|_| seal.index),
-            sealed: newest.is_some_and(|seal| seal.checkpoint().round >= round),
-            blocks: count(blocks.len()),
-            missed: count(missed),
+            starts_at,
+            forged_until,
+            ends_at,
+            drawn_from,
+            sealed,
+            blocks,
+            missed,
             slots,
         }
     }
 }
 
-impl SlotDocument {
-    fn new(
+impl JudgedRound {
+    /// A round at a time of our clock, by a node and its database.
+    pub(crate) fn at(
         db: &dyn Reader,
         (node, network): (&Node, &Network),
         now: Timestamp,
-        (round, slot): (Round, Slot),
-        plan: Option<&Plan>,
-        block: Option<&Held>,
-    ) -> SlotDocument {
+        round: Round,
+    ) -> JudgedRound {
         let clock = &network.clock;
+        let first = first_of(db, round);
+        let before = first.0.checked_sub(1).and_then(|height| held(db, Height(height)));
+        let seal = before.as_ref().map(|it| it.stored.header.header.seal);
+        let seal = seal.unwrap_or_else(|| Anchor::genesis(network).seal);
+        let plan = node.plan(&seal, round);
+        let heights = (first.0..).map(Height);
+        let blocks = heights.map_while(|height| held(db, height));
+        let blocks: Vec<Held> =
+            blocks.take_while(|it| it.stored.header.header.round == round).collect();
+        // A block in a forging slot adds weight in a beat, and only then.
+        let by_weight = || {
+            let block =
+                blocks.first().filter(|it| clock.is_forging(it.stored.header.header.slot))?;
+            let weight = before.as_ref().map(|it| it.stored.weight);
+            Some(block.stored.weight > weight.or((first == Height(1)).then_some(0))?)
+        };
+        let is_beat = node.is_beat(&seal, round).or_else(by_weight);
+        let judge = Judge {
+            db,
+            node,
+            network,
+            now,
+            round,
+            plan: plan.as_deref(),
+            is_beat,
+            blocks: &blocks,
+        };
+        let judged = |slots: Range<u32>| slots.map(|slot| judge.slot(Slot(slot)));
+        let slots: Vec<JudgedSlot> = judged(0..clock.slots).collect();
+        let seal_slots = judged(clock.slots..clock.slots + clock.seal_slots);
+        let seal_slots: Vec<JudgedSlot> =
+            seal_slots.filter(|it| it.facts.juror.is_some()).collect();
+        let missed =
+            slots.iter().chain(&seal_slots).filter(|it| it.outcome() == SlotOutcome::Missed);
+        let newest = tables::last_seal(db).ok().flatten();
+        JudgedRound {
+            round,
+            starts_at: clock.start_of(round, Slot(0)),
+            forged_until: clock.end_of_forging(round),
+            ends_at: clock.start_of(round.next(), Slot(0)),
+            drawn_from: plan.as_ref().map(|_| seal.index),
+            sealed: newest.is_some_and(|seal| seal.checkpoint().closes(round)),
+            blocks: count(blocks.len()),
+            missed: count(missed.count()),
+            beat: is_beat,
+            is_final: blocks.last().is_some_and(|it| it.point.height <= node.sealed_height()),
+            voting_starts_at: Some(node.voting_starts_at(round)),
+            slots,
+            seal_slots,
+        }
+    }
+
+    /// Whether it has no block, and none was needed so far.
+    pub(crate) fn is_idle(&self) -> bool {
+        self.beat == Some(false) && self.blocks == 0 && self.missed == 0
+    }
+
+    /// All slots that have a juror, in their order.
+    pub(crate) fn all_slots(&self) -> impl Iterator<Item = &JudgedSlot> {
+        self.slots.iter().chain(&self.seal_slots)
+    }
+}
+
+impl JudgedSlot {
+    /// What became of it, also if a node of 0.2.0 has answered.
+    pub(crate) fn outcome(&self) -> SlotOutcome {
+        self.outcome.unwrap_or(match self.facts.state {
+            SlotState::Forged => SlotOutcome::Forged,
+            SlotState::Missed => SlotOutcome::Missed,
+            SlotState::Now => SlotOutcome::Now,
+            SlotState::ToCome => SlotOutcome::ToCome,
+        })
+    }
+}
+
+impl Judge<'_> {
+    fn slot(&self, slot: Slot) -> JudgedSlot {
+        let Judge { db, node, network, now, round, plan, .. } = *self;
+        let clock = &network.clock;
+        let mut blocks = self.blocks.iter().filter(|it| it.stored.header.header.slot == slot);
+        let block = blocks.next();
         let forger = block.map(|it| network.address_of(&it.stored.header.header.forger));
         let duty = db.get(Table::Duties, &tables::duty_key(round, slot));
         let duty = duty.and_then(|bytes| tables::parse(&bytes));
@@ -134,40 +266,56 @@ impl SlotDocument {
         let ours = (plan.is_none() && duty.is_some()).then(|| node.address());
         let juror = plan.and_then(|plan| plan.juror(slot)).copied().or(forger).or(ours);
         let own = juror == Some(node.address());
-        let is_over = block.is_none() && clock.end_of(round, slot) <= now;
-        let why = match duty.filter(|_| own) {
+        let duty = duty.filter(|_| own);
+        let (state, outcome) = match block {
+            Some(_) => (SlotState::Forged, SlotOutcome::Forged),
+            None if clock.end_of(round, slot) <= now => {
+                (SlotState::Missed, self.outcome_without_block(slot, duty.is_some()))
+            }
+            None if clock.start_of(round, slot) <= now => (SlotState::Now, SlotOutcome::Now),
+            None => (SlotState::ToCome, SlotOutcome::ToCome),
+        };
+        let why = match duty {
             Some(DutyRecord::Missed(why)) => Some(why),
             Some(DutyRecord::Forged(_)) => None,
-            None => (own && is_over).then_some(MissReason::NotRunning),
+            None => (own && outcome == SlotOutcome::Missed).then_some(MissReason::NotRunning),
         };
         let tests = plan.and_then(|plan| plan.tests.get(slot.0 as usize)).into_iter().flatten();
-        SlotDocument {
+        let tests = tests.map(|test| TestDocument {
+            tester: test.tester.to_string(),
+            tested: test.tested.to_string(),
+            kind: test.kind,
+        });
+        let facts = SlotDocument {
             slot,
             starts_at: clock.start_of(round, slot),
-            state: match block {
-                Some(_) => SlotState::Forged,
-                None if is_over => SlotState::Missed,
-                None if clock.start_of(round, slot) <= now => SlotState::Now,
-                None => SlotState::ToCome,
-            },
+            state,
             juror: juror.map(|address| address.to_string()),
             juror_name: juror.and_then(|address| node.names().at(&address)),
             own,
             height: block.map(|it| it.point.height),
             hash: block.map(|it| it.point.hash),
-            messages: block
-                .and_then(|it| tables::body(db, &it.point))
-                .map(|messages| u32::try_from(messages.len()).unwrap_or(u32::MAX)),
+            messages: block.and_then(|it| tables::body(db, &it.point)).map(|it| count(it.len())),
             why,
-            tests: tests
-                .map(|test| TestDocument {
-                    tester: test.tester.to_string(),
-                    tested: test.tested.to_string(),
-                    kind: test.kind,
-                })
-                .collect(),
+            tests: tests.collect(),
+        };
+        JudgedSlot { facts, outcome: Some(outcome), further_blocks: count(blocks.count()) }
+    }
+
+    /// Of a slot that is over. `was_our_duty`: this node has a record of it, which it writes only if it had to forge.
+    fn outcome_without_block(&self, slot: Slot, was_our_duty: bool) -> SlotOutcome {
+        let is_of_beat = self.is_beat == Some(true) && self.network.clock.is_forging(slot);
+        match self.node.was_block_needed(self.round, slot) {
+            _ if was_our_duty || is_of_beat => SlotOutcome::Missed,
+            Some(true) => SlotOutcome::Missed,
+            Some(false) => SlotOutcome::Idle,
+            None => SlotOutcome::Unknown,
         }
     }
+}
+
+fn count(number: usize) -> u32 {
+    u32::try_from(number).unwrap_or(u32::MAX)
 }
 
 fn held(db: &dyn Reader, height: Height) -> Option<Held> {

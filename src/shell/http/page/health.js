@@ -13,7 +13,7 @@ const UNWELL = {
   halted: ["bad", "This node has halted"],
   storage_failed: ["bad", "The disk of this node has failed"],
 };
-const WELL = "This node does its work, and rounds are being sealed.";
+const WELL = "This node does its work, and the network can seal what is written.";
 /**
  * The titles for a newcomer, by the code of its first reason.
  * @type {Record<string, [Summary["tone"], string]>}

@@ -75,9 +75,9 @@ function Totals({ rows }) {
   const totals = [
     ["Ran for", duration(seconds * 1000)],
     ["Healthy", percent(sum(rows, "healthy_seconds") / Math.max(seconds, 1))],
-    ["Forged", count(sum(rows, "forged"), "block")],
+    ["Forged in", count(sum(rows, "forged"), "slot")],
     ["Missed", count(sum(rows, "missed"), "slot")],
-    ["Seals", number(sum(rows, "seals"))],
+    ["Rounds sealed", number(sum(rows, "seals"))],
     ["Wrote", bytes(sum(rows, "written_bytes"))],
   ];
   return html`<dl class="card totals">${totals.map(([name, value]) => html`<div><dt>${name}</dt><dd>${value}</dd></div>`)}</dl>`;

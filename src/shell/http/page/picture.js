@@ -79,7 +79,7 @@ export function Picture({ overview }) {
   /** @param {string} name @param {Point} at @param {string} marks @param {number} radius */
   const disc = (name, at, marks, radius) =>
     html`<${Disc} key=${name} name=${name} at=${at} radius=${radius} marks="${marks} ${name === juror ? "juror" : ""}"
-      isNamed=${isNamed || at === MIDDLE} hasSigned=${round?.sealed && overview.signers.includes(name)} />`;
+      isNamed=${isNamed || at === MIDDLE} hasSigned=${round?.final && overview.signers.includes(name)} />`;
   const connected = others.filter((member) => member.connected).length;
   return html`<figure id="picture">
     <svg viewBox="-200 -132 400 264" role="img" aria-label="This node is connected to ${connected} of ${others.length} other members">

@@ -65,7 +65,13 @@ function Write({ overview }) {
 /** @param {{overview: Overview}} props */
 export function Records({ overview }) {
   const [shown, setShown] = useState(FEW);
-  const { answer, error } = useAnswer(`v1/records?last=${shown}`, withChain(overview));
+  // Records of programs are shown only for the topic that the reader has chosen.
+  const [topic, setTopic] = useState(/** @type {string | null} */ (null));
+  const which = topic === null ? "programs=0" : `topic=${encodeURIComponent(topic)}`;
+  const { answer, error } = useAnswer(`v1/records?last=${shown}&${which}`, withChain(overview));
+  /** @type {string[]} */
+  const hidden = answer?.hidden_topics ?? [];
+  const none = answer?.older ? "There are only older records." : hidden.length > 0 ? "There are no other records yet." : "Nobody has written a record yet.";
   /** @type {Written[]} */
   const records = [...(answer?.records ?? [])].reverse();
   const more = html`<button class="quiet" onClick=${() => setShown(shown === FEW ? MANY : FEW)}>
@@ -74,7 +80,15 @@ export function Records({ overview }) {
   return html`<${Card} id="records" title="Records" aside=${(shown === MANY || records.length >= FEW) && more}>
     ${overview.access === "write" && html`<${Write} overview=${overview} />`}
     <${Problem} error=${error} />
-    ${answer && records.length === 0 && html`<p class="soft">Nobody has written a record yet.</p>`}
+    ${hidden.length > 0 &&
+    html`<p class="soft small" id="hidden">
+      Records of programs are hidden. Show: ${hidden.map((it) => html`<button class="quiet" onClick=${() => setTopic(it)}>${it}</button>`)}
+    </p>`}
+    ${topic !== null &&
+    html`<p class="soft small" id="hidden">
+      Only records of ${topic}. <button class="quiet" onClick=${() => setTopic(null)}>Back to what members wrote</button>
+    </p>`}
+    ${answer && records.length === 0 && html`<p class="soft">${none}</p>`}
     <ul class="rows">
       ${records.map(
         (record) => html`<li key="${record.sender} ${record.number}">
@@ -88,9 +102,7 @@ export function Records({ overview }) {
               <span class=${record.sealed ? "final" : ""}>${record.sealed ? "sealed" : "not sealed yet"}</span>
             </span>
           </p>
-          ${record.topic.startsWith("kv1:") || record.topic === "snapshot:"
-            ? html`<p class="soft">Written for <a href="#/keys">the key-value store</a>.</p>`
-            : html`<p class="content" dir="auto">${record.content}</p>`}
+          <p class="content" dir="auto">${record.content}</p>
         </li>`,
       )}
     </ul>

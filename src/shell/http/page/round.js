@@ -21,32 +21,44 @@ function Progress({ from, to, now, isMoving }) {
 
 /** @param {Slot} slot @param {Overview} overview */
 function outcome(slot, overview) {
-  if (slot.state === "to_come") return `in ${duration(Math.max(slot.starts_at - overview.time, 1000))}`;
-  if (slot.height === null) return slot.state;
+  if (slot.outcome === "to_come") return `in ${duration(Math.max(slot.starts_at - overview.time, 1000))}`;
+  if (slot.height === null) return slot.outcome;
   const text = `block ${slot.height}`;
   return overview.access === "none" ? text : html`<a href="#/chain/block/${slot.height}">${text}</a>`;
 }
 
+/**
+ * The class and the text of the seal's place.
+ * @param {RoundAnswer} round @param {Overview} overview
+ */
+function sealing(round, { idle_ms, time }) {
+  if (round.sealed) return ["sealed", "sealed"];
+  if (idle_ms !== null) return ["idle", "idle"];
+  if (time >= round.voting_starts_at) return ["now", "voting"];
+  return ["to_come", `in ${duration(Math.max(round.voting_starts_at - time, 1000))}`];
+}
+
 /** @param {{overview: Overview, round: RoundAnswer, isFresh: boolean}} props */
 export function Round({ overview, round, isFresh }) {
-  const { seal, time } = overview;
-  const isVoting = time >= round.forged_until;
-  const sealState = round.sealed ? "sealed" : isVoting ? "voting" : `in ${duration(Math.max(round.forged_until - time, 1000))}`;
+  const { idle_ms, seal, time } = overview;
+  const [sealClass, sealText] = sealing(round, overview);
   /** @param {number} from @param {number} to */
   const progress = (from, to) => html`<${Progress} from=${from} to=${to} now=${time} isMoving=${isFresh} />`;
   return html`
     <ol class="slots" aria-label="Slots and their jurors">
       ${round.slots.map(
-        (slot) => html`<li class=${slot.state}>
+        (slot) => html`<li class=${slot.outcome}>
           ${progress(slot.starts_at, slot.starts_at + overview.slot_ms)}
           <b title=${slot.juror}>${slot.juror ?? "nobody"}</b>
           <span>${outcome(slot, overview)}</span>
         </li>`,
       )}
-      <li class="sealing ${round.sealed ? "sealed" : isVoting ? "now" : "to_come"}">
-        ${progress(round.forged_until, round.ends_at)}<b>Seal</b><span>${sealState}</span>
+      <li class="sealing ${sealClass}">
+        ${progress(round.forged_until, round.ends_at)}<b>Seal</b><span>${sealText}</span>
       </li>
     </ol>
+    ${idle_ms !== null &&
+    html`<p class="soft small" id="idle">The network is idle. Blocks come when somebody writes, or else in ${duration(idle_ms)}.</p>`}
     <p class="soft small">${seal ? html`<${LastSeal} overview=${overview} seal=${seal} />` : "No round is sealed yet."}</p>
   `;
 }

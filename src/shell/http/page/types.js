@@ -15,6 +15,7 @@
  * @property {number} text_max
  * @property {number} height
  * @property {{index: number, round: number, height: number, delay_ms: number | null} | null} seal
+ * @property {number | null} idle_ms
  * @property {number} member_count
  * @property {Member[]} members
  * @property {Round | null} round
@@ -26,10 +27,10 @@
 /**
  * @typedef {{name: string, state: "new" | "up" | "away" | "void", unknown: boolean, since: number | null, votes: boolean, own: boolean,
  *   connected: boolean, round_trip_ms: number | null}} Member
- * @typedef {{round: number, starts_at: number, forged_until: number, ends_at: number, sealed: boolean,
- *   slots: Slot[]}} Round
- * @typedef {{slot: number, starts_at: number, state: "forged" | "missed" | "now" | "to_come", juror: string | null,
- *   own: boolean, height: number | null, messages: number | null}} Slot
+ * @typedef {{round: number, starts_at: number, forged_until: number, ends_at: number, voting_starts_at: number,
+ *   sealed: boolean, final: boolean, slots: Slot[]}} Round
+ * @typedef {{slot: number, starts_at: number, outcome: "forged" | "missed" | "idle" | "unknown" | "now" | "to_come",
+ *   juror: string | null, own: boolean, height: number | null, messages: number | null}} Slot
  * @typedef {{id: number, at: number, kind: "block" | "vote" | "seal", from: string, to: string}} Traffic
  * @typedef {{name: string, present: (number | null)[], present_month: number | null,
  *   outages: {from: number, to: number, cause: string, is_ongoing: boolean, is_exact: boolean, confirmed: boolean}[],

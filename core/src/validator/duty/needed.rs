@@ -1,0 +1,91 @@
+//! Remembers in which slots a block was needed, whoever their juror was.
+//!
+//! Between beats a juror forges only if a message waits. The chain does not say when that was so, and so cannot tell an idle slot from a
+//! missed one. A node that is connected sees the waiting messages itself. It keeps that in memory only, because an idle node must not
+//! write to its card. Of all other slots it knows nothing.
+
+use std::collections::VecDeque;
+
+use super::ForgeInputs;
+use crate::types::clock::{Round, Slot, Timestamp};
+
+/// Each write makes two runs at most. Older ones are forgotten.
+const RUNS_MAX: usize = 2_048;
+
+/// What this node has seen since its start.
+#[derive(Debug, Default)]
+pub struct NeededBlocks {
+    /// They do not overlap, and the oldest is first.
+    runs: VecDeque<Run>,
+    /// The slot in which we looked last.
+    at: Option<(Round, Slot)>,
+    /// Since when the mempool has had a message for a block, without a break.
+    waiting_since: Option<Timestamp>,
+}
+
+/// Slots in a row, of which all needed a block, or none.
+#[derive(Debug)]
+struct Run {
+    from: Timestamp,
+    until: Timestamp,
+    is_needed: bool,
+}
+
+impl NeededBlocks {
+    /// Whether the slot that began at this time needed a block. Nothing if we did not see it.
+    pub fn was_needed(&self, start: Timestamp) -> Option<bool> {
+        let run = self.runs.get(self.runs.partition_point(|run| run.until <= start))?;
+        (run.from <= start).then_some(run.is_needed)
+    }
+
+    /// Runs after each event, and at the end of each slot.
+    pub fn look(&mut self, now: Timestamp, inputs: &ForgeInputs) {
+        let at = inputs.network.clock.at(now);
+        if let Some(last) = std::mem::replace(&mut self.at, at).filter(|last| Some(*last) != at) {
+            self.close_slots(last, now, inputs);
+        }
+        let is_waiting = inputs.mempool.waiting().next().is_some();
+        self.waiting_since = is_waiting.then(|| self.waiting_since.unwrap_or(now));
+    }
+
+    /// Judges the slots from `first` on that are over.
+    fn close_slots(&mut self, first: (Round, Slot), now: Timestamp, inputs: &ForgeInputs) {
+        let (clock, chain) = (&inputs.network.clock, inputs.chain);
+        let mut from = clock.start_of(first.0, first.1);
+        // The clock may have been set back.
+        while self.runs.back().is_some_and(|run| run.until > from.min(now)) {
+            self.runs.pop_back();
+        }
+        let (connected, _) = inputs.peers.dial_list_sharing(&chain.tip().point);
+        let is_alone = connected == 0 && inputs.peers.dial_list_len() > 0;
+        let has_slept = now.since(from) > clock.round_ms();
+        if is_alone || has_slept || chain.is_behind() {
+            return;
+        }
+        while let Some((round, slot)) = clock.at(from).filter(|_| from.plus(clock.slot_ms) <= now) {
+            // A message that came in the second half may not have reached the juror in time.
+            let has_waited =
+                self.waiting_since.is_some_and(|it| it <= from.plus(clock.slot_ms / 2));
+            let is_due = match clock.is_forging(slot) {
+                true => has_waited || chain.beats(round).has(round),
+                false => has_waited && inputs.mempool.has_waiting_record(),
+            };
+            let is_needed = is_due || chain.tip().at == Some((round, slot));
+            let until = from.plus(clock.slot_ms);
+            self.add(Run { from, until, is_needed });
+            from = until;
+        }
+    }
+
+    fn add(&mut self, run: Run) {
+        match self.runs.back_mut() {
+            Some(last) if (last.until, last.is_needed) == (run.from, run.is_needed) => {
+                last.until = run.until;
+            }
+            _ => self.runs.push_back(run),
+        }
+        if self.runs.len() > RUNS_MAX {
+            self.runs.pop_front();
+        }
+    }
+}
