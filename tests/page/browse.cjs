@@ -169,7 +169,7 @@ const STEPS = {
     await tab.sees("#records li .tag", "kv1:default");
     await tab.look("calls");
     await tab.press("#hidden button");
-    await tab.sees("#records li", "test/html");
+    await tab.sees("#hidden", "are hidden");
   },
 
   async "logging out forgets the token, and a reading token gets no buttons"(tab, net) {
