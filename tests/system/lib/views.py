@@ -106,7 +106,7 @@ def check(board, truth):
 def last_round(board, truth):
     present = board.ask("status")
     answer = board.ask("round", str(present["round"] - 1))
-    missed = [slot for slot in answer["slots"] if is_missed(slot)]
+    missed = [slot for slot in answer["slots"] + answer.get("seal_slots", []) if is_missed(slot)]
     for slot in missed:
         times = slot["starts_at"] / 1000, present["slot_ms"] / 1000
         assert truth.may_miss_slot(board.name, slot["juror_name"], *times), slot

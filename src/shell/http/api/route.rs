@@ -17,9 +17,9 @@ use serde::Serialize;
 
 use super::super::document::{
     AccountDocument, BlockDocument, BlocksDocument, Document, FoundDocument, HaltDocument,
-    HeaderDocument, HeadersDocument, ListingDocument, MempoolDocument, PeersDocument,
-    ProofDocument, RecentDocument, RoundDocument, SealDocument, SpacesDocument, StatusDocument,
-    TxIdDocument, WithReach, called, health_of,
+    HeaderDocument, HeadersDocument, JudgedRound, ListingDocument, MempoolDocument, PeersDocument,
+    ProofDocument, RecentDocument, SealDocument, SpacesDocument, StatusDocument, TxIdDocument,
+    WithReach, called, health_of,
 };
 use super::answer::{Answered, ask, failed, no_storage, ok, status_code, unreadable};
 use super::query::{count, no_query, number, numbers};
@@ -248,7 +248,7 @@ fn round(context: &ApiContext, query: &str) -> Answered {
         return Err(ApiError::not_found(message));
     }
     past::require_round(&engine, round)?;
-    let found = engine.read(|db| RoundDocument::at(db, (node, network), now.wall, round));
+    let found = engine.read(|db| JudgedRound::at(db, (node, network), now.wall, round));
     ok("hypernode.round/1", found.map_err(unreadable)?)
 }
 
