@@ -197,7 +197,7 @@ class Village:
         with self._checking(f"the end of {outage}"):
             wait("each alarm to be taken back", 30, lambda: not messages.open_alarms(self.messages, outage))
         outage.settled = time.time()
-        self._figure(f"{outage}: all boards showed the truth {outage.settled - ended:.0f} s after its end")
+        self.log(f"{outage}: settled {outage.settled - ended:.0f} s after its end")
         self._measure_listed_times(outage)
 
     def _use(self):
