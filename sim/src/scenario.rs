@@ -54,6 +54,7 @@ pub use membership::changes::{Absences, Changes, changes};
 pub use membership::decisions::{Decisions, decisions};
 pub use membership::friends::Friends;
 pub use membership::homes::Homes;
+pub use membership::outages::ListedOutage;
 pub use membership::outdated::{Outdated, outdated};
 pub use membership::registry::{LateRegistry, late_registry};
 pub use membership::vanish::{Vanished, vanish};

@@ -9,6 +9,7 @@ pub(super) mod friends;
 pub(super) mod homes;
 /// Tests between members, of whom some are broken or lie.
 pub mod member_tests;
+pub(super) mod outages;
 pub(super) mod outdated;
 pub(super) mod registry;
 pub(super) mod vanish;

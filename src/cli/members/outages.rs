@@ -159,11 +159,16 @@ fn describe_undecided(it: &UndecidedDocument) -> String {
 
 /// To the second below an hour.
 fn length(ms: u64) -> String {
-    match ms.div_ceil(1000) {
+    match seconds(ms) {
         seconds @ 0..60 => format!("{seconds} s"),
         seconds @ 60..3600 => format!("{} min {} s", seconds / 60, seconds % 60),
         _ => words(ms),
     }
+}
+
+/// Rounded, but never to nothing.
+fn seconds(ms: u64) -> u64 {
+    (ms.saturating_add(500) / 1000).max(1)
 }
 
 fn why(outage: &Outage) -> String {
@@ -177,13 +182,13 @@ fn why(outage: &Outage) -> String {
 
 fn csv(answer: &OutagesDocument) -> String {
     let lines = answer.outages.iter().map(|OutageDocument { name, address, outage }| {
-        let seconds = |to: Timestamp| to.since(outage.from).div_ceil(1000).to_string();
+        let length = |to: Timestamp| seconds(to.since(outage.from)).to_string();
         let cells = [
             name.map(|name| name.to_string()).unwrap_or_default(),
             address.clone(),
             to_second(outage.from),
             outage.to.map(to_second).unwrap_or_default(),
-            outage.to.map(seconds).unwrap_or_default(),
+            outage.to.map(length).unwrap_or_default(),
             outage.cause.name().to_owned(),
             outage.from_known.to_string(),
             outage.to_known.to_string(),

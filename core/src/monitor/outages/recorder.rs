@@ -260,7 +260,9 @@ impl Recorder {
             Sight::Unwatched => return,
             Sight::Missing { since, said_goodbye, is_away } => (since, said_goodbye, is_away),
         };
-        let from = *member.missing_since.get_or_insert(since);
+        // Presence may have begun to miss the member before it learnt when the last frame came.
+        let heard = self.losses.iter().filter(|loss| loss.member == address).map(|it| it.heard_at);
+        let from = *member.missing_since.get_or_insert_with(|| heard.fold(since, Ord::max));
         if !is_in_touch && !said_goodbye {
             member.sought_since = None;
         }

@@ -144,7 +144,9 @@ impl Homes {
                 board.heard.get(&other).copied().unwrap_or((board.started, false));
             let said_goodbye = self.boards[other].has_said_goodbye;
             let is_away = heard + AWAY <= self.second;
-            let missing = Sight::Missing { since: time(heard), said_goodbye, is_away };
+            // Presence may give a time that is up to a minute too early.
+            let missing =
+                Sight::Missing { since: time(heard.saturating_sub(50)), said_goodbye, is_away };
             sights.insert(address(other), if is_open { Sight::There } else { missing });
             connected.extend(is_open.then_some((peer(other), address(other))));
         }

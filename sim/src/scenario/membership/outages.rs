@@ -1,0 +1,44 @@
+//! Reads the list of outages from a member of a [`Village`], so that a test can hold it against what it has caused.
+
+use hypernode_core::monitor::outages::Cause;
+use hypernode_core::types::clock::Timestamp;
+
+use super::village::Village;
+
+/// An outage as a node lists it, in virtual seconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct ListedOutage {
+    pub host: usize,
+    pub from: u64,
+    /// Nothing while it lasts.
+    pub to: Option<u64>,
+    pub cause: Cause,
+    /// Whether it is confirmed, and both its times are known.
+    pub is_certain: bool,
+}
+
+impl Village {
+    /// The outages that a running host lists, the oldest first.
+    pub fn listed_outages(&self, at: usize) -> Vec<ListedOutage> {
+        let (world, observer) = (&self.world, &self.world.hosts[at]);
+        let (node, now) = (observer.node().expect("the host runs"), observer.clock.now(world.now));
+        let second = |time: Timestamp| world.now.saturating_sub(now.wall.since(time)) / 1000;
+        let mut listed = Vec::new();
+        for (host, key) in world.participants.keys.iter().enumerate() {
+            let address = world.participants.network.address_of(&key.public());
+            let histories = node.outages(now, node.sealed_state().member(&address).into_iter());
+            for outage in histories.flat_map(|(_, history)| history.outages()) {
+                listed.push(ListedOutage {
+                    host,
+                    from: second(outage.from),
+                    to: outage.to.map(second),
+                    cause: outage.cause,
+                    is_certain: outage.confirmed && outage.from_known && outage.to_known,
+                });
+            }
+        }
+        listed.sort_by_key(|outage| outage.from);
+        listed
+    }
+}
