@@ -13,5 +13,3 @@ pub mod pruned;
 pub mod snapshot;
 pub mod status;
 pub mod tables;
-
-pub use event::step;

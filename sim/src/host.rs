@@ -3,9 +3,9 @@
 use std::rc::Rc;
 
 use hypernode_core::contract::event::Effect;
+use hypernode_core::contract::event::step::Output;
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::pruned::Floor;
-use hypernode_core::contract::step::Output;
 use hypernode_core::contract::tables::{self, Table};
 use hypernode_core::node::Node;
 use hypernode_core::node::supervisor::Supervisor;

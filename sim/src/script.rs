@@ -4,8 +4,8 @@
 //! thing, at the moment that the scenario is about. An event observer sees what every host receives and does, and changes
 //! nothing.
 
+use hypernode_core::contract::event::step::Output;
 use hypernode_core::contract::event::{Effect, Event, PeerId};
-use hypernode_core::contract::step::Output;
 
 use super::host_view::HostView;
 

@@ -3,8 +3,8 @@
 //! What a message says is hashed once, where it is sent; its deliveries name it by number. No name of a type or field goes
 //! into the hash: a change that only renames things leaves all traces as they were, and this shows that it did.
 
+use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Effect, Event, Fault, PeerId};
-use hypernode_core::contract::step::Input;
 use hypernode_core::types::codec;
 use hypernode_core::types::extension::relay::Ticket;
 use hypernode_core::types::hash::{Hash, Hasher};

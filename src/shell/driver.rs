@@ -12,8 +12,8 @@ use std::process::Command;
 use std::rc::Rc;
 use std::time::Duration;
 
+use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{Answer, Effect, Event, Request, RequestId, StopReason};
-use hypernode_core::contract::step::{Input, Output};
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::contact::Contact;

@@ -10,13 +10,13 @@ use std::collections::VecDeque;
 use std::fmt;
 use std::rc::Rc;
 
+use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{
     Answer, Effect, Event, PeerId, Request, RequestId, StopReason,
 };
 use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::status::Status;
-use hypernode_core::contract::step::{Input, Output};
 use hypernode_core::contract::tables::Reader;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, OpenError, Setup};

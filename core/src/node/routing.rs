@@ -1,9 +1,9 @@
 //! Hands each event, and each message of a peer, to the machine that it is for.
 
 use super::Node;
+use crate::contract::event::step::Input;
 use crate::contract::event::{Event, PeerId};
 use crate::contract::event_context::EventContext;
-use crate::contract::step::Input;
 use crate::finality::certificates::Certificates;
 use crate::types::extension::Extension;
 use crate::types::message::{ByeReason, Message};

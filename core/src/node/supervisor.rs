@@ -18,7 +18,7 @@ use std::collections::VecDeque;
 
 use super::Node;
 use crate::contract::event::Effect;
-use crate::contract::step::Output;
+use crate::contract::event::step::Output;
 use crate::types::clock::Monotonic;
 
 /// Pause before a node is opened again. It doubles with each failure, and begins anew when something was written to the database.

@@ -4,9 +4,9 @@
 use std::net::IpAddr;
 use std::rc::Rc;
 
+use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Event, Fault, PeerId};
 use hypernode_core::contract::ledger_news::LedgerNews;
-use hypernode_core::contract::step::Input;
 use hypernode_core::types::message::{ByeReason, Message};
 use hypernode_core::types::seal::Step;
 

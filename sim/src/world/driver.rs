@@ -1,9 +1,9 @@
 //! The driver of each host: events into its node, and its effects carried out, until a crash. The [`Supervisor`] says in which
 //! order, and what follows when a barrier fails.
 
+use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{Answer, Effect, Event, Fault as Breach};
 use hypernode_core::contract::note::Note;
-use hypernode_core::contract::step::{Input, Output};
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::Timestamp;

@@ -3,8 +3,8 @@
 use std::rc::Rc;
 
 use hypernode_core::contract::discovery::DialFailure;
+use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Event, Fault, PeerId};
-use hypernode_core::contract::step::Input;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::extension::Extension;
 use hypernode_core::types::extension::relay::Ticket;

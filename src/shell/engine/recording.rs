@@ -9,9 +9,9 @@ mod replay;
 use std::io;
 use std::path::{Path, PathBuf};
 
+use hypernode_core::contract::event::step::Output;
 use hypernode_core::contract::event::{Effect, PeerId};
 use hypernode_core::contract::limits::Limits;
-use hypernode_core::contract::step::Output;
 use hypernode_core::retention::policy::Retention;
 use hypernode_core::types::clock::{Now, Timestamp};
 use hypernode_core::types::contact::Contact;

@@ -10,8 +10,8 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_net::TcpStream;
+use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Event, Fault, PeerId};
-use hypernode_core::contract::step::Input;
 use hypernode_core::types::message::{Message, QUORUM_BYTES_MAX};
 use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;

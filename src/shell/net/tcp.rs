@@ -11,8 +11,8 @@ use std::rc::Rc;
 
 use async_net::TcpListener;
 use hypernode_core::contract::discovery::DialFailure;
+use hypernode_core::contract::event::step::Input;
 use hypernode_core::contract::event::{Event, Fault, PeerId};
-use hypernode_core::contract::step::Input;
 use hypernode_core::p2p::peers::MemberAddresses;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::extension::Extension;

@@ -1,9 +1,9 @@
 //! Four members with their records of outages, on a model of connections and presence. Times are seconds.
 
 use super::*;
+use crate::contract::event::step::Output;
 use crate::contract::event::{Effect, Outbox};
 use crate::contract::event_context::SignatureBudget;
-use crate::contract::step::Output;
 use crate::contract::tables::{self, Overlay};
 use crate::fixture::Disk;
 use crate::monitor::watchers::Watched;

@@ -36,9 +36,9 @@ use std::net::IpAddr;
 
 use super::Peer;
 use crate::contract::discovery::DialFailure;
+use crate::contract::event::step::Output;
 use crate::contract::event::{Outbox, PeerId};
 use crate::contract::status::TriedHost;
-use crate::contract::step::Output;
 use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::host_port::{HostName, HostPort};

@@ -19,8 +19,8 @@ use std::collections::BTreeMap;
 
 use super::{Peer, Peers};
 use crate::contract::event::PeerId;
+use crate::contract::event::step::{Output, TICKET_MS};
 use crate::contract::event_context::EventContext;
-use crate::contract::step::{Output, TICKET_MS};
 use crate::types::clock::Monotonic;
 use crate::types::endpoint::Endpoint;
 use crate::types::extension::Extension;

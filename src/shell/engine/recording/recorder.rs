@@ -7,8 +7,8 @@ use std::io::{self, BufWriter, Write};
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
+use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{Event, Request, RequestId};
-use hypernode_core::contract::step::{Input, Output};
 use hypernode_core::contract::tables::{self, Reader, Table};
 use hypernode_core::node::Setup;
 use hypernode_core::retention::policy::Retention;

@@ -7,9 +7,9 @@ use std::io::{self, BufReader, Read};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use hypernode_core::contract::event::step::{Input, Output};
 use hypernode_core::contract::event::{Effect, Event, PeerId};
 use hypernode_core::contract::status::Status;
-use hypernode_core::contract::step::{Input, Output};
 use hypernode_core::contract::tables::{Reader, Table};
 use hypernode_core::node::{Node, Setup};
 use hypernode_core::types::clock::{Now, Timestamp};

@@ -12,7 +12,7 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use async_net::TcpStream;
-use hypernode_core::contract::step::TICKET_MS;
+use hypernode_core::contract::event::step::TICKET_MS;
 use hypernode_core::types::extension::relay::{MESH_MAX, Ticket};
 use hypernode_core::types::key::PublicKey;
 use smol::channel::{Receiver, Sender};

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use async_net::{TcpListener, TcpStream};
 use hypernode_core::contract::discovery::DialFailure;
-use hypernode_core::contract::step::TICKET_MS;
+use hypernode_core::contract::event::step::TICKET_MS;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::extension::relay::Ticket;
 use smol::Timer;
