@@ -51,8 +51,8 @@ def status(board, truth):
         assert answer["health"] == "degraded", text
         if truth.present_outage().splits:
             assert "port_lost" in codes, text
-            promise = re.search(r"alerts ([\w, ]+) would tell you when this board vanishes", text)
-            assert not promise or promise.group(1) == "nobody", "no watcher could notice that this board vanishes"
+            promises = [name for name in truth.members if f"{name} would tell you" in text]
+            assert not promises, "no watcher could notice that this board vanishes"
         return
     assert answer["health"] == "healthy", text
     assert codes <= PORT_HINTS, text

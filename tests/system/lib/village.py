@@ -216,7 +216,7 @@ class Village:
                 board.ask("kv", "put", "door", text := f"{board} at {time.time()}")
                 value = text
         with self._checking("what `read` shows"):
-            text = boards[0].say("read")
+            text = boards[0].run("read").stdout
             assert "rain" in text and "cold-key" not in text and "kv1:default" not in text, text[:200]
 
     def _write(self, board):
