@@ -336,6 +336,12 @@ impl Checks {
         }
     }
 
+    /// The members may admit this key, so its messages are not those of a stranger.
+    #[cfg(test)]
+    pub(crate) fn expect_member(&mut self, key: PublicKey) {
+        self.registered.insert(key);
+    }
+
     /// What a mempool takes is from an HN, and not for a round that is over or far ahead.
     fn accepted(&mut self, time: u64, index: usize, host: &Host, id: &TxId) {
         // What no peer has sent is the host's own, or a client's.

@@ -7,6 +7,8 @@ pub(super) mod changes;
 pub(super) mod decisions;
 pub(super) mod friends;
 pub(super) mod homes;
+#[cfg(test)]
+mod joining;
 /// Tests between members, of whom some are broken or lie.
 pub mod member_tests;
 pub(super) mod outages;

@@ -1,0 +1,313 @@
+//! Newcomers ask to join a private network with the values of `network new --for friends`. The tests hold what each is told against
+//! what happens, and count the rounds until it votes.
+
+use std::cell::RefCell;
+use std::rc::Rc;
+
+use hypernode_core::contract::event::{Effect, InvitationOrder, Request};
+use hypernode_core::contract::status::Standing;
+use hypernode_core::contract::step::Output;
+use hypernode_core::membership::admission::Admission;
+use hypernode_core::monitor::health::{Health, Verdict, judge};
+use hypernode_core::node::Node;
+use hypernode_core::types::clock::{DAY_MS, Round};
+use hypernode_core::types::decision::Decision;
+use hypernode_core::types::extension::Extension;
+use hypernode_core::types::extension::join::{JoinMessage, JoinStage};
+use hypernode_core::types::host_port::HostPort;
+use hypernode_core::types::invitation::{JoinRequest, OpenInvitation};
+use hypernode_core::types::key::SecretKey;
+use hypernode_core::types::message::Message;
+use hypernode_core::types::name::Name;
+use hypernode_core::types::network::{Network, Profile};
+
+use crate::participants::Shape;
+use crate::router::Router;
+use crate::scenario::honest_network::{honest_network, run_while};
+use crate::world::World;
+
+const SECOND_MS: u64 = 1_000;
+const ROUND_MS: u64 = 60_000;
+
+/// The first hosts are the founders, and the others have not asked yet.
+struct Village {
+    world: World,
+}
+
+impl Village {
+    /// Shortly before the first round.
+    fn new(seed: &str, founders: usize, newcomers: usize) -> Village {
+        let shape = Shape {
+            strangers: newcomers,
+            slot_seconds: 10,
+            slots: 5,
+            dial_count: 4,
+            forge_peers_min: 1,
+            activity_rounds: 1,
+            voting_rounds: 20,
+            tests_per_slot: 2,
+            record_bytes: 65_536,
+            ..Shape::new(founders)
+        };
+        let mut world = honest_network(seed, &shape);
+        let mut network = Network::clone(&world.participants.network);
+        network.profile = Some(Profile::Friends);
+        let network = Rc::new(network);
+        for host in 0..founders {
+            world.hosts[host].network = Some(network.clone());
+        }
+        for host in founders..founders + newcomers {
+            world.hosts[host].byzantine = None;
+            world.start_at(host, 25 * SECOND_MS);
+        }
+        world.run_until(40 * SECOND_MS);
+        Village { world }
+    }
+
+    /// Early in a round in which the network is private and idle.
+    fn running(seed: &str, founders: usize, newcomers: usize) -> Village {
+        let mut village = Village::new(seed, founders, newcomers);
+        village.world.run_until(village.world.start_of(6) + SECOND_MS);
+        village
+    }
+
+    fn pass(&mut self, ms: u64) {
+        self.world.run_until(self.world.now + ms);
+    }
+
+    fn node(&self, host: usize) -> &Node {
+        self.world.hosts[host].node().expect("it runs")
+    }
+
+    fn title(&self, host: usize) -> String {
+        self.node(host).address().to_string()
+    }
+
+    /// A newcomer asks with a new invitation of the first founder.
+    fn ask(&mut self, host: usize) -> OpenInvitation {
+        let mut seed = [u8::try_from(host).unwrap(); 32];
+        seed[..8].copy_from_slice(&self.world.now.to_be_bytes());
+        let (key, all) = (SecretKey::from_seed(seed), self.world.participants.clone());
+        let now = self.world.hosts[0].clock.now(self.world.now);
+        let voucher = self.node(0).invite(&key.public(), now).expect("a member may invite");
+        let (applicant, id) = (self.node(host).public_key(), all.network.id());
+        let request = JoinRequest::sign(&key, voucher, applicant, name(host), &id, &all.verifier);
+        let (peers, message) = (self.node(host).ready_peers(), Message::Join(Box::new(request)));
+        self.world.perform(host, vec![Effect::Send { peers, message: Rc::new(message) }]);
+        self.pass(3 * SECOND_MS);
+        OpenInvitation { key: key.public(), until_hour: voucher.until_hour }
+    }
+
+    fn vote(&mut self, voter: usize, host: usize, is_for: bool) {
+        let (member, key) = (self.node(host).address(), self.node(host).public_key());
+        self.world.checks.expect_member(key);
+        let decision = Decision::Admit { member, name: name(host), weight: 1 };
+        self.world.vote(voter, self.world.round().unwrap_or_default(), decision, is_for);
+    }
+
+    fn order(&mut self, member: usize, order: InvitationOrder) {
+        let round = self.world.round().unwrap_or_default();
+        self.world.request(member, round, Request::Invitation(Box::new(order)));
+        self.pass(3 * SECOND_MS);
+    }
+
+    fn told(&self, host: usize) -> Admission {
+        self.node(host).own_admission().expect("it is no member")
+    }
+
+    fn verdict(&self, host: usize) -> Verdict {
+        let status = self.world.status(host).expect("it runs");
+        judge(&status).with_admission(&status, self.node(host).own_admission().as_ref())
+    }
+
+    /// The health of a newcomer, and the code of the reason that comes first.
+    fn health(&self, host: usize) -> (Health, String) {
+        let verdict = self.verdict(host);
+        (verdict.health, verdict.reasons[0].code.clone())
+    }
+
+    /// Waits until a newcomer is in, and checks that it is then the time that it was told.
+    fn assert_in_as_told(&mut self, host: usize, told: &Admission) {
+        let is_out = |world: &World| world.status(host).unwrap().standing != Some(Standing::Member);
+        let until = self.world.now + 6 * ROUND_MS;
+        assert!(run_while(&mut self.world, until, SECOND_MS, is_out));
+        let now = self.world.hosts[0].clock.now(self.world.now).wall;
+        let off_ms = now.0.abs_diff(told.expected_at.expect("a time").0);
+        // Before the pace is decided, rounds are expected to end one slot early.
+        assert!(off_ms <= 13 * SECOND_MS, "{off_ms} ms off: {told:?}");
+    }
+
+    /// Waits until so many vote, and returns the round whose seal has brought that.
+    fn round_of_votes(&mut self, voters: usize) -> Round {
+        let are_few = |it: &World| it.hosts[0].node().unwrap().sealed_state().voters.len() < voters;
+        let until = self.world.now + 10 * ROUND_MS;
+        assert!(run_while(&mut self.world, until, SECOND_MS, are_few));
+        assert_eq!(self.world.checks.violations, []);
+        self.node(0).sealed_state().round
+    }
+}
+
+fn name(host: usize) -> Name {
+    Name::parse(&format!("host-{host}")).expect("short and plain")
+}
+
+#[test]
+fn three_friends_of_a_new_network_are_in_when_they_were_told_and_vote_after_six_rounds() {
+    for seed in ["a", "b", "c"] {
+        let mut village = Village::new(seed, 1, 3);
+        for host in 1..4 {
+            village.ask(host);
+            assert_eq!(village.told(host).waits_for, [village.title(0)]);
+        }
+        (1..4).for_each(|host| village.vote(0, host, true));
+        village.pass(3 * SECOND_MS);
+        let mut told: Vec<_> = (1..4).map(|host| (host, village.told(host))).collect();
+        told.sort_by_key(|(_, it)| it.expected_at);
+        for (host, told) in told {
+            village.assert_in_as_told(host, &told);
+            assert!(village.world.status(host).unwrap().rules.unwrap().private);
+        }
+        assert_eq!(village.round_of_votes(4), Round(5), "seed {seed}");
+    }
+}
+
+#[test]
+fn newcomer_is_told_the_right_time_whenever_in_a_round_the_vote_is_cast() {
+    for second in [0, 12, 39, 43, 47, 49, 52, 59] {
+        let mut village = Village::running("times", 1, 1);
+        village.ask(1);
+        village.world.run_until(village.world.start_of(7) + second * SECOND_MS + 500);
+        village.vote(0, 1, true);
+        let now = village.world.hosts[0].clock.now(village.world.now);
+        let at_member = village.node(0).admissions(&[village.node(1).public_key()], now).remove(0);
+        village.pass(2 * SECOND_MS);
+        let told = village.told(1);
+        assert_eq!((told.stage, told.expected_at), (JoinStage::Accepted, at_member.expected_at));
+        assert_eq!(village.health(1), (Health::Starting, "join_accepted".to_owned()));
+        assert_eq!(village.world.status(1).unwrap().peers.apart_ms, None);
+        village.assert_in_as_told(1, &told);
+    }
+}
+
+#[test]
+fn vote_that_is_taken_back_too_late_is_still_told_as_a_yes() {
+    let mut village = Village::running("late", 1, 1);
+    village.ask(1);
+    village.vote(0, 1, true);
+    village.pass(20 * SECOND_MS);
+    village.vote(0, 1, false);
+    village.pass(3 * SECOND_MS);
+    village.assert_in_as_told(1, &village.told(1));
+}
+
+#[test]
+fn newcomer_sees_each_vote_and_votes_itself_two_rounds_after_it_is_in() {
+    for seed in ["a", "b", "c", "d", "e"] {
+        let mut village = Village::running(seed, 4, 1);
+        village.ask(4);
+        for voter in 0..3 {
+            let told = village.told(4);
+            let counts = (told.yes.len(), usize::from(told.needed), told.waits_for.len());
+            assert_eq!((told.stage, counts), (JoinStage::Waiting, (voter, 3 - voter, 4 - voter)));
+            village.vote(voter, 4, true);
+            village.pass(5 * SECOND_MS);
+        }
+        village.assert_in_as_told(4, &village.told(4));
+        assert_eq!(village.round_of_votes(5), Round(8), "seed {seed}");
+    }
+}
+
+#[test]
+fn no_of_one_voter_in_four_is_only_its_own_and_a_second_one_declines() {
+    let mut village = Village::running("no", 4, 1);
+    // The newcomer reaches only the first founder, which has to pass the others' answers on.
+    village.world.switch_off(4);
+    (1..4).for_each(|host| village.world.hosts[host].router = Router::Ordinary);
+    village.world.start_at(4, village.world.now);
+    village.pass(20 * SECOND_MS);
+    assert_eq!(village.node(4).ready_peers().len(), 1);
+    let invitation = village.ask(4);
+    village.order(1, InvitationOrder::Decline(invitation.key));
+    let told = village.told(4);
+    assert_eq!((told.stage, told.no, told.needed), (JoinStage::Waiting, vec![village.title(1)], 3));
+    village.order(2, InvitationOrder::Decline(invitation.key));
+    assert_eq!(village.health(4), (Health::Degraded, "join_declined".to_owned()));
+    village.world.restart(0, SECOND_MS);
+    village.pass(2 * ROUND_MS);
+    assert_eq!((village.told(4).stage, village.told(4).no.len()), (JoinStage::Declined, 2));
+    village.vote(2, 4, true);
+    village.pass(5 * SECOND_MS);
+    assert_eq!((village.told(4).stage, village.told(4).needed), (JoinStage::Waiting, 2));
+}
+
+#[test]
+fn revocation_is_told_after_restarts_and_only_to_its_newcomer_until_that_asks_again() {
+    let mut village = Village::running("revoked", 1, 2);
+    let invitation = village.ask(1);
+    village.order(0, InvitationOrder::Revoke(vec![invitation]));
+    (0..2).for_each(|host| village.world.restart(host, SECOND_MS));
+    village.pass(2 * ROUND_MS);
+    let told = village.told(1);
+    assert_eq!((told.revoked, told.no), (true, vec![village.title(0)]));
+    assert_eq!(village.health(1), (Health::Degraded, "join_declined".to_owned()));
+    assert_eq!(village.health(2), (Health::Starting, "join_not_asked".to_owned()));
+    village.ask(1);
+    assert_eq!(village.health(1), (Health::Starting, "join_waiting".to_owned()));
+}
+
+#[test]
+fn request_that_nobody_decides_on_is_told_as_expired() {
+    let mut village = Village::running("expired", 1, 1);
+    village.ask(1);
+    (0..2).for_each(|host| village.world.switch_off(host));
+    village.pass(15 * DAY_MS);
+    (0..2).for_each(|host| village.world.start_at(host, village.world.now));
+    village.pass(3 * ROUND_MS);
+    assert_eq!(village.health(1), (Health::Degraded, "join_expired".to_owned()));
+}
+
+#[test]
+fn no_time_is_promised_while_too_few_voters_run() {
+    let mut village = Village::running("few", 4, 2);
+    // Votes at the end of a round share the ballots of the next. Its seal admits one newcomer, and the other has to wait.
+    village.world.run_until(village.world.start_of(7) - 5 * SECOND_MS);
+    for host in 4..6 {
+        (0..3).for_each(|voter| village.vote(voter, host, true));
+    }
+    village.world.run_until(village.world.start_of(8) + 20 * SECOND_MS);
+    let second = (4..6).find(|host| village.node(*host).own_admission().is_some()).unwrap();
+    assert!(village.told(second).expected_at.is_some());
+    (2..4).for_each(|host| village.world.switch_off(host));
+    village.pass(5 * ROUND_MS);
+    let told = village.told(second);
+    assert_eq!((told.stage, told.expected_at), (JoinStage::Accepted, None));
+}
+
+#[test]
+fn newcomer_does_not_believe_a_stranger_and_knows_nothing_without_members() {
+    let mut village = Village::running("stranger", 1, 2);
+    // The stranger repeats to the newcomer what the founder has told it.
+    let reports: Rc<RefCell<Vec<Rc<Extension>>>> = Rc::default();
+    let seen = reports.clone();
+    village.world.event_observer = Some(Box::new(move |event| {
+        for output in event.outputs {
+            if let Output::Send { message, .. } = output {
+                let is_report = matches!(**message, Extension::Join(JoinMessage::Report(_)));
+                seen.borrow_mut().extend(is_report.then(|| message.clone()));
+            }
+        }
+    }));
+    village.ask(2);
+    let message = reports.borrow().last().expect("it was told that it waits").clone();
+    let mut network = Network::clone(&village.world.participants.network);
+    network.peers.push(HostPort::Ip(village.world.hosts[1].endpoint));
+    village.world.hosts[2].network = Some(Rc::new(network));
+    village.world.switch_off(0);
+    village.world.restart(2, SECOND_MS);
+    village.pass(2 * ROUND_MS);
+    let peers = village.node(2).ready_peers();
+    assert_eq!(peers.len(), 1);
+    village.world.carry_out(2, vec![Output::Send { peers, message }]);
+    village.pass(3 * SECOND_MS);
+    assert_eq!(village.told(1).stage, JoinStage::Unknown);
+}
