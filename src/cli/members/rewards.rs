@@ -116,16 +116,8 @@ impl Rewards {
         let members = payees(members, left);
         by_days.then(|| note(BY_DAYS));
         let is_quiet = api.status().is_ok_and(|it| it.beats.is_some_and(|it| it.beat_rounds > 1));
-        if is_quiet && (from > to || rounds == 0) {
-            let code = if from > to { "sealed_together" } else { "nobody" };
-            let message = "only beats count for rewards, and these rounds have no beat with blocks";
-            return Err(Failure::new(Exit::Failed, code, message)
-                .action("choose a longer time; `hypernode status` says how often beats come"));
-        }
-        if from > to {
-            let message = "these rounds were sealed together with rounds before them";
-            return Err(Failure::new(Exit::Failed, "sealed_together", message)
-                .action("begin earlier: the seal counts for all of them"));
+        if from > to || is_quiet && rounds == 0 {
+            return Err(nothing_counts(from > to, is_quiet));
         }
         let shares: Vec<u64> = members.iter().map(|member| member.shares).collect();
         if shares.iter().all(|share| *share == 0) {
@@ -167,6 +159,18 @@ impl Rewards {
         }
         Ok(Exit::Done)
     }
+}
+
+/// Why a period has no figures: it has no seal of its own, or the network is quiet and the period has no beat.
+fn nothing_counts(is_sealed_together: bool, is_quiet: bool) -> Failure {
+    let code = if is_sealed_together { "sealed_together" } else { "nobody" };
+    if is_quiet {
+        let message = "only beats count for rewards, and these rounds have no beat with blocks";
+        return Failure::new(Exit::Failed, code, message)
+            .action("choose a longer time; `hypernode status` says how often beats come");
+    }
+    Failure::new(Exit::Failed, code, "these rounds were sealed together with rounds before them")
+        .action("begin earlier: the seal counts for all of them")
 }
 
 /// One entry for each member and reward address, by address. Who has left without being heard is no payee.
