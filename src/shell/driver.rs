@@ -401,6 +401,7 @@ impl Driver {
             match output {
                 Output::Send { peers, message } => self.tcp.send_extension(&peers, &message),
                 Output::DialMember { endpoint } => self.tcp.dial_member(endpoint),
+                Output::Punch { endpoint } => self.tcp.punch(endpoint),
                 Output::OpenRelay { ticket, pair } => self.tcp.open_relay(pair, ticket),
                 Output::DialRelay { endpoint, ticket, is_dialler } => {
                     self.tcp.dial_relay(endpoint, ticket, is_dialler);

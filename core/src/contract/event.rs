@@ -251,6 +251,7 @@ impl Outbox {
             Output::Send { peers, message } => message.to_frame().len() * peers.len(),
             Output::Effect(_)
             | Output::DialMember { .. }
+            | Output::Punch { .. }
             | Output::OpenRelay { .. }
             | Output::DialRelay { .. } => 0,
         });

@@ -214,7 +214,8 @@ impl World {
                 self.trace.ticket(index, ticket);
                 self.dial_relay(index, endpoint, ticket, is_dialler);
             }
-            // The contract lets a driver skip what it does not know.
+            // The contract lets a driver skip what it does not know. `Punch` is skipped: these routers remember no dead connection,
+            // so the dial between the listening ports that comes with it gets through whenever it would.
             _ => {}
         }
         Ok(())

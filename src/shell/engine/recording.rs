@@ -89,7 +89,9 @@ fn digest(output: &Output) -> Option<Digest> {
             let name = format!("send {}", message.kind());
             return Some(Digest(name, hasher.finish().leading_u64()));
         }
-        Output::DialMember { endpoint } => &Effect::Dial { endpoint: *endpoint },
+        Output::DialMember { endpoint } | Output::Punch { endpoint } => {
+            &Effect::Dial { endpoint: *endpoint }
+        }
         other => {
             add(format!("{other:?}").as_bytes());
             return Some(Digest("relay".to_owned(), hasher.finish().leading_u64()));

@@ -232,6 +232,13 @@ impl Tcp {
         self.dial_from(self.source(endpoint), endpoint);
     }
 
+    /// Like [`Tcp::dial_member`], but from the port number of the endpoint.
+    pub(crate) fn punch(&mut self, endpoint: Endpoint) {
+        let source = self.source(endpoint);
+        let listening = source.listening.map(|at| SocketAddr::new(at.ip(), endpoint.port));
+        self.dial_from(Source { listening, ..source }, endpoint);
+    }
+
     /// Connects with the other holder of a ticket through a relay. `Relayed` follows if that works.
     pub(crate) fn dial_relay(&mut self, relay: Endpoint, ticket: Ticket, is_dialler: bool) {
         let Some(slot) = self.limits.dial() else { return };

@@ -52,6 +52,9 @@ pub enum Output {
     /// `Connected` or `DialFailed` follows. If both nodes dial at the same moment, they get one connection, and one of them is
     /// told `DialFailed` with `Silent` and then `Connected` with `dialled: false`.
     DialMember { endpoint: Endpoint },
+    /// Like [`Output::DialMember`], but from the port number of this endpoint in place of our listening port. The node there dials
+    /// us in the same way at this moment.
+    Punch { endpoint: Endpoint },
     /// If two connections show this ticket at our port within [`TICKET_MS`], pass the bytes of each on to the other until one ends.
     /// The core hears nothing of them. They replace the earlier connections of this pair of members, and use its budget.
     OpenRelay { ticket: Ticket, pair: [PublicKey; 2] },
@@ -78,7 +81,10 @@ impl Output {
         match self {
             Output::Effect(effect) => Some(effect),
             Output::DialMember { endpoint } => Some(Effect::Dial { endpoint }),
-            Output::Send { .. } | Output::OpenRelay { .. } | Output::DialRelay { .. } => None,
+            Output::Send { .. }
+            | Output::Punch { .. }
+            | Output::OpenRelay { .. }
+            | Output::DialRelay { .. } => None,
         }
     }
 }

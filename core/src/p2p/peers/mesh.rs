@@ -9,13 +9,15 @@
 //! 1. One of the two asks a member with an open port, the *relay*, to connect them.
 //! 2. The relay sends both a ticket. Both dial the relay and show it, and the relay's driver passes their bytes on. They do the usual
 //!    handshake and hello with each other, so the relay can neither read nor change what they say.
-//! 3. From time to time, counted from the start of that connection, both dial each other at the same moment. A direct connection
-//!    replaces the relayed one, and outlives the relay.
+//! 3. From time to time, counted from the start of that connection, both dial each other at the same moment. They do so between
+//!    their listening ports, and also between two fresh ones: after a power cut the routers remember the old connection for five
+//!    minutes or more, and let no new one through between the same ports. A direct connection replaces the relayed one, and outlives
+//!    the relay.
 //!
 //! Members also tell each other whether their ports are open. So they know whom to ask, and whether a silent member has any way to
 //! reach them.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Peer, Peers};
 use crate::contract::event::PeerId;
@@ -39,6 +41,8 @@ const OFFER_MS: u64 = 5_000;
 /// When a relayed pair tries a direct connection, counted from the start of the relayed one. After that it tries once an hour.
 const PUNCH_AFTER_MS: [u64; 4] = [0, 20_000, 2 * 60_000, 10 * 60_000];
 const HOUR_MS: u64 = 3_600_000;
+/// Fresh ports are among the 4,096 from here on, which Linux does not give to other connections.
+const FRESH_PORTS_FROM: u16 = 61_440;
 /// A member could name the address of a victim, and have itself relayed again and again. So it has this many tries, and regains one
 /// an hour.
 const PUNCHES_MAX: u64 = 12;
@@ -175,7 +179,7 @@ impl Peers {
         self.announce_port(ctx);
         let now = ctx.now.mono;
         self.mesh.expected.retain(|_, expected| now < expected.until);
-        [self.ask_for_relays(ctx), self.punch(now)].into_iter().flatten().min()
+        [self.ask_for_relays(ctx), self.punch(ctx)].into_iter().flatten().min()
     }
 
     fn announce_port(&mut self, ctx: &mut EventContext) {
@@ -294,7 +298,8 @@ impl Peers {
     }
 
     /// Has the dialler try the relayed members whose time has come. Returns when the next one is due.
-    fn punch(&mut self, now: Monotonic) -> Option<Monotonic> {
+    fn punch(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
+        let now = ctx.now.mono;
         self.mesh.punches_full_at.retain(|_, full_at| now < *full_at);
         let mut next: Option<Monotonic> = None;
         for peer in self.peers.values_mut() {
@@ -309,6 +314,11 @@ impl Peers {
                 if full_at.since(now) < PUNCHES_MAX * HOUR_MS {
                     *full_at = full_at.plus(HOUR_MS);
                     self.dialler.dial_at_once(&relayed.member);
+                    let port = relayed.fresh_port(&peer.channel);
+                    let ips = self.dialler.endpoints_of(&relayed.member).map(|it| it.ip);
+                    for ip in ips.collect::<BTreeSet<_>>() {
+                        ctx.out.push(Output::Punch { endpoint: Endpoint { ip, port } });
+                    }
                 }
             }
             let due = since.plus(relayed.next_punch_ms());
@@ -319,6 +329,12 @@ impl Peers {
 }
 
 impl Relayed {
+    /// The port that both ends use for the present try. They have the hash of the handshake in common, so they need not say it.
+    fn fresh_port(&self, channel: &Hash) -> u16 {
+        let [high, low, ..] = hash("port", &[&channel.0, &(self.punches as u64).to_be_bytes()]).0;
+        FRESH_PORTS_FROM | u16::from_be_bytes([high, low])
+    }
+
     /// When the next direct connection is tried, counted from the start of this one.
     fn next_punch_ms(&self) -> u64 {
         let hours = (self.punches + 1).saturating_sub(PUNCH_AFTER_MS.len()) as u64;
