@@ -7,11 +7,12 @@
 """
 
 import subprocess
+import time
 
 from lib.boards import REPOSITORY
 from lib.truth import CUT_OFF, OFF, STOPPED
 from lib.village import Village
-from lib.waiting import wait_until
+from lib.waiting import wait, wait_until
 
 
 def open_port_dies(network):
@@ -87,3 +88,18 @@ def pytest_generate_tests(metafunc):
 
 def test_village_tells_the_truth(network, story):
     story(network).finish()
+
+
+def test_board_that_restarts_without_a_relay_finds_the_others(network):
+    village = Village(network, random_ports=False)
+    village.found()
+    # The witness knows only one outage at a time.
+    village.is_over.set()
+    anna, ben = network.boards["anna"], network.boards["ben"]
+    anna.cut_power()
+    ben.cut_power()
+    # By then the others have given the connections up, and the routers still remember them.
+    wait_until(time.time() + 40)
+    ben.restore_power()
+    wait("ben to find the others", 150, lambda: sorted(ben.ask("peers")["reach"]["direct"]) == ["cleo", "dora"])
+    wait("a write at ben", 60, lambda: ben.run("write", "--wait", "rain").returncode == 0)

@@ -215,7 +215,7 @@ impl World {
                 self.dial_relay(index, endpoint, ticket, is_dialler);
             }
             // The contract lets a driver skip what it does not know. `Punch` is skipped: these routers remember no dead connection,
-            // so the dial between the listening ports that comes with it gets through whenever it would.
+            // so the dials between the listening ports get through wherever it would.
             _ => {}
         }
         Ok(())

@@ -3,16 +3,18 @@
 //! Blocks and votes find their way through any member with an open port. But fresh reads, watchers and presence work best between
 //! members that are connected, and a network that hangs on one port falls apart when that home loses its power.
 //!
-//! The dialler does most of the work: it dials members from the listening port, and two closed nodes that do so within a minute or
-//! two get through most routers. This file handles the pairs for which that has not worked after a few seconds:
+//! The dialler does most of the work: it dials members from the listening port, and two closed nodes that do so at the same time
+//! get through most routers. This file handles the pairs for which that has not worked after a few seconds:
 //!
 //! 1. One of the two asks a member with an open port, the *relay*, to connect them.
 //! 2. The relay sends both a ticket. Both dial the relay and show it, and the relay's driver passes their bytes on. They do the usual
 //!    handshake and hello with each other, so the relay can neither read nor change what they say.
 //! 3. From time to time, counted from the start of that connection, both dial each other at the same moment. They do so between
-//!    their listening ports, and also between two fresh ones: after a power cut the routers remember the old connection for five
-//!    minutes or more, and let no new one through between the same ports. A direct connection replaces the relayed one, and outlives
+//!    their listening ports, and also between two fresh ones: routers remember a dead connection or a failed
+//!    attempt for minutes, and let nothing new through between the same ports. A direct connection replaces the relayed one, and outlives
 //!    the relay.
+//!
+//! While no open port is within reach, there is no relay either. Then members that miss each other agree by the clock when to dial.
 //!
 //! Members also tell each other whether their ports are open. So they know whom to ask, and whether a silent member has any way to
 //! reach them.
@@ -23,7 +25,7 @@ use super::{Peer, Peers};
 use crate::contract::event::PeerId;
 use crate::contract::event::step::{Output, TICKET_MS};
 use crate::contract::event_context::EventContext;
-use crate::types::clock::Monotonic;
+use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::extension::Extension;
 use crate::types::extension::relay::{MESH_MAX, RelayMessage, Ticket};
@@ -41,6 +43,10 @@ const OFFER_MS: u64 = 5_000;
 /// When a relayed pair tries a direct connection, counted from the start of the relayed one. After that it tries once an hour.
 const PUNCH_AFTER_MS: [u64; 4] = [0, 20_000, 2 * 60_000, 10 * 60_000];
 const HOUR_MS: u64 = 3_600_000;
+/// Without a relay, members dial each other whenever the clock shows a multiple of this. That happens less often as long as the
+/// others can seal without the missing members.
+const APPOINTMENT_MS: u64 = 30_000;
+const CALM_APPOINTMENT_MS: u64 = 10 * APPOINTMENT_MS;
 /// Fresh ports are among the 4,096 from here on, which Linux does not give to other connections.
 const FRESH_PORTS_FROM: u16 = 61_440;
 /// A member could name the address of a victim, and have itself relayed again and again. So it has this many tries, and regains one
@@ -67,6 +73,8 @@ pub struct Mesh {
     offered: BTreeMap<[PublicKey; 2], Monotonic>,
     /// When a member has all its tries for a direct connection again.
     punches_full_at: BTreeMap<PublicKey, Monotonic>,
+    /// The next time at which we dial without a relay. Nothing while we have no need to.
+    appointment: Option<Timestamp>,
 }
 
 /// How a connection runs through a relay.
@@ -179,7 +187,36 @@ impl Peers {
         self.announce_port(ctx);
         let now = ctx.now.mono;
         self.mesh.expected.retain(|_, expected| now < expected.until);
-        [self.ask_for_relays(ctx), self.punch(ctx)].into_iter().flatten().min()
+        let due = [self.ask_for_relays(ctx), self.punch(ctx), self.keep_appointment(ctx)];
+        due.into_iter().flatten().min()
+    }
+
+    /// While no open port is within reach, dials the missing members at times and ports that follow from the clock. Returns when
+    /// the next time is.
+    fn keep_appointment(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
+        let appointment = self.mesh.appointment.take();
+        if !self.mesh.is_small || self.reaches_open_port() {
+            return None;
+        }
+        let missing = self.wanted_members().filter(|key| self.needs_relay(key));
+        let trusted =
+            missing.filter_map(|key| self.dialler.target(&key)).flat_map(|it| &it.trusted);
+        let ips: BTreeSet<_> = trusted.map(|it| it.ip).filter(|ip| !ip.is_loopback()).collect();
+        if ips.is_empty() {
+            return None;
+        }
+        let now = ctx.now.wall;
+        if let Some(at) = appointment.filter(|at| *at <= now) {
+            let port = fresh_port(&self.network.id(), at.0);
+            for ip in ips {
+                ctx.out.push(Output::Punch { endpoint: Endpoint { ip, port } });
+            }
+        }
+        let is_urgent = self.is_split || !self.ready().any(|peer| peer.masternode);
+        let every_ms = if is_urgent { APPOINTMENT_MS } else { CALM_APPOINTMENT_MS };
+        let next = Timestamp((now.0 / every_ms + 1) * every_ms);
+        self.mesh.appointment = Some(next);
+        Some(ctx.now.mono.plus(next.since(now)))
     }
 
     fn announce_port(&mut self, ctx: &mut EventContext) {
@@ -314,7 +351,7 @@ impl Peers {
                 if full_at.since(now) < PUNCHES_MAX * HOUR_MS {
                     *full_at = full_at.plus(HOUR_MS);
                     self.dialler.dial_at_once(&relayed.member);
-                    let port = relayed.fresh_port(&peer.channel);
+                    let port = fresh_port(&peer.channel, relayed.punches as u64);
                     let ips = self.dialler.endpoints_of(&relayed.member).map(|it| it.ip);
                     for ip in ips.collect::<BTreeSet<_>>() {
                         ctx.out.push(Output::Punch { endpoint: Endpoint { ip, port } });
@@ -329,15 +366,15 @@ impl Peers {
 }
 
 impl Relayed {
-    /// The port that both ends use for the present try. They have the hash of the handshake in common, so they need not say it.
-    fn fresh_port(&self, channel: &Hash) -> u16 {
-        let [high, low, ..] = hash("port", &[&channel.0, &(self.punches as u64).to_be_bytes()]).0;
-        FRESH_PORTS_FROM | u16::from_be_bytes([high, low])
-    }
-
     /// When the next direct connection is tried, counted from the start of this one.
     fn next_punch_ms(&self) -> u64 {
         let hours = (self.punches + 1).saturating_sub(PUNCH_AFTER_MS.len()) as u64;
         PUNCH_AFTER_MS.get(self.punches).copied().unwrap_or(hours * HOUR_MS)
     }
+}
+
+/// The port that both ends use for one try. It follows from a hash and a number that both know, so they need not say it.
+fn fresh_port(common: &Hash, number: u64) -> u16 {
+    let [high, low, ..] = hash("port", &[&common.0, &number.to_be_bytes()]).0;
+    FRESH_PORTS_FROM | u16::from_be_bytes([high, low])
 }

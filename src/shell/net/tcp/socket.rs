@@ -49,8 +49,8 @@ pub async fn connect(from: Option<IpAddr>, to: Endpoint) -> Result<TcpStream, Di
 
 /// Like [`connect`], but if that does not work at once, also dials from the port on which we listen.
 ///
-/// Most routers keep the port of an outgoing connection, and then let the answers of its destination in for a minute or two, even
-/// if the dial fails. If the other node dials our listening port from its own in that time, its packets look like such answers.
+/// Most routers keep the port of an outgoing connection, and let the answers of its destination in. If the other node dials our
+/// listening port from its own while we wait, its packets look like such answers.
 /// An ordinary dial comes first, since only one connection can exist between two ports, and an old one may still be in the way.
 pub async fn connect_or_punch(
     from: Option<IpAddr>,
