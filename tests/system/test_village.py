@@ -83,7 +83,8 @@ def beside_the_release(network):
 def pytest_generate_tests(metafunc):
     short = [open_port_dies, line_dies_and_friends_join, random_ports]
     long = [five_outages, random_ports_and_long_stop, beside_the_release]
-    metafunc.parametrize("story", long if metafunc.config.getoption("defaults") else short)
+    if "story" in metafunc.fixturenames:
+        metafunc.parametrize("story", long if metafunc.config.getoption("defaults") else short)
 
 
 def test_village_tells_the_truth(network, story):

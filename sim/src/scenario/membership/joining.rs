@@ -4,9 +4,9 @@
 use std::cell::RefCell;
 use std::rc::Rc;
 
+use hypernode_core::contract::event::step::Output;
 use hypernode_core::contract::event::{Effect, InvitationOrder, Request};
 use hypernode_core::contract::status::Standing;
-use hypernode_core::contract::step::Output;
 use hypernode_core::membership::admission::Admission;
 use hypernode_core::monitor::health::{Health, Verdict, judge};
 use hypernode_core::node::Node;
