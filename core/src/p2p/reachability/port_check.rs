@@ -102,7 +102,10 @@ impl PortCheck {
 
     /// Whether a peer is a member whose probe would come the way that other members come.
     fn can_help(&self, peer: &Peer, book: &AddressBook) -> bool {
-        let Some(key) = peer.key.filter(|_| peer.masternode) else { return false };
+        // A relayed member sees only the relay's address, so it tries ours only once in four minutes. Its silence would count against
+        // those that answer.
+        let is_direct = peer.direct_endpoint().is_some();
+        let Some(key) = peer.key.filter(|_| peer.masternode && is_direct) else { return false };
         let said = book.hosts_of(&key).iter().filter_map(HostPort::endpoint);
         let (ours, family) = (self.endpoint.ip, self.endpoint.family());
         let theirs =
