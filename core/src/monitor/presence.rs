@@ -76,6 +76,8 @@ pub struct Presence {
     cut_off: Option<Timestamp>,
     /// Whether no member was connected at the last look.
     is_alone: bool,
+    /// Since when some member has been connected without a break.
+    connected_since: Option<Monotonic>,
     /// Whether an open port was within our reach at the last look.
     has_open_port: bool,
     /// Our newest life sign.
@@ -214,6 +216,11 @@ impl Presence {
         self.is_alone && self.members.get(member).is_some_and(|it| it.way == Some(Way::Direct))
     }
 
+    /// For how long some member has been connected without a break.
+    pub(crate) fn connected_ms(&self, now: Monotonic) -> u64 {
+        self.connected_since.map_or(0, |since| now.since(since))
+    }
+
     /// Whether no other member is connected.
     pub fn is_alone(&self) -> bool {
         self.is_alone
@@ -315,6 +322,7 @@ impl Presence {
             }
             self.found(ctx, &key, at);
         }
+        self.connected_since = self.connected_since.or(Some(ctx.now.mono)).filter(|_| !is_alone);
         if std::mem::replace(&mut self.is_alone, is_alone) && !is_alone {
             // Our searches have reached nobody so far, and who was away may have come back unnoticed.
             for member in self.members.values_mut() {

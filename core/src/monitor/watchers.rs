@@ -45,6 +45,8 @@ const TURN_MS: u64 = 60_000;
 const UNHEARD_TURN_MS: u64 = 30 * 60_000;
 /// How much longer a watcher waits that has been away itself. The others may be giving a member that has said goodbye five minutes.
 const RETURNED_MS: u64 = 7 * 60_000;
+/// After a start or a time without connections, the other watchers need this long to connect and say what they have written meanwhile.
+const CATCH_UP_MS: u64 = 20_000;
 /// A client that has not polled for this long counts as stopped, and this node as one that cannot send messages.
 const CLIENT_MS: u64 = 3 * 60_000;
 /// How often we check whether we need other watchers. The first check comes so late that most members are connected.
@@ -244,7 +246,9 @@ impl Watchers {
             }
             let (day, count) = watched.sent;
             let is_too_much = count >= DAILY_MAX && now.wall < day.plus(DAY_MS);
-            if now.mono >= since.plus(wait_ms) && !is_too_much {
+            let is_too_soon =
+                occasion == Occasion::Back && presence.connected_ms(now.mono) < CATCH_UP_MS;
+            if now.mono >= since.plus(wait_ms) && !is_too_much && !is_too_soon {
                 notices.push(Notice { member: *member, contact, occasion, at, is_leaving });
             }
         }
