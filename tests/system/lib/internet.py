@@ -60,7 +60,8 @@ def begin():
     # Packets to addresses that nobody has get no answer, as on the real internet.
     sh("ip route add blackhole default; ip -6 route add blackhole default")
     for ip in [GATEWAY[4], *NAME_SERVERS]:
-        sh(f"ip address add {ip} dev lo")
+        # Without nodad, an IPv6 address cannot be bound for a moment.
+        sh(f"ip address add {ip} dev lo {'nodad' if version(ip) == 6 else ''}")
     return NameServer()
 
 
