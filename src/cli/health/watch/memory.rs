@@ -7,7 +7,7 @@ use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::contact::Contact;
 use serde::{Deserialize, Serialize};
 
-use super::condition::{Condition, Event, Facts};
+use super::condition::{Condition, Event, Facts, Isolation};
 use super::date;
 use super::outbox::Outbox;
 use super::tell::Message;
@@ -125,7 +125,9 @@ impl Memory {
                 self.outbox.ended(&key, message.clone());
                 messages.extend(message);
             }
-            let missed = self.missed_slots(now, facts);
+            // A node that reaches nobody misses all its slots, and the owner is told of the cause.
+            let missed =
+                self.missed_slots(now, facts).filter(|_| facts.isolation == Isolation::None);
             missed.iter().for_each(|message| self.outbox.happened(message.clone()));
             messages.extend(missed);
         }
