@@ -251,9 +251,10 @@ fn node_killed_at_any_write_of_its_slot_signs_no_second_block() {
     for network in networks.iter_mut().chain([&mut restored]) {
         network.wait_for_block(Slot(0));
     }
+    let slot_has_begun = folder.path().join("slot-has-begun");
     for (point, network) in (1..).zip(&mut networks) {
         network.node.stop();
-        network.node.start_to_crash_at(point);
+        network.node.start_to_crash_at(point, &slot_has_begun);
     }
     let database = restored.dir.join("copy");
     restored.node.stop();
@@ -264,6 +265,7 @@ fn node_killed_at_any_write_of_its_slot_signs_no_second_block() {
     }
 
     wait_for_slot(timing, CRASH_SLOT);
+    fs::write(&slot_has_begun, "").unwrap();
     let crashes: Vec<_> = networks.iter_mut().map(TestNetwork::forge_until_crash).collect();
     for (network, _) in networks.iter_mut().zip(&crashes).filter(|(_, crash)| crash.is_some()) {
         network.node.start();

@@ -111,9 +111,10 @@ impl TestNode {
         self.start_with(&[]);
     }
 
-    /// Starts a process that dies at the so many-th point of those in [`crash`].
-    pub fn start_to_crash_at(&mut self, point: u64) {
-        self.start_with(&[(crash::VARIABLE, &point.to_string())]);
+    /// Starts a process that dies at the so many-th point of those in [`crash`], counted from when the file `after` exists.
+    pub fn start_to_crash_at(&mut self, point: u64, after: &Path) {
+        let after = after.to_str().expect("a temporary directory has a plain name");
+        self.start_with(&[(crash::VARIABLE, &point.to_string()), ("HYPERNODE_CRASH_AFTER", after)]);
     }
 
     /// Starts the process with more in its environment.

@@ -5,7 +5,11 @@
 //! comes to, from 1, as a power cut or a kill would end it: nothing is closed, flushed or dropped. A test runs the same
 //! work with k = 1, 2, 3 … until one run ends by itself. Builds without debug assertions, which is all that is
 //! released, have none of this.
+//!
+//! A node also writes soon after its start, to note its outage. With `HYPERNODE_CRASH_AFTER=FILE`, points count only once that
+//! file exists, so a test can leave those writes out.
 
+use std::path::Path;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -25,6 +29,11 @@ pub fn point() {
         return;
     }
     let crash_at = *CRASH_AT.get_or_init(|| std::env::var(VARIABLE).ok()?.parse().ok());
+    let is_waiting =
+        || std::env::var_os("HYPERNODE_CRASH_AFTER").is_some_and(|it| !Path::new(&it).exists());
+    if crash_at.is_none() || is_waiting() {
+        return;
+    }
     let here = PASSED.fetch_add(1, Ordering::Relaxed) + 1;
     if crash_at == Some(here) {
         std::process::abort();
