@@ -11,11 +11,9 @@ use super::alarms::{Mail, SETTLED_MS};
 use super::clock::Elapsed;
 use super::faults::Mix;
 use super::report::{Options, Report, report};
-use super::router::Router;
+use super::router::{CLOSED_PORTS_NODES_MAX, Router, draw_routers};
 use super::scenario::{Cause, Village};
 
-/// The most members of a network with closed ports. Up to this size, every two are expected to be connected.
-pub const CLOSED_PORTS_NODES_MAX: u32 = 9;
 /// Rounds of a run, unless they are given. A round takes a minute.
 const ROUNDS: u32 = 40;
 /// Seconds before the first outage, in which a network for friends goes over to rules 2.
@@ -95,22 +93,6 @@ pub fn run_closed_ports(seed: &str, nodes: Option<u32>, rounds: Option<u32>) -> 
         outages_checked: world.alarms.outages_checked,
         mails: world.alarms.mails,
     }
-}
-
-/// A router for each of two or more hosts. That of the host `open` forwards its port, and at least one other does not.
-pub fn draw_routers(hosts: usize, open: usize, rng: &mut Rng) -> Vec<Router> {
-    let kinds: &[Router] = match rng.below(4) {
-        0 => &[Router::Ordinary],
-        1 => &[Router::Random],
-        2 => &[Router::Ordinary, Router::Ordinary, Router::Random],
-        _ => &[Router::Open, Router::Ordinary, Router::Random],
-    };
-    let mut routers: Vec<Router> = (0..hosts).map(|_| kinds[rng.index(kinds.len())]).collect();
-    routers[open] = Router::Open;
-    if routers.iter().all(|router| *router == Router::Open) {
-        routers[(open + 1) % hosts] = Router::Ordinary;
-    }
-    routers
 }
 
 /// Outages until `end`, with calm times between them. A third of them overlap with the outage of another host.

@@ -35,7 +35,7 @@ pub mod scenario;
 
 pub use alarms::Mail;
 pub use checks::{ByzantineVotes, Violation};
-pub use closed_ports::{CLOSED_PORTS_NODES_MAX, ClosedPortsReport, Outage, run_closed_ports};
+pub use closed_ports::{ClosedPortsReport, Outage, run_closed_ports};
 pub use faults::{Fault, FaultKind, FaultScope, Mix};
 pub use report::{NODES_MAX, Options, ROUNDS_MAX, Report, fault_scope, run, run_plan, shrink};
-pub use router::Router;
+pub use router::{CLOSED_PORTS_NODES_MAX, Router};

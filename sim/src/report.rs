@@ -10,11 +10,11 @@ use hypernode_core::types::rng::Rng;
 
 use super::checks::{ByzantineVotes, Violation};
 use super::clock::Elapsed;
-use super::closed_ports::{CLOSED_PORTS_NODES_MAX, draw_routers};
 use super::faults::{Fault, FaultKind, FaultScope, Mix, draw, may_break};
 use super::load::{Switch, submit};
 use super::participants::{Participants, Shape};
 use super::pruning::{self, PRUNING_ROUNDS};
+use super::router::{CLOSED_PORTS_NODES_MAX, draw_routers};
 use super::traffic::Traffic;
 use super::world::{Task, World};
 

@@ -6,8 +6,11 @@
 use std::collections::BTreeMap;
 
 use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::rng::Rng;
 
-/// How long a router expects an answer to a dial. Linux does so for two minutes.
+/// The most members of a network with closed ports. Up to this size, every two are expected to be connected.
+pub const CLOSED_PORTS_NODES_MAX: u32 = 9;
+/// How long a router expects an answer to a dial. Real ones may let only dials through that overlap, which the village tests.
 const HOLE_MS: u64 = 120_000;
 
 /// What the router in front of a host does.
@@ -71,4 +74,20 @@ impl Holes {
     pub fn forget(&mut self, at: Endpoint) {
         self.dials.retain(|(from, _), _| *from != at);
     }
+}
+
+/// A router for each of two or more hosts. That of the host `open` forwards its port, and at least one other does not.
+pub fn draw_routers(hosts: usize, open: usize, rng: &mut Rng) -> Vec<Router> {
+    let kinds: &[Router] = match rng.below(4) {
+        0 => &[Router::Ordinary],
+        1 => &[Router::Random],
+        2 => &[Router::Ordinary, Router::Ordinary, Router::Random],
+        _ => &[Router::Open, Router::Ordinary, Router::Random],
+    };
+    let mut routers: Vec<Router> = (0..hosts).map(|_| kinds[rng.index(kinds.len())]).collect();
+    routers[open] = Router::Open;
+    if routers.iter().all(|router| *router == Router::Open) {
+        routers[(open + 1) % hosts] = Router::Ordinary;
+    }
+    routers
 }

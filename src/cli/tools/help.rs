@@ -134,8 +134,8 @@ mod tests {
     }
 
     #[test]
-    fn help_fits_two_screens_and_its_rows_fit_a_man_page() {
-        assert!(text().lines().count() <= 2 * 25, "{}", text());
+    fn help_fits_sixty_lines_and_its_rows_fit_a_man_page() {
+        assert!(text().lines().count() <= 60, "{}", text());
         assert!(text().lines().all(|line| line.len() <= 80));
         assert!(overview().lines().all(|line| line.len() <= 72));
     }
