@@ -117,7 +117,8 @@ impl Outages {
     /// Whether it is time for [`Outages::look`]. If it is too early, [`Outages::due`] says when to ask again.
     pub fn wants_look(&mut self, now: Monotonic, peer_changes: u64) -> bool {
         let Some((at, seen)) = self.looked else { return true };
-        self.has_news |= seen != peer_changes || self.recorder.misses_somebody();
+        let is_due = self.recorder.due().is_some_and(|at| at <= now);
+        self.has_news |= is_due || seen != peer_changes || self.recorder.misses_somebody();
         now >= at.plus(if self.has_news { LOOK_MIN_MS } else { LOOK_CALM_MS })
     }
 
