@@ -59,6 +59,8 @@ fn past(mut meddle: impl FnMut(&mut World, u64)) -> (World, Notes) {
         taken.borrow_mut().extend(seen.effects.iter().filter_map(note));
     }));
     world.hosts.iter_mut().for_each(|host| host.retention.keep = Keep::For(0));
+    // Otherwise the liar would relay for a host that is isolated.
+    world.hosts[LIAR].is_metered = true;
     world.switch_off(NEWCOMER);
     for round in 0..ROUNDS {
         meddle(&mut world, round);
