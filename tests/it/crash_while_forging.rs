@@ -267,6 +267,8 @@ fn node_killed_at_any_write_of_its_slot_signs_no_second_block() {
     wait_for_slot(timing, CRASH_SLOT);
     fs::write(&slot_has_begun, "").unwrap();
     let crashes: Vec<_> = networks.iter_mut().map(TestNetwork::forge_until_crash).collect();
+    // The node that is left writes its outage when it is stopped.
+    fs::remove_file(&slot_has_begun).unwrap();
     for (network, _) in networks.iter_mut().zip(&crashes).filter(|(_, crash)| crash.is_some()) {
         network.node.start();
     }

@@ -6,7 +6,7 @@
 //! work with k = 1, 2, 3 … until one run ends by itself. Builds without debug assertions, which is all that is
 //! released, have none of this.
 //!
-//! A node also writes soon after its start, to note its outage. With `HYPERNODE_CRASH_AFTER=FILE`, points count only once that
+//! A node also writes when it starts and stops, to note its outage. With `HYPERNODE_CRASH_AFTER=FILE`, points count only while that
 //! file exists, so a test can leave those writes out.
 
 use std::path::Path;
