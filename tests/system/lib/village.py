@@ -149,7 +149,8 @@ class Village:
                 archive = self.network.directory / f"{board}-archive"
                 board.ask("archive", "push", archive)
                 board.ask("archive", "check", archive)
-                assert board.ask("status")["kept"]["first_height"] > 0, "nothing was pruned"
+                # A board that has just been out prunes a few rounds later.
+                wait("pruning", self.network.rounds(5), lambda it=board: it.ask("status")["kept"]["first_height"] > 0)
                 assert all(board.members()[name]["cold_key"] for name in (FOUNDER, *FRIENDS))
         self.is_over.set()
         self.witness.join()
