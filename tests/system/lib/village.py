@@ -149,8 +149,7 @@ class Village:
                 archive = self.network.directory / f"{board}-archive"
                 board.ask("archive", "push", archive)
                 board.ask("archive", "check", archive)
-                # A board that has just been out prunes a few rounds later.
-                wait("pruning", self.network.rounds(5), lambda it=board: it.ask("status")["kept"]["first_height"] > 0)
+                wait("pruning", self.network.rounds(20), lambda it=board: self._has_pruned(it))
                 assert all(board.members()[name]["cold_key"] for name in (FOUNDER, *FRIENDS))
         self.is_over.set()
         self.witness.join()
@@ -225,6 +224,13 @@ class Village:
         done = board.run("write", "--wait", "rain", seconds=self.network.rounds(1))
         assert (done.returncode, done.stderr) == (0, ""), done.stderr
         return int(re.fullmatch(r"record (\d+) is written for good\n", done.stdout).group(1))
+
+    def _has_pruned(self, board):
+        """The last few round seals are always kept, and an idle network seals no rounds. So this writes until it is true."""
+        if board.ask("status")["kept"]["first_height"] > 0:
+            return True
+        self._write(board)
+        return False
 
     def _write_in_vain(self):
         for board in views.viewers(self.boards, self.truth):
