@@ -226,7 +226,7 @@ class Village:
         return int(re.fullmatch(r"record (\d+) is written for good\n", done.stdout).group(1))
 
     def _has_pruned(self, board):
-        """The last few round seals are always kept, and an idle network seals no rounds. So this writes until it is true."""
+        """The last few round seals are kept, and an idle network seals no rounds. So this writes if it has not."""
         if board.ask("status")["kept"]["first_height"] > 0:
             return True
         self._write(board)
