@@ -328,10 +328,14 @@ impl Peers {
     /// Where a connected member listens. It is always at the IP address of its connection, so that it cannot send us to a victim.
     fn listening_endpoint(&self, id: PeerId) -> Option<Endpoint> {
         let peer = self.get(id)?;
-        if peer.dialled {
-            return Some(peer.endpoint);
+        let announced = self.dialler.endpoints_of(&peer.key?).find(|it| it.ip == peer.endpoint.ip);
+        let dialled = peer.dialled.then_some(peer.endpoint);
+        // Nobody listens on a fresh port, even if we have dialled it with success.
+        if peer.endpoint.port < FRESH_PORTS_FROM {
+            dialled.or(announced)
+        } else {
+            announced.or(dialled)
         }
-        self.dialler.endpoints_of(&peer.key?).find(|it| it.ip == peer.endpoint.ip)
     }
 
     /// Has the dialler try the relayed members whose time has come. Returns when the next one is due.
