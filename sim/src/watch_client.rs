@@ -15,6 +15,8 @@ const STEADY_MS: u64 = 45_000;
 const PAUSE_MS: u64 = 10_000;
 /// If it was not tried for this long, the line may have been down meanwhile.
 const GAP_MS: u64 = 30_000;
+/// For so many looks after its node has become isolated, it tries the line although no message waits yet.
+const EARLY_LOOKS: u32 = 36;
 
 /// The client beside one node.
 #[derive(Default)]
@@ -23,6 +25,8 @@ pub struct WatchClient {
     pub called_away: BTreeSet<usize>,
     /// Whether its node was alone or cut off at the last look, and at the one before.
     is_isolated: [bool; 2],
+    /// How many looks in a row have found that.
+    isolated_looks: u32,
     /// When the line was last tried, and since when all tries have worked.
     line: Option<(u64, Option<u64>)>,
     /// For each message that has failed: when to try again, and how long that wait is.
@@ -31,8 +35,12 @@ pub struct WatchClient {
 
 impl WatchClient {
     /// A look at the node has found it alone or cut off, or not.
-    pub fn looked(&mut self, is_isolated: bool) {
+    pub fn looked(&mut self, is_isolated: bool, has_line: bool, now: u64) {
         self.is_isolated = [is_isolated, self.is_isolated[0]];
+        self.isolated_looks = if is_isolated { self.isolated_looks + 1 } else { 0 };
+        if (1..=EARLY_LOOKS).contains(&self.isolated_looks) {
+            self.is_sure(has_line, now);
+        }
     }
 
     /// Whether it dares to call a member away now. Tries the line if that is necessary.

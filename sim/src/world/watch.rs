@@ -64,7 +64,7 @@ impl World {
         let untold = self.alarms.check_deadline(host, self.now, &open_ports);
         self.complain(host, untold);
         let is_isolated = self.is_isolated(host);
-        self.clients[host].looked(is_isolated);
+        self.clients[host].looked(is_isolated, !self.hosts[host].is_line_dead, self.now);
         self.write_to_others(host);
         self.write_to_own_owner(host);
         if self.hosts[host].honest && self.alarms.is_calm(self.now) {

@@ -40,6 +40,8 @@ use tell::Program;
 const PAUSE: Duration = Duration::from_secs(5);
 /// The end of the year 9999.
 const LAST_SECOND: u64 = 253_402_300_799;
+/// For so many looks after the node has lost the other members, we try our line although no message waits yet.
+const EARLY_LOOKS: u32 = 36;
 /// How many times `--test` polls before it gives up.
 const TEST_LOOKS: u32 = 40;
 
@@ -113,6 +115,7 @@ impl Watch {
             sent: Vec::new(),
             is_gone: false,
             isolation: Isolation::None,
+            isolated_looks: 0,
             program,
             api,
             json: self.json,
@@ -136,6 +139,8 @@ struct Watching {
     is_gone: bool,
     /// What the last look has found.
     isolation: Isolation,
+    /// How many looks in a row have found the node isolated.
+    isolated_looks: u32,
     has_looked: bool,
     json: bool,
 }
@@ -184,6 +189,7 @@ impl Watching {
             }
             (self.memory.contact, self.memory.muted_until) =
                 (watch.contact.clone(), watch.muted_until);
+            self.try_line_early(now, isolation);
             self.write_to_others(now, &watch.notices, isolation);
         }
         let doubted = self.doubted(now, isolation, watch.as_ref());
@@ -196,6 +202,20 @@ impl Watching {
         outbox.send(now, is_muted, doubted, send);
         self.memory.write();
         Ok(())
+    }
+
+    /// Tries the line while the node is still waiting for the members that it has lost, so that the two waits overlap.
+    /// Friends mostly use one server, so that of our own contact stands for theirs.
+    fn try_line_early(&mut self, now: u64, isolation: Isolation) {
+        self.isolated_looks = match isolation {
+            Isolation::None => 0,
+            _ => self.isolated_looks.saturating_add(1),
+        };
+        if let (1..=EARLY_LOOKS, Some(program), Some(contact)) =
+            (self.isolated_looks, &mut self.program, &self.memory.contact)
+        {
+            program.has_steady_line(now, contact, true);
+        }
     }
 
     /// The kinds of messages to our own owner that must wait, since a dead line of ours may be all that is wrong.
