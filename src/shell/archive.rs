@@ -10,4 +10,5 @@ pub mod loader;
 pub mod objects;
 pub mod place;
 pub mod s3;
+pub(crate) mod state;
 mod stream;
