@@ -1,0 +1,129 @@
+//! Members that serve the store on loopback, and share a log in memory instead of a chain. The gateway's tests use this, too.
+
+use std::net::{SocketAddr, TcpListener};
+use std::sync::{Arc, Mutex};
+use std::thread::JoinHandle;
+
+use hypernode_etcd::{Access, Listeners, Service, serve};
+use hypernode_kv::Store;
+use hypernode_runner::{Error, Log, News, Outlook, Report, Sealed, Snapshot, Space, now_ms};
+use smol::channel::Sender;
+use smol::future::FutureExt;
+use tempfile::TempDir;
+
+/// The records of one topic. Each is final at once, in a block of its own.
+#[derive(Default)]
+struct Chain {
+    records: Vec<Sealed>,
+    /// Followers wait for these channels to close.
+    followers: Vec<Sender<()>>,
+}
+
+/// One member's view of the chain.
+struct MemoryLog {
+    public_key: String,
+    chain: Arc<Mutex<Chain>>,
+}
+
+impl Log for MemoryLog {
+    async fn write(&self, _: &str, _: &str, texts: &[String]) -> Result<(), Error> {
+        let mut chain = self.chain.lock().unwrap();
+        for text in texts {
+            let height = chain.records.len() as u64 + 1;
+            chain.records.push(Sealed {
+                id: height.to_string(),
+                height,
+                sender: self.public_key.clone(),
+                is_own: false,
+                time_ms: now_ms(),
+                text: text.clone(),
+            });
+        }
+        chain.followers.clear();
+        Ok(())
+    }
+
+    async fn follow(&self, _: &str, after: Option<&str>, mut take: impl AsyncFnMut(News)) -> Error {
+        let mut next = after.map_or(0, |id| id.parse().unwrap());
+        loop {
+            let (sender, changed) = smol::channel::bounded(1);
+            let records = {
+                let mut chain = self.chain.lock().unwrap();
+                chain.followers.push(sender);
+                chain.records[next..].to_vec()
+            };
+            next += records.len();
+            for record in records {
+                let is_own = record.sender == self.public_key;
+                take(News::Record(Sealed { is_own, ..record })).await;
+            }
+            take(News::Through(next as u64)).await;
+            let _ = changed.recv().await;
+        }
+    }
+
+    async fn fresh(&self) -> Result<u64, Error> {
+        Ok(self.chain.lock().unwrap().records.len() as u64)
+    }
+
+    async fn report(&self, _: &Report) -> Result<Outlook, Error> {
+        Ok(Outlook::default())
+    }
+
+    async fn hold(&self, _: &Snapshot) -> Result<(), Error> {
+        panic!("no voter has agreed on a snapshot")
+    }
+
+    async fn part(&self, _: &Snapshot, _: u32, _: usize) -> Result<Vec<u8>, Error> {
+        panic!("there is no snapshot")
+    }
+}
+
+/// A running server of the store. Dropping it ends the server.
+pub struct Member {
+    pub address: SocketAddr,
+    stop: Sender<()>,
+    thread: Option<JoinHandle<()>>,
+    _directory: TempDir,
+}
+
+/// Starts the members of a new network.
+pub fn start<const COUNT: usize>() -> [Member; COUNT] {
+    let chain = Arc::<Mutex<Chain>>::default();
+    std::array::from_fn(|number| {
+        Member::start(MemoryLog { public_key: format!("{number:064x}"), chain: chain.clone() })
+    })
+}
+
+impl Member {
+    fn start(log: MemoryLog) -> Member {
+        let directory = tempfile::tempdir().unwrap();
+        let space = Space::open(directory.path(), "default", Store, log).unwrap();
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        let (stop, stopped) = smol::channel::bounded(1);
+        let thread = std::thread::spawn(move || {
+            let service = Service {
+                space: Box::new(space),
+                space_name: "default".to_owned(),
+                guard: Box::new(|_, _| Access::Write),
+                cluster_id: 1,
+                member_id: 1,
+                name: "member".to_owned(),
+            };
+            let listeners = Listeners { port: Some(listener.try_into().unwrap()), socket: None };
+            let failure = async { Some(serve(listeners, service).await) };
+            let end = async { stopped.recv().await.ok().and(None) };
+            assert_eq!(smol::block_on(failure.or(end)), None, "the store has stopped");
+        });
+        Member { address, stop, thread: Some(thread), _directory: directory }
+    }
+}
+
+impl Drop for Member {
+    fn drop(&mut self) {
+        self.stop.close();
+        let ended = self.thread.take().unwrap().join();
+        assert!(ended.is_ok() || std::thread::panicking());
+    }
+}
