@@ -103,6 +103,7 @@ use retention::Past;
 pub use setup::{OpenError, Setup};
 use spaces::Spaces;
 use standing::Membership;
+pub use upgrade::SwitchStatus;
 
 /// The wall clock is compared with the monotonic one at least this often, to notice when somebody has set it (§3).
 const WAKE_MS: u64 = 1_000;

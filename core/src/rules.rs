@@ -22,6 +22,7 @@ pub mod registry_cutoff;
 pub mod sealed;
 pub mod sealed_state_builder;
 pub mod state;
+mod switch;
 mod test_results;
 pub mod validity;
 pub mod written;

@@ -19,13 +19,13 @@ use crate::types::clock::Round;
 use crate::types::decision::BALLOT_MAX;
 use crate::types::decision::{Decision, is_ballot};
 use crate::types::key::PublicKey;
-use crate::types::network::{BEAT_ROUNDS, Setting};
+use crate::types::network::{BEAT_ROUNDS, SWITCH, Setting};
 use crate::types::network::{Network, Source};
 
 /// The only key of the table.
 const KEY: &[u8] = b"own";
 /// For so many seals a new network puts its profile first, which takes two.
-const FOUNDING_SEALS: u64 = 4;
+pub(crate) const FOUNDING_SEALS: u64 = 4;
 
 /// Our ballot as the database keeps it.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -75,13 +75,14 @@ impl BallotKeeper {
     /// Our whole ballot: these decisions, and those for cold keys and for rules 2 as far as there is room.
     pub(crate) fn whole(&self, sealed: &Anchor, round: Round, network: &Network) -> Vec<Decision> {
         let upgrade = self.upgrade.decisions(&sealed.state, round, network);
+        let switch = self.upgrade.switch_vote(&sealed.state, round);
         // Those who are admitted do not have the founders' wish, and would soon outnumber them.
         if network.profile.is_some() && sealed.seal.index < FOUNDING_SEALS && !upgrade.is_empty() {
             // Under rules 2, the seal that carries out the rest of the profile has room for one decision on members. Seals take
             // the lowest first.
             let on_members = self.decisions().into_iter().filter(|it| it.member().is_some());
             let beside = on_members.min().filter(|_| sealed.state.has_rules_2());
-            return upgrade.into_iter().chain(beside).take(BALLOT_MAX).collect();
+            return upgrade.into_iter().chain(beside).chain(switch).take(BALLOT_MAX).collect();
         }
         let mut whole = self.decisions();
         // Otherwise a member could escape being dropped by changing its key.
@@ -90,7 +91,7 @@ impl BallotKeeper {
                 && whole.iter().all(|it| it.member() != Some(old))
         };
         let asked = self.replacements.iter().filter(|(old, _)| is_free(old)).map(|it| it.1);
-        for decision in asked.chain(upgrade).collect::<Vec<_>>() {
+        for decision in asked.chain(upgrade).chain(switch).collect::<Vec<_>>() {
             if whole.len() < BALLOT_MAX && !whole.iter().any(|it| it.excludes(&decision)) {
                 whole.push(decision);
             }
@@ -142,6 +143,7 @@ impl BallotKeeper {
             Some(ballot) => ballot.votes.clone(),
             None => shown.iter().map(counted).collect(),
         };
+        votes.retain(|it| !matches!(it.decision, Decision::Set(Setting { parameter: SWITCH, .. })));
         if let Some(at) = votes
             .iter()
             .position(is_switch)

@@ -1,27 +1,38 @@
-//! Our votes for rules 2 (`docs/protocol/19-rules-2.md`).
+//! Our votes for rules 2 (`docs/protocol/19-rules-2.md`), and for the switch that follows them (`docs/protocol/22-switch.md`).
 //!
-//! They follow from one wish and the sealed state, and are never among the stored votes of `ballot.rs`. Release 0.1.0 would go on
-//! casting those after a rollback. So it withdraws them by itself.
+//! They follow from one wish and the sealed state, and are never among the stored votes of `ballot.rs`. An older release would go on
+//! casting those after a rollback. This way it withdraws them by itself.
 
 use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
 use crate::rules::decisions;
 use crate::rules::sealed::SealedState;
 use crate::types::clock::Round;
 use crate::types::decision::Decision;
-use crate::types::network::{Network, PACE_MS, PRIVATE, Parameter, Profile, Setting, Source};
+use crate::types::network::{
+    Network, PACE_MS, PRIVATE, Parameter, Profile, SWITCH, Setting, Source,
+};
 
-/// Whether our operator wants rules 2.
+/// Tells the row of the operator's vote on the switch from that of the vote on rules 2.
+const SWITCH_ROW: &[u8] = b"switch";
+
+/// Whether our operator wants rules 2, and the switch.
 #[derive(Default)]
 pub(crate) struct Upgrade {
     /// The round from which the operator's vote no longer counts. Without a vote the network file decides.
     until: Option<Round>,
+    /// The same for the switch. `Round(0)` is a no, and then we do not vote for it by ourselves either.
+    switch_until: Option<Round>,
+    /// Whether this process has run since the first seals of a network that was founded with a profile.
+    pub has_seen_founding: bool,
+    /// The round in which we have last looked at the members' versions, and whether they were ready for the switch.
+    pub readiness: Option<(Round, bool)>,
 }
 
 impl Upgrade {
     /// As it was before a restart.
     pub fn open(db: &dyn Reader) -> Upgrade {
-        let row = db.get(Table::OwnRecords, &Extra::Upgrade.key(&[]));
-        Upgrade { until: row.and_then(|bytes| tables::parse(&bytes)) }
+        let read = |row| tables::parse(&db.get(Table::OwnRecords, &Extra::Upgrade.key(row))?);
+        Upgrade { until: read(&[]), switch_until: read(SWITCH_ROW), ..Upgrade::default() }
     }
 
     /// Votes in a round, or takes the vote back.
@@ -29,6 +40,30 @@ impl Upgrade {
         let until = if is_for { decisions::end_of_vote(round, network) } else { Round(0) };
         db.put(Table::OwnRecords, Extra::Upgrade.key(&[]), &until);
         self.until = Some(until);
+    }
+
+    /// The same for the switch.
+    pub fn vote_on_switch(
+        &mut self,
+        db: &mut Overlay,
+        is_for: bool,
+        round: Round,
+        network: &Network,
+    ) {
+        let until = if is_for { decisions::end_of_vote(round, network) } else { Round(0) };
+        db.put(Table::OwnRecords, Extra::Upgrade.key(SWITCH_ROW), &until);
+        self.switch_until = Some(until);
+    }
+
+    /// Our vote for the switch, if it is open and we are for it.
+    pub fn switch_vote(&self, state: &SealedState, round: Round) -> Option<Decision> {
+        let is_for = match self.switch_until {
+            Some(Round(0)) => false,
+            Some(until) if round < until => true,
+            Some(_) | None => self.readiness.is_some_and(|(_, are_ready)| are_ready),
+        };
+        let is_open = state.has_rules_2() && state.switch_height().is_none();
+        (is_for && is_open).then_some(Decision::Set(Setting { parameter: SWITCH, value: 1 }))
     }
 
     /// Whether the operator has never said yes or no.

@@ -180,6 +180,7 @@ impl Node {
         if round < self.network.first_round || !self.may_send() || !may_sign {
             return;
         }
+        self.look_at_versions(ctx.now, round);
         let whole = self.ballot.whole(&sealed, round, &self.network);
         if let Some(decisions) = self.ballot.due_as(ctx, &sealed.state, round, whole) {
             let body = Body::Ballot(decisions);

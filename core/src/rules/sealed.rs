@@ -280,7 +280,7 @@ impl SealedState {
         self.registry.clone_from(&before.registry);
         self.voids.clone_from(&before.voids);
         self.parameters = parameters.unwrap_or(before.parameters);
-        self.later_parameters.clone_from(&before.later_parameters);
+        self.later_parameters = before.inherited_parameters();
         if parameters.is_some() {
             self.reset_beats_and_pace();
         }

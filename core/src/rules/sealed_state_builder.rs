@@ -205,7 +205,8 @@ impl SealedStateBuilder {
     /// by address; if there is none, the present one stays, but for what the members have decided.
     pub fn build(&self, network: &Network, renewed: Option<&[Registered]>) -> SealedState {
         let before = &self.before.state;
-        let mut decided = Decided::from(before);
+        let later_parameters = before.inherited_parameters();
+        let mut decided = Decided { later_parameters, ..Decided::from(before) };
         if let Some(renewed) = renewed {
             decided.registry = renewed.to_vec();
         }

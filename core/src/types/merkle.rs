@@ -55,6 +55,11 @@ pub(crate) fn left_part(size: u64) -> u64 {
 }
 
 impl GrowingTree {
+    /// The number of leaves.
+    pub(crate) fn size(&self) -> u64 {
+        self.size
+    }
+
     /// Adds a leaf.
     pub fn push(&mut self, leaf: Hash) {
         let joins = self.size.trailing_ones() as usize;

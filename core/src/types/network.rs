@@ -22,8 +22,10 @@ mod profile;
 
 pub use file::{NetworkError, is_name};
 pub use listed::Listed;
-pub use parameter::{BEAT_ROUNDS, LATER_PARAMETERS_MAX, PACE_MS, PRIVATE, Parameter, Setting};
-pub(crate) use parameter::{RECORD_BYTES_MAX, has_rules_2};
+pub use parameter::{
+    BEAT_ROUNDS, LATER_PARAMETERS_MAX, PACE_MS, PRIVATE, Parameter, SWITCH, Setting,
+};
+pub(crate) use parameter::{RECORD_BYTES_MAX, SWITCH_HEIGHT, has_rules_2};
 pub use profile::Profile;
 
 /// The most that `depth` and `step` of the PoW ledger may be together. A node can take back twice as many blocks.

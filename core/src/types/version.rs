@@ -8,6 +8,8 @@ pub(crate) const FIRST_THAT_JUMPS: u32 = pack("0.2.0");
 pub(crate) const FIRST_WITH_RULES_2: u32 = pack("0.2.0");
 /// The first version that knows the frames of `extension.rs`.
 pub(crate) const FIRST_WITH_EXTENSIONS: u32 = pack("0.3.0");
+/// The first version that knows the switch (§22).
+pub(crate) const FIRST_WITH_SWITCH: u32 = pack("0.3.0");
 
 /// `major.minor.patch` as a number; digits and dots only.
 const fn pack(text: &str) -> u32 {

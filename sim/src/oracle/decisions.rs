@@ -109,7 +109,11 @@ pub fn decided(
     since: &[&Judged],
     round: Round,
 ) -> (Decided, Vec<Ballot>) {
-    let mut wanted = ballots(before, since);
+    let (mut wanted, mut present) = (ballots(before, since), present);
+    // The seal after the switch stores the height of the switch.
+    if present.values.contains_key(&9) {
+        present.values.entry(10).or_insert(before.checkpoint.height.0);
+    }
     let before = &before.state;
     for choices in wanted.values_mut() {
         choices.retain(|it| (round.0 - it.since.0) * network.clock.round_ms() < WEEK_MS);

@@ -5,7 +5,7 @@ use hypernode_core::types::checkpoint::{Checkpoint, Voter};
 use hypernode_core::types::clock::Round;
 use hypernode_core::types::hash::BlockHash;
 use hypernode_core::types::header::Header;
-use hypernode_core::types::network::Listed;
+use hypernode_core::types::network::{Listed, Setting};
 use hypernode_core::types::point::SealRef;
 
 use super::state::{checkpoint_of, state_after};
@@ -44,8 +44,15 @@ impl Oracle {
         let parameters = listed.parameters.unwrap_or(last.parameters);
         (state.registry, state.parameters) = (registry, parameters);
         state.later_parameters.clone_from(&last.later_parameters);
-        for setting in state.later_parameters.iter_mut().filter(|_| listed.parameters.is_some()) {
-            setting.value = u64::from(setting.parameter == 6);
+        for setting in state.later_parameters.iter_mut().filter(|it| it.parameter < 9) {
+            if listed.parameters.is_some() {
+                setting.value = u64::from(setting.parameter == 6);
+            }
+        }
+        // The seal after the switch stores the height of the switch.
+        if state.later_parameters.last().is_some_and(|it| it.parameter == 9) {
+            let value = seals.last()?.checkpoint.height.0;
+            state.later_parameters.push(Setting { parameter: 10, value });
         }
         state.voids.clone_from(&last.voids);
         let checkpoint = checkpoint_of(&state, index, point);

@@ -175,6 +175,7 @@ pub struct Unvoid {
 
 /// Vote for rules 2: writes are final in about a second, texts may have 60 KiB, an idle network forges only every half hour, and only
 /// members can read. With a PoW ledger only the way of sealing changes. There is no way back once more than two thirds have voted.
+/// Under rules 2 it votes for the rules of version 0.3 now, which nodes otherwise do by themselves a day after all are updated.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "upgrade")]
 pub struct Upgrade {

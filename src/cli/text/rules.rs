@@ -1,6 +1,7 @@
 //! Which rules hold, in words.
 
 use hypernode_core::contract::status::RulesStatus;
+use hypernode_core::node::SwitchStatus;
 use hypernode_core::types::clock::words;
 
 /// The number of the rules, and what they bring or whom the switch waits for. `beats_ms` is the time between beats, if the network is quiet.
@@ -32,4 +33,14 @@ pub fn sentence(rules: &RulesStatus, beats_ms: Option<u64>) -> String {
         (0, true) => format!("1{voted}"),
         _ => format!("1{voted}; not known to run a version with rules 2: {}", upgrade.waited_for()),
     }
+}
+
+/// What the switch waits for. Nothing once it is made.
+pub fn switch_sentence(switch: &SwitchStatus) -> Option<String> {
+    let step = match (switch.voted, switch.waits_for_count) {
+        (true, _) => "this node votes for them".to_owned(),
+        (false, 0) => "they come a day after the last member's update".to_owned(),
+        (false, _) => format!("they wait for the update of {}", switch.waited_for()),
+    };
+    switch.height.is_none().then(|| format!("the rules of version 0.3 do not hold yet: {step}"))
 }

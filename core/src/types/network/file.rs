@@ -8,8 +8,8 @@ use serde::{Deserialize, Serialize};
 use super::bounds::{Bound, check_parameters, wrong};
 use super::listed::{self, LISTED_MAX, Listed};
 use super::{
-    Constants, Founder, LEDGER_SPAN_MAX, LedgerRules, Network, PRIVATE, Parameters, Profile,
-    SLOTS_MAX, Source,
+    Constants, Founder, LEDGER_SPAN_MAX, LedgerRules, Network, Parameters, Profile, SLOTS_MAX,
+    SWITCH_HEIGHT, Source,
 };
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::{Clock, Round, Timestamp};
@@ -224,7 +224,7 @@ fn checked(file: NetworkFile) -> Result<Network, NetworkError> {
         founders: file.founders,
         peers: file.peers,
         checkpoints: file.checkpoint.into_iter().map(Listed::from).collect(),
-        parameters_known: PRIVATE + 1,
+        parameters_known: SWITCH_HEIGHT + 1,
         profile: None,
     };
     if is_implied(&network) {

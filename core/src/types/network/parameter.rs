@@ -21,6 +21,10 @@ pub const BEAT_ROUNDS: u16 = 6;
 pub const PACE_MS: u16 = 7;
 /// The number of `private`.
 pub const PRIVATE: u16 = 8;
+/// The number of `switch`. The rules of release 0.3.0 hold where it is present (§22).
+pub const SWITCH: u16 = 9;
+/// The number of `switch_height`. Nobody votes on it: the round seal after the switch sets it.
+pub(crate) const SWITCH_HEIGHT: u16 = 10;
 /// The fewest messages that a block must have room for, however few members there are. Others may join.
 const MESSAGES_FLOOR: u32 = 100;
 const MESSAGES_CEILING: u32 = 1_000;
@@ -54,7 +58,9 @@ impl Setting {
 
     /// The name of its parameter, if this version knows it.
     pub fn name(&self) -> Option<&'static str> {
-        let later = || Setting::OF_RULES_2.into_iter().find(|it| it.1 == self.parameter);
+        let of_switch = [("switch", SWITCH), ("switch_height", SWITCH_HEIGHT)];
+        let mut names = Setting::OF_RULES_2.into_iter().chain(of_switch);
+        let mut later = || names.find(|it| it.1 == self.parameter);
         Parameter::of(self.parameter).map(Parameter::name).or_else(|| Some(later()?.0))
     }
 }

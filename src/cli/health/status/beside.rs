@@ -1,5 +1,6 @@
 //! What `status` says of all that is beside the core: key spaces, tasks and the operating system.
 
+use hypernode_core::node::SwitchStatus;
 use hypernode_core::types::text::plain;
 use hypernode_runner::Phase;
 use serde::Deserialize;
@@ -9,6 +10,7 @@ use crate::cli::failure::Failure;
 use crate::cli::health::system_support::{ACTION, Support};
 use crate::cli::input::api;
 use crate::cli::text::number::bytes;
+use crate::cli::text::rules::switch_sentence;
 use crate::cli::text::style::Style;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::tasks::TaskReport;
@@ -20,17 +22,19 @@ use crate::shell::http::document::SpaceDocument;
 struct Beside {
     spaces: Vec<SpaceDocument>,
     tasks: Vec<TaskReport>,
+    switch: Option<SwitchStatus>,
 }
 
 /// The lines for the JSON of a status, each after a line end.
 pub fn lines(json: &str, style: Style) -> Result<String, Failure> {
-    let (Beside { spaces, tasks }, mut lines) = (api::parse(json)?, String::new());
+    let (Beside { spaces, tasks, switch }, mut lines) = (api::parse(json)?, String::new());
     let mut add = |mut name: &str, (text, is_well): (String, bool)| {
         for line in wrapped(&plain(&text)) {
             let line = if is_well { line } else { style.warn(line) };
             lines += &format!("\n{:<9} {line}", std::mem::take(&mut name));
         }
     };
+    switch.iter().filter_map(switch_sentence).for_each(|it| add("upgrade", (it, true)));
     spaces.iter().for_each(|space| add("space", sentence(space)));
     for task in tasks {
         task.sentence().into_iter().for_each(|it| add("task", (it, task.down.is_none())));

@@ -262,7 +262,10 @@ fn open_decisions(document: &MembersDocument) -> Vec<Condition> {
     let others = document.decisions.iter().filter(|decision| {
         let is_request =
             decision.kind == "admit" && decision.name.is_some_and(|it| wanted(&it.to_string()));
-        !decision.yes.contains(&own) && !is_request
+        // Under rules 2 the nodes vote on an upgrade by themselves.
+        let has_rules_2 = document.rules.as_ref().is_some_and(|it| it.upgrade.is_none());
+        let needs_nobody = decision.kind == "upgrade" && has_rules_2;
+        !decision.yes.contains(&own) && !is_request && !needs_nobody
     });
     let others = others.map(|decision| {
         let (kind, subject) = (&decision.kind, &decision.subject);

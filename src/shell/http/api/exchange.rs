@@ -227,8 +227,7 @@ fn get(service: &Service, client: Client, path: &str, query: &str) -> Result<Rep
         "/v1/status" => query::no_query(query).and_then(|()| {
             route::status(&service.context, spaces::list(service), service.tasks.reports())
         }),
-        "/v1/spaces" => query::no_query(query)
-            .and_then(|()| spaces::read(service, client.access == Access::Owner)),
+        "/v1/spaces" => spaces::read(service, client.access == Access::Owner, query),
         "/overview" => overview::read(service, client.access, query),
         "/overview/days" => overview::days(service, query),
         "/v1/history" => history::read(&service.history.borrow(), &service.context, query),

@@ -7,6 +7,7 @@ use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::status::Status;
 use hypernode_core::membership::admission::Admission;
 use hypernode_core::node::Node;
+use hypernode_core::node::SwitchStatus;
 use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::address::Address;
@@ -60,7 +61,8 @@ pub async fn vote(context: &ApiContext, body: &[u8]) -> Answered {
                     .rules
                     .as_ref()
                     .ok_or_else(|| ApiError::refused_vote(Refusal::Unregistered))?;
-                check_upgrade(&status, is_for && !force).map(|()| Request::Upgrade { is_for })
+                check_upgrade(&status, node.switch_status(context.clock.now()), is_for && !force)
+                    .map(|()| Request::Upgrade { is_for })
             }
             _ => order
                 .decision(node.sealed_state(), engine.network())
@@ -81,12 +83,16 @@ pub async fn vote(context: &ApiContext, body: &[u8]) -> Answered {
 }
 
 /// Whether there is a switch to vote on. `needs_all` refuses while a member would be left behind.
-fn check_upgrade(status: &Status, needs_all: bool) -> Result<(), VoteError> {
+fn check_upgrade(
+    status: &Status,
+    switch: Option<SwitchStatus>,
+    needs_all: bool,
+) -> Result<(), VoteError> {
     let upgrade = status.rules.as_ref().and_then(|rules| rules.upgrade.as_ref());
-    match upgrade.ok_or(VoteError::HasRules2)? {
-        upgrade if needs_all && upgrade.waits_for_count > 0 => {
-            Err(VoteError::LeftBehind(upgrade.waited_for()))
-        }
+    let switch = switch.filter(|it| it.height.is_none());
+    let waited_for = upgrade.map(|it| it.waited_for()).or(switch.map(|it| it.waited_for()));
+    match waited_for.ok_or(VoteError::HasRules2)? {
+        who if needs_all && !who.is_empty() => Err(VoteError::LeftBehind(who)),
         _ => Ok(()),
     }
 }

@@ -6,7 +6,7 @@ use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables;
 use hypernode_core::membership::admission::Admission;
-use hypernode_core::node::Node;
+use hypernode_core::node::{Node, SwitchStatus};
 use hypernode_core::types::address::Address;
 use hypernode_core::types::clock::{Height, Round};
 use hypernode_core::types::hash::{Hash, TxId};
@@ -168,6 +168,7 @@ pub fn status(context: &ApiContext, spaces: SpacesDocument, tasks: Vec<TaskRepor
         #[serde(flatten)]
         node: StatusDocument,
         admission: Option<Admission>,
+        switch: Option<SwitchStatus>,
         #[serde(flatten)]
         spaces: SpacesDocument,
         tasks: Vec<TaskReport>,
@@ -179,7 +180,8 @@ pub fn status(context: &ApiContext, spaces: SpacesDocument, tasks: Vec<TaskRepor
     let admission = engine.node().ok().and_then(|node| node.own_admission());
     let node = StatusDocument::new(status, &context.refused.counts(), now.mono.0);
     let node = StatusDocument { verdict, ..node };
-    ok("hypernode.status/1", Status { node, admission, spaces, tasks })
+    let switch = engine.node().ok().and_then(|node| node.switch_status(now));
+    ok("hypernode.status/1", Status { node, admission, switch, spaces, tasks })
 }
 
 fn halt(context: &ApiContext) -> Answered {

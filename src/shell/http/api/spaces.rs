@@ -6,7 +6,8 @@ use hyper::StatusCode;
 use hypernode_core::contract::event::{Answer, Request, WriteOrder};
 use hypernode_core::contract::snapshot::{self, Snapshot};
 use hypernode_core::contract::status::FreshReadFailure;
-use hypernode_core::contract::tables::Reader;
+use hypernode_core::contract::tables::{self, Reader};
+use hypernode_core::node::Node;
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::clock::{Height, Monotonic};
 use hypernode_core::types::hash::hash;
@@ -137,15 +138,28 @@ fn of_runner(
     }
 }
 
-/// `GET /v1/spaces`. Programs on this machine are told where their directories belong.
-pub fn read(service: &Service, is_owner: bool) -> Answered {
+/// `GET /v1/spaces`. Programs on this machine are told where their directories belong. With `height` a program learns whether its
+/// state belongs to our chain.
+pub fn read(service: &Service, is_owner: bool, query: &str) -> Answered {
+    let height = query::numbers(query, &["height"])?.get("height").copied().map(Height);
     let data_dir =
         service.data_dir.as_ref().filter(|_| is_owner).and_then(|it| it.canonicalize().ok());
     let (spaces, data_dir) = (list(service).spaces, data_dir.as_deref().and_then(Path::to_str));
-    let network_id = service.context.engine.borrow().network().id();
+    let engine = service.context.engine.borrow();
+    let node = engine.node().ok();
+    let final_height = node.map(Node::sealed_height);
+    let height = height.filter(|it| Some(*it) <= final_height);
+    let block = engine.read(|db| tables::main_hash(db, height?));
     ok(
         "hypernode.spaces/1",
-        json!({ "spaces": spaces, "data_dir": data_dir, "network_id": network_id }),
+        json!({
+            "spaces": spaces,
+            "data_dir": data_dir,
+            "network_id": engine.network().id(),
+            "switch_height": node.and_then(|node| node.sealed_state().switch_height()),
+            "final_height": final_height,
+            "block": block.ok().flatten(),
+        }),
     )
 }
 

@@ -2,6 +2,9 @@
 //!
 //! A stream holds no records, only its place in the chain, and reads on when its client has taken what it got. The id of an event is
 //! that place, and is the same at every node.
+//!
+//! With `chain=1` comments also name the block of each record, and the height of the switch before any record above it. The runner of
+//! programs needs both.
 
 use std::fmt;
 use std::rc::Rc;
@@ -37,6 +40,9 @@ const PIECE_BLOCKS: usize = 16;
 /// After so much silence a comment is sent, so that proxies keep the connection.
 const QUIET: Duration = Duration::from_secs(15);
 
+/// The programs whose calls have other results above the switch.
+const SWITCHED_PROGRAMS: [&str; 2] = ["kv1:", "evm1:"];
+
 /// The records for one client.
 pub struct RecordStream {
     client: Client,
@@ -46,6 +52,14 @@ pub struct RecordStream {
     opening: Option<String>,
     /// The sealed height that the client was last told of, if it wants to be.
     progress: Option<Option<Height>>,
+    /// What the client has been told about the chain, if it wants to be.
+    chain: Option<Told>,
+}
+
+#[derive(Default)]
+struct Told {
+    switch: Option<Height>,
+    block: Option<Height>,
 }
 
 /// A place in the chain: so many records of this block, of whatever topic, are behind it.
@@ -65,7 +79,7 @@ impl RecordStream {
     ) -> Result<RecordStream, ApiError> {
         let numbers = query::numbers_beside(
             query,
-            &["from", "progress"],
+            &["from", "progress", "chain"],
             &["topic", "prefix", "sender", "after"],
         )?;
         let engine = service.context.engine.borrow();
@@ -85,15 +99,27 @@ impl RecordStream {
         };
         engine.read(|db| require_calls(db, &filter, at.height)).map_err(unreadable)??;
         let progress = (numbers.get("progress") > Some(&0)).then_some(None);
+        let chain = (numbers.get("chain") > Some(&0)).then(Told::default);
         // So that a client that loses the connection before its first record knows where to go on. It has no data, since many clients
         // take all data for a record.
-        Ok(RecordStream {
-            client,
-            filter,
-            at,
-            progress,
-            opening: Some(format!("retry: 2000\nid: {at}\n\n")),
-        })
+        let opening = Some(format!("retry: 2000\nid: {at}\n\n"));
+        let stream = RecordStream { client, filter, at, progress, chain, opening };
+        stream.require_new_runner(node)?;
+        Ok(stream)
+    }
+
+    /// Fails for the runner of release 0.2.0 once the switch is made. It would run the calls by the old rules.
+    fn require_new_runner(&self, node: &Node) -> Result<(), ApiError> {
+        let topic = self.filter.topic.as_deref().unwrap_or_default();
+        let is_old_runner = self.progress.is_some()
+            && self.chain.is_none()
+            && SWITCHED_PROGRAMS.iter().any(|name| topic.starts_with(name));
+        if !is_old_runner || node.sealed_state().switch_height().is_none() {
+            return Ok(());
+        }
+        let message = "this program is too old for the rules of its network; update it";
+        let action = "install the version that the node has, or follow the topic with chain=1";
+        Err(ApiError::new(StatusCode::CONFLICT, "update_needed", message, action))
     }
 
     /// The next bytes to send. Nothing when the token is revoked, the storage fails, or calls have gone.
@@ -134,6 +160,12 @@ impl RecordStream {
         }
         let engine = service.context.engine.borrow();
         let node = engine.node().ok()?;
+        self.require_new_runner(node).ok()?;
+        if let (Some(told), Some(height)) = (&mut self.chain, node.sealed_state().switch_height()) {
+            if told.switch.replace(height).is_none() {
+                return Some((format!(": switch {height}\n\n").into_bytes(), false));
+            }
+        }
         // It waits rather than leave a record out.
         if past::require_records(&engine, self.at.height).is_err_and(|it| it.retry_after.is_some())
         {
@@ -175,6 +207,10 @@ impl RecordStream {
             for event in events.iter().skip(self.at.passed) {
                 self.at.passed += 1;
                 if self.filter.matches(&event.sender, &event.topic) {
+                    let told = self.chain.as_mut();
+                    if told.is_some_and(|told| told.block.replace(height) != Some(height)) {
+                        piece.extend(format!(": block {height} {}\n\n", point.hash).bytes());
+                    }
                     piece.extend_from_slice(&event.text);
                 }
                 if piece.len() >= PIECE_BYTES {

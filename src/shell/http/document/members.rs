@@ -19,7 +19,7 @@ use hypernode_core::types::invitation::INVITATION_MS;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::{self, Name};
 use hypernode_core::types::network::Source;
-use hypernode_core::types::network::{BEAT_ROUNDS, Network, Parameters, Setting};
+use hypernode_core::types::network::{BEAT_ROUNDS, Network, Parameters, SWITCH, Setting};
 use hypernode_core::types::version;
 use serde::{Deserialize, Serialize};
 
@@ -284,6 +284,7 @@ fn decision(tally: &Tally, ballots: &Ballots, node: &Node, network: &Network) ->
         | Decision::Drop { member }
         | Decision::Void { member }
         | Decision::Unvoid { member } => (title(&member, state), None),
+        Decision::Set(setting) if setting.parameter == SWITCH => (NEW_RULES.to_owned(), None),
         Decision::Set(setting) if is_switch(&setting, node) => ("rules 2".to_owned(), None),
         // Only a newer version has the name of an unknown one.
         Decision::Set(setting) => match setting.name() {
@@ -330,8 +331,13 @@ fn wanted(decision: &Decision, node: &Node, network: &Network) -> Option<WantedD
     })
 }
 
+/// What people call the switch.
+const NEW_RULES: &str = "the rules of version 0.3";
+
+/// Whether `members upgrade` votes for this setting.
 fn is_switch(setting: &Setting, node: &Node) -> bool {
-    setting.parameter == BEAT_ROUNDS && !node.sealed_state().has_rules_2()
+    setting.parameter == SWITCH
+        || setting.parameter == BEAT_ROUNDS && !node.sealed_state().has_rules_2()
 }
 
 /// How people call a member: by its name, or by its address if it has none.

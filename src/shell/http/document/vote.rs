@@ -189,7 +189,7 @@ impl fmt::Display for VoteError {
             VoteError::NoMember(who) => write!(f, "no member has the name or address {who}"),
             VoteError::NameTaken(name) => write!(f, "another member is called {name}"),
             VoteError::HasRules2 => {
-                f.write_str("the network has rules 2 already, and there is no way back")
+                f.write_str("the network has the newest rules already, and there is no way back")
             }
             VoteError::IsSo => f.write_str("it is so already"),
             VoteError::LastVoter => {
@@ -205,7 +205,7 @@ impl fmt::Display for VoteError {
             }
             VoteError::LeftBehind(who) => write!(
                 f,
-                "not known to run a version with rules 2: {who}; after the switch such a node stops until it is updated"
+                "not known to run a version with the new rules: {who}; after the switch such a node stops until it is updated"
             ),
             VoteError::NeedsRules2 => {
                 f.write_str("this parameter is one of rules 2, and the network has rules 1")

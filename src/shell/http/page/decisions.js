@@ -13,7 +13,7 @@ function title({ kind, subject, name, weight, value }) {
   if (kind === "admit") return `Admit ${name}${weight === 1 ? "" : ` with weight ${weight}`}`;
   if (kind === "change") return `Give ${subject} the name ${name} and weight ${weight}`;
   if (kind === "parameter") return `Set ${subject} to ${number(value ?? 0)}`;
-  if (kind === "upgrade") return "Switch to rules 2, for good";
+  if (kind === "upgrade") return `Switch to ${subject}, for good`;
   if (kind === "drop") return `Drop ${subject}`;
   if (kind === "void") return `Void the registration of ${subject}`;
   return kind === "unvoid" ? `Restore the registration of ${subject}` : `${kind} ${subject}`;

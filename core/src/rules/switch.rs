@@ -1,0 +1,54 @@
+//! The switch: the one decision with which a network takes on all that release 0.3.0 changes (`docs/protocol/22-switch.md`).
+//!
+//! Calls in blocks above the switch run by new rules, and older calls keep their results. So every node must know the height of the
+//! switch, also one that has jumped over it. The seal that decides it cannot store that height, since release 0.2.0 computes the state
+//! of this seal, too. The next round seal does.
+
+use crate::rules::sealed::SealedState;
+use crate::types::clock::Height;
+use crate::types::network::{SWITCH, SWITCH_HEIGHT, Setting};
+
+impl SealedState {
+    /// The height of the block whose seal has decided the switch. Nothing before that seal.
+    pub fn switch_height(&self) -> Option<Height> {
+        self.later_parameter(SWITCH)?;
+        Some(Height(self.later_parameter(SWITCH_HEIGHT).unwrap_or(self.history.size())))
+    }
+
+    /// The later parameters with which the next seal begins: those of this one, and the height of the switch.
+    pub(super) fn inherited_parameters(&self) -> Vec<Setting> {
+        let mut settings = self.later_parameters.clone();
+        let place = settings.binary_search_by_key(&SWITCH_HEIGHT, |it| it.parameter);
+        if let (Some(height), Err(at)) = (self.switch_height(), place) {
+            settings.insert(at, Setting { parameter: SWITCH_HEIGHT, value: height.0 });
+        }
+        settings
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::rc::Rc;
+
+    use super::*;
+    use crate::rules::sealed::Anchor;
+    use crate::rules::sealed_state_builder::SealedStateBuilder;
+    use crate::types::hash::Hash;
+    use crate::types::network::Network;
+
+    #[test]
+    fn height_of_the_switch_stays_after_later_seals_and_listed_checkpoints() {
+        let network = Network::test();
+        let mut switched = Anchor::genesis(&network);
+        (0..7).for_each(|leaf| switched.state.history.push(Hash([leaf; 32])));
+        assert_eq!(switched.state.switch_height(), None);
+        switched.state.later_parameters = vec![Setting { parameter: SWITCH, value: 1 }];
+        assert_eq!(switched.state.switch_height(), Some(Height(7)));
+
+        let mut next = SealedStateBuilder::new(Rc::new(switched.clone())).build(&network, None);
+        next.history.push(Hash([8; 32]));
+        assert_eq!(next.switch_height(), Some(Height(7)));
+        next.bring((&switched.state.voters, Some(network.parameters)), &switched.state, &network);
+        assert_eq!(next.switch_height(), Some(Height(7)));
+    }
+}
