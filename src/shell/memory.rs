@@ -68,6 +68,15 @@ impl MemoryClass {
         }
     }
 
+    /// What the large answers of the key-value store may hold together, counted by their encodings.
+    pub(crate) fn answer_bytes(self) -> usize {
+        match self {
+            MemoryClass::Small32 | MemoryClass::Small => 24 << 20,
+            MemoryClass::Medium => 64 << 20,
+            MemoryClass::Large => 192 << 20,
+        }
+    }
+
     /// What a node may hold.
     pub fn bounds(self) -> Bounds {
         let usual = Limits::default();

@@ -5,13 +5,16 @@
 
 mod backend;
 mod expiry;
+mod keep_alive;
+mod local;
 mod plain;
 mod server;
 mod service;
 mod watch;
 mod wire;
 
-pub use backend::{Backend, Later};
+pub use backend::{Backend, Later, Share};
+pub use local::LocalStore;
 pub use plain::is_write;
 pub use server::{Listeners, serve};
 pub use service::{Access, Guard, Service};

@@ -4,6 +4,7 @@ mod keys;
 mod options;
 mod records;
 
+use std::cell::RefCell;
 use std::time::Duration;
 
 use http_body_util::{BodyExt, Limited};
@@ -18,8 +19,9 @@ use serde_json::{Value, json};
 use smol::Timer;
 use smol::future::FutureExt;
 
+use crate::backend::Share;
 use crate::service::{Access, Client, Right, Service, in_time, require_write};
-use crate::wire::{Parts, REQUEST_BYTES_MAX, invalid};
+use crate::wire::{Codec, Parts, REQUEST_BYTES_MAX, Responses, invalid};
 use options::Options;
 
 /// A request for changes is answered after this time, also without any.
@@ -36,14 +38,28 @@ pub fn is_write(method: &Method, path: &str) -> bool {
     *method == Method::POST && path != "/v1/kv/query"
 }
 
+/// The response, and the task that sends its body.
 pub(crate) async fn answer(
     service: &Service,
     head: &Head,
     client: Client<'_>,
     body: Incoming,
-) -> Result<Response<Parts>, Refusal> {
-    let (right, path) = (service.right(client), head.uri.path());
-    if right.0 == Access::None {
+) -> Result<(Response<Parts>, impl Future + use<>), Refusal> {
+    let (out, parts) = Responses::new(Codec::Json);
+    let (kind, body) = answer_body(service, head, (client, &out.share), body).await?;
+    let response = parts.of_length(StatusCode::OK, kind, body.len());
+    Ok((response, async move { out.data(body).await }))
+}
+
+/// The media type and the body of the answer.
+async fn answer_body(
+    service: &Service,
+    head: &Head,
+    (client, share): (Client<'_>, &RefCell<Share>),
+    body: Incoming,
+) -> Result<(&'static str, Vec<u8>), Refusal> {
+    let (right, path) = (service.right(client, share), head.uri.path());
+    if right.access == Access::None {
         return Err(match client.token {
             None => Refusal { code: 16, message: "this needs a token".to_owned() },
             Some(_) => Refusal { code: BAD_TOKEN, message: "this token is wrong".to_owned() },
@@ -60,20 +76,22 @@ pub(crate) async fn answer(
     let mut query = Options::of_query(head.uri.query().unwrap_or_default())?;
     query.check_space(&service.space_name)?;
     let (schema, document) = match (head.method.as_str(), path) {
-        ("GET", "/v1/kv") => ("keys", keys::list(service, query).await?),
-        ("GET", "/v1/kv/changes") => ("changes", keys::changes(service, query).await?),
-        ("GET", "/v1/kv/records") => ("appended", records::list(service, query).await?),
+        ("GET", "/v1/kv") => ("keys", keys::list(service, right, query).await?),
+        ("GET", "/v1/kv/changes") => ("changes", keys::changes(service, right, query).await?),
+        ("GET", "/v1/kv/records") => ("appended", records::list(service, right, query).await?),
         ("GET", "/v1/kv/epoch") => {
             query.end()?;
             ("epoch", json!(in_time(service.space.epoch()).await?))
         }
         ("POST", "/v1/kv/calls" | "/v1/kv/query") => {
             query.end()?;
-            return Ok(Parts::whole(
-                StatusCode::OK,
-                BYTES,
-                for_gateway(service, path, &body).await?,
-            ));
+            return Ok((BYTES, for_gateway(service, right, path, &body).await?));
+        }
+        ("POST", "/v1/kv/txn") => {
+            query.end()?;
+            let mut text = Vec::new();
+            service.txn(right, txn_of(&body)?).await?.write_json(&mut text);
+            return Ok((JSON, with_schema("txn", text)));
         }
         ("POST", _) => {
             query.end()?;
@@ -81,10 +99,26 @@ pub(crate) async fn answer(
         }
         _ => return Err(no_route(head.method.as_str(), path)),
     };
-    // The schema comes first.
-    let fields = document.to_string();
-    let text = format!("{{\"schema\":\"hypernode.{schema}/1\",{}\n", &fields[1..]);
-    Ok(Parts::whole(StatusCode::OK, JSON, text.into_bytes()))
+    Ok((JSON, with_schema(schema, document.to_string().into_bytes())))
+}
+
+/// Puts the schema first in an object that is not empty.
+fn with_schema(schema: &str, mut object: Vec<u8>) -> Vec<u8> {
+    object.splice(1..1, format!("\"schema\":\"hypernode.{schema}/1\",").bytes());
+    object.push(b'\n');
+    object
+}
+
+fn txn_of(body: &[u8]) -> Result<TxnRequest, Refusal> {
+    let mut options = Options::of_body(body)?;
+    let (compare, success, failure) =
+        (options.take("compare")?, options.take("success")?, options.take("failure")?);
+    options.end()?;
+    Ok(TxnRequest {
+        compare: compare.unwrap_or_default(),
+        success: success.unwrap_or_default(),
+        failure: failure.unwrap_or_default(),
+    })
 }
 
 async fn post(
@@ -101,28 +135,26 @@ async fn post(
         "/v1/kv/records" => {
             ("revision", records::append(service, right, Options::of_body(body)?).await?)
         }
-        "/v1/kv/txn" => {
-            let mut options = Options::of_body(body)?;
-            let (compare, success, failure) =
-                (options.take("compare")?, options.take("success")?, options.take("failure")?);
-            options.end()?;
-            let txn = TxnRequest {
-                compare: compare.unwrap_or_default(),
-                success: success.unwrap_or_default(),
-                failure: failure.unwrap_or_default(),
-            };
-            ("txn", service.txn(right, txn).await?.to_json())
-        }
         _ => return Err(no_route("POST", path)),
     })
 }
 
-async fn for_gateway(service: &Service, path: &str, body: &[u8]) -> Result<Vec<u8>, Refusal> {
+async fn for_gateway(
+    service: &Service,
+    right: Right<'_>,
+    path: &str,
+    body: &[u8],
+) -> Result<Vec<u8>, Refusal> {
     if path == "/v1/kv/calls" {
-        let group = ranges::decode(body).map_err(|_| invalid("expected the calls of a gateway"))?;
-        return Ok(ranges::encode(&in_time(service.space.call_numbered(group)).await?));
+        // A gateway of release 0.2.0 sends no signature, and a member of that release ignores it.
+        let ran = match (ranges::decode(body), ranges::decode(body)) {
+            (Ok((group, signature)), _) => service.space.call_signed(group, signature),
+            (Err(_), Ok(group)) => service.space.call_numbered(group),
+            (Err(_), Err(_)) => return Err(invalid("expected the calls of a gateway")),
+        };
+        return Ok(ranges::encode(&in_time(ran).await?));
     }
-    match look(service, Query::decode(body).map_err(invalid)?).await {
+    match look(service, right, Query::decode(body).map_err(invalid)?).await {
         // Another member may be able to answer.
         Err(refusal) if refusal.code == 14 => Err(refusal),
         Err(refusal) => {
@@ -137,15 +169,17 @@ fn no_route(method: &str, path: &str) -> Refusal {
 }
 
 /// Reads. A wait for changes ends after a while with nothing.
-async fn look(service: &Service, query: Query) -> Result<Found, Refusal> {
+async fn look(service: &Service, right: Right<'_>, query: Query) -> Result<Found, Refusal> {
     if query.watches.is_empty() {
-        return service.read(query).await;
+        return service.read(right.share, query).await;
     }
     let quiet = async {
         Timer::after(QUIET).await;
-        Ok(Found::default())
+        Ok(Default::default())
     };
-    service.space.query(query).or(quiet).await
+    let (found, share) = service.space.query_with_share(query).or(quiet).await?;
+    right.share.replace(share);
+    Ok(found)
 }
 
 /// The answer that tells of an error, in the form of the node's API.

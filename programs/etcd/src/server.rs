@@ -154,7 +154,11 @@ async fn respond(
     if is_plain {
         let answer = async {
             let _place = admitted?;
-            plain::answer(&tasks.service, &head, client(&head, ends), body).await
+            let answer = plain::answer(&tasks.service, &head, client(&head, ends), body).await;
+            answer.map(|(response, sending)| {
+                tasks.execute(sending);
+                response
+            })
         };
         return Ok(answer.await.unwrap_or_else(|refusal| plain::refused(&refusal)));
     }

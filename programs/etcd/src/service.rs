@@ -1,26 +1,30 @@
 //! What each method of etcd's API does with the store.
 
+use std::cell::RefCell;
 use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use hypernode_kv::messages::{
     AuthenticateRequest, AuthenticateResponse, Command, DeleteRangeResponse, Empty, Found,
-    HeaderResponse, LeaseGrantRequest, LeaseResponse, Member, MemberListResponse, PutResponse,
-    Query, RangeResponse, RequestOp, ResponseHeader, StatusResponse, TxnRequest, TxnResponse,
+    HeaderResponse, LeaseGrantRequest, LeaseRequest, LeaseResponse, Member, MemberListResponse,
+    PutResponse, Query, RangeResponse, RequestOp, ResponseHeader, StatusResponse, TxnRequest,
+    TxnResponse,
 };
 use hypernode_kv::{self as kv, Refusal};
 use serde_json::json;
 use smol::Timer;
 use smol::future::FutureExt;
 
-use crate::backend::Backend;
-use crate::watch;
+use crate::backend::{Backend, Share};
 use crate::wire::{Requests, Responses, Wired};
+use crate::{keep_alive, watch};
 
 /// The version whose behaviour this has. Clients choose their paths by it.
 const VERSION: &str = "3.4.16";
 /// A call may wait for the slots of a dead member.
 const TIMEOUT: Duration = Duration::from_secs(30);
+/// So many keys make no large answer.
+const FEW_KEYS: i64 = 16;
 
 /// What a client may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -53,8 +57,15 @@ pub(crate) struct Client<'a> {
     pub key: Option<&'a str>,
 }
 
-/// What a request may do, and the key with which it is done once.
-pub(crate) type Right<'a> = (Access, Option<&'a str>);
+/// What a request may do.
+#[derive(Clone, Copy)]
+pub(crate) struct Right<'a> {
+    pub access: Access,
+    /// The key with which it is done once.
+    pub key: Option<&'a str>,
+    /// Where the memory of its answer is held until that is sent.
+    pub share: &'a RefCell<Share>,
+}
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Method {
@@ -113,8 +124,8 @@ impl Service {
             code: 12,
             message: format!("hypernode does not implement {path}"),
         })?;
-        let access = self.right(client);
-        match (method, access.0, client.token) {
+        let access = self.right(client, &out.share);
+        match (method, access.access, client.token) {
             (Method::Version, ..) => {
                 out.plain(&json!({ "etcdserver": VERSION, "etcdcluster": "3.4.0" })).await
             }
@@ -156,8 +167,12 @@ impl Service {
         }
     }
 
-    pub(crate) fn right<'a>(&self, client: Client<'a>) -> Right<'a> {
-        (client.ends.map_or(Access::Write, |(ip, _)| (self.guard)(ip, client.token)), client.key)
+    pub(crate) fn right<'a>(&self, client: Client<'a>, share: &'a RefCell<Share>) -> Right<'a> {
+        Right { access: self.access(client), key: client.key, share }
+    }
+
+    fn access(&self, client: Client<'_>) -> Access {
+        client.ends.map_or(Access::Write, |(ip, _)| (self.guard)(ip, client.token))
     }
 
     async fn keys(
@@ -211,11 +226,17 @@ impl Service {
         let fresh = steps.peek().is_none() || !steps.all(is_serializable);
         let done: TxnResponse = match kv::is_read_only(&txn) {
             true => self
-                .read(Query { fresh, txn: Some(txn), ..Query::default() })
+                .read(access.share, Query { fresh, txn: Some(txn), ..Query::default() })
                 .await?
                 .txn
                 .unwrap_or_default(),
-            false => self.call(access, Command { txn: Some(txn), ..Command::default() }).await?,
+            false => {
+                require_write(access)?;
+                if may_answer_much(&txn) {
+                    access.share.replace(in_time(self.space.large_share()).await?);
+                }
+                self.call(access, Command { txn: Some(txn), ..Command::default() }).await?
+            }
         };
         Ok(TxnResponse { header: self.header(done.header), ..done })
     }
@@ -245,11 +266,13 @@ impl Service {
                 out.one(&HeaderResponse { header: self.header(done.header) }).await
             }
             Method::KeepAlive => {
-                while let Some(lease) = requests.next().await? {
-                    command.keep_alive = Some(lease);
-                    out.next(&of_lease(self.call(access, command.clone()).await?)).await?;
-                }
-                Ok(())
+                let renew = async |id| {
+                    let keep_alive = Some(LeaseRequest { id, keys: false });
+                    Ok(of_lease(
+                        self.call(access, Command { keep_alive, ..Command::default() }).await?,
+                    ))
+                };
+                keep_alive::run(requests, out, renew).await
             }
             Method::TimeToLive => {
                 let query = Query {
@@ -257,14 +280,15 @@ impl Service {
                     time_to_live: Some(requests.one().await?),
                     ..Query::default()
                 };
-                let mut found = self.read(query).await?.time_to_live.unwrap_or_default();
+                let mut found =
+                    self.read(access.share, query).await?.time_to_live.unwrap_or_default();
                 found.header = self.header(found.header);
                 out.one(&found).await
             }
             _ => {
                 requests.one::<Empty>().await?;
                 let query = Query { fresh: true, leases: true, ..Query::default() };
-                let mut found = self.read(query).await?.leases.unwrap_or_default();
+                let mut found = self.read(access.share, query).await?.leases.unwrap_or_default();
                 found.header = self.header(found.header);
                 out.one(&found).await
             }
@@ -278,7 +302,7 @@ impl Service {
         at: Option<SocketAddr>,
         out: &Responses,
     ) -> Result<(), Refusal> {
-        let Found { revision, bytes, .. } = self.read(Query::default()).await?;
+        let Found { revision, bytes, .. } = self.read(&out.share, Query::default()).await?;
         let header = self.header(ResponseHeader::at(revision));
         if method == Method::Members {
             let url = |at: SocketAddr| {
@@ -306,7 +330,7 @@ impl Service {
         client: Client<'_>,
         login: AuthenticateRequest,
     ) -> Result<AuthenticateResponse, Refusal> {
-        match self.right(Client { token: Some(&login.password), ..client }).0 {
+        match self.access(Client { token: Some(&login.password), ..client }) {
             Access::None => {
                 Err(Refusal::of_etcd((3, "authentication failed, invalid user ID or password")))
             }
@@ -322,11 +346,13 @@ impl Service {
         command: Command,
     ) -> Result<M, Refusal> {
         require_write(right)?;
-        decode(&in_time(self.space.call(&command, right.1)).await?)
+        decode(&in_time(self.space.call(&command, right.key)).await?)
     }
 
-    pub(crate) async fn read(&self, query: Query) -> Result<Found, Refusal> {
-        in_time(self.space.query(query)).await
+    pub(crate) async fn read(&self, held: &RefCell<Share>, query: Query) -> Result<Found, Refusal> {
+        let (found, share) = in_time(self.space.query_with_share(query)).await?;
+        held.replace(share);
+        Ok(found)
     }
 
     fn header(&self, of_store: Option<ResponseHeader>) -> Option<ResponseHeader> {
@@ -339,8 +365,18 @@ impl Service {
     }
 }
 
-pub(crate) fn require_write((access, _): Right<'_>) -> Result<(), Refusal> {
-    (access == Access::Write)
+/// Whether a transaction that writes returns many keys, if there are many. It cannot be tried with little room first, as a read is.
+fn may_answer_much(txn: &TxnRequest) -> bool {
+    let is_long = |end: &[u8], limit: i64| !end.is_empty() && !(1..=FEW_KEYS).contains(&limit);
+    txn.success.iter().chain(&txn.failure).any(|step| {
+        step.request_range.iter().any(|it| !it.count_only && is_long(&it.range_end, it.limit))
+            || step.request_delete_range.iter().any(|it| it.prev_kv && is_long(&it.range_end, 0))
+            || step.request_txn.iter().any(may_answer_much)
+    })
+}
+
+pub(crate) fn require_write(right: Right<'_>) -> Result<(), Refusal> {
+    (right.access == Access::Write)
         .then_some(())
         .ok_or_else(|| Refusal::of_etcd((7, "permission denied")))
 }

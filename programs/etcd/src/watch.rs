@@ -51,7 +51,9 @@ pub async fn run(
                 return smol::future::pending().await;
             }
             let query = Query { watches: watches.values().cloned().collect(), ..Query::default() };
-            Ok(Next::Read(Box::new(space.query(query).await?)))
+            let (found, share) = space.query_with_share(query).await?;
+            out.share.replace(share);
+            Ok(Next::Read(Box::new(found)))
         };
         let is_quiet = async {
             progress.next().await;
@@ -77,6 +79,7 @@ pub async fn run(
         for response in responses {
             out.next(&WatchResponse { header: header(at), ..response }).await?;
         }
+        drop(out.share.take());
     }
 }
 

@@ -1,8 +1,10 @@
 //! The two encodings of a call: gRPC, and JSON as etcd's gateway has it.
 
+use std::cell::RefCell;
 use std::convert::Infallible;
 use std::pin::Pin;
 use std::task::{Context, Poll};
+use std::time::Duration;
 
 use http_body_util::BodyExt;
 use hyper::body::{Body, Bytes, Frame, Incoming};
@@ -11,13 +13,20 @@ use hyper::{HeaderMap, Response, StatusCode};
 use hypernode_kv::{Json, Refusal};
 use prost::Message;
 use serde_json::{Value, json};
+use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
+use smol::future::FutureExt;
 use smol::stream::Stream;
+
+use crate::backend::Share;
 
 /// The longest request. The longest call takes less in JSON.
 pub const REQUEST_BYTES_MAX: usize = 128 * 1024;
 /// Of a gRPC message: whether it is compressed, and its length.
 const PREFIX_BYTES: usize = 5;
+/// A large answer is handed to the connection in pieces. A client that takes none for so long loses it, since others wait for its memory.
+const PIECE_BYTES: usize = 64 * 1024;
+const STALL: Duration = Duration::from_secs(10);
 
 /// A message of the API.
 pub trait Wired: Message + Json + Default {}
@@ -41,6 +50,8 @@ pub struct Requests {
 pub struct Responses {
     codec: Codec,
     parts: Sender<Part>,
+    /// The memory of what is being sent.
+    pub share: RefCell<Share>,
 }
 
 /// A message, or the status that ends a response.
@@ -113,17 +124,20 @@ impl Responses {
     /// Both ends. One message waits between them, so a client that does not read holds up only itself.
     pub fn new(codec: Codec) -> (Responses, Parts) {
         let (parts, rest) = channel::bounded(1);
-        (Responses { codec, parts }, Parts { codec, first: None, rest: Box::pin(rest) })
+        (
+            Responses { codec, parts, share: RefCell::default() },
+            Parts { codec, first: None, rest: Box::pin(rest) },
+        )
     }
 
     /// The only message of a response.
     pub async fn one(&self, message: &impl Wired) -> Result<(), Refusal> {
-        self.send(message, |json| json).await
+        self.send(message, ["", "\n"]).await
     }
 
     /// A message of a stream.
     pub async fn next(&self, message: &impl Wired) -> Result<(), Refusal> {
-        self.send(message, |json| json!({ "result": json })).await
+        self.send(message, ["{\"result\":", "}\n"]).await
     }
 
     /// A document that is the same in both encodings.
@@ -138,6 +152,7 @@ impl Responses {
             Ok(()) => Ok(trailers(&Refusal { code: 0, message: String::new() })),
             Err(refusal) => Err(refusal),
         };
+        drop(self.share);
         // The client may have gone.
         let _ = self.parts.send(part).await;
     }
@@ -148,9 +163,13 @@ impl Responses {
         gone()
     }
 
-    async fn send(&self, message: &impl Wired, wrap: fn(Value) -> Value) -> Result<(), Refusal> {
+    /// `before` and `after` stand around a message in JSON.
+    async fn send(&self, message: &impl Wired, [before, after]: [&str; 2]) -> Result<(), Refusal> {
         if self.codec == Codec::Json {
-            return self.plain(&wrap(message.to_json())).await;
+            let mut text = Vec::from(before);
+            message.write_json(&mut text);
+            text.extend(after.bytes());
+            return self.data(text).await;
         }
         let length = u32::try_from(message.encoded_len()).map_err(invalid)?;
         let mut bytes = [&[0][..], &length.to_be_bytes()].concat();
@@ -158,17 +177,40 @@ impl Responses {
         self.data(bytes).await
     }
 
-    async fn data(&self, bytes: Vec<u8>) -> Result<(), Refusal> {
-        self.parts.send(Ok(Frame::data(bytes.into()))).await.map_err(|_| gone())
+    /// Some bytes of the body.
+    pub async fn data(&self, bytes: Vec<u8>) -> Result<(), Refusal> {
+        let send =
+            async |bytes: Bytes| self.parts.send(Ok(Frame::data(bytes))).await.map_err(|_| gone());
+        if !self.share.borrow().is_scarce() {
+            return send(bytes.into()).await;
+        }
+        for piece in bytes.chunks(PIECE_BYTES) {
+            let stalled = async {
+                Timer::after(STALL).await;
+                Err(Refusal { code: 14, message: "the client does not read its answer".to_owned() })
+            };
+            // A slice would keep all of the answer in memory.
+            send(Bytes::copy_from_slice(piece)).or(stalled).await?;
+        }
+        Ok(())
     }
 }
 
 impl Parts {
     /// A response that has all its body at once.
     pub fn whole(status: StatusCode, kind: &'static str, body: Vec<u8>) -> Response<Parts> {
-        let length = body.len();
-        let (_, parts) = Responses::new(Codec::Json);
-        let mut response = Response::new(Parts { first: Some(Frame::data(body.into())), ..parts });
+        let (length, (_, parts)) = (body.len(), Responses::new(Codec::Json));
+        Parts { first: Some(Frame::data(body.into())), ..parts }.of_length(status, kind, length)
+    }
+
+    /// A response whose body will have so many bytes.
+    pub fn of_length(
+        self,
+        status: StatusCode,
+        kind: &'static str,
+        length: usize,
+    ) -> Response<Parts> {
+        let mut response = Response::new(self);
         *response.status_mut() = status;
         response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
         response.headers_mut().insert(CONTENT_LENGTH, length.into());

@@ -3,13 +3,13 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use alloy_consensus::EMPTY_ROOT_HASH;
+use alloy_consensus::{EMPTY_ROOT_HASH, Transaction};
 use alloy_primitives::{Address, B256, Bytes, U256};
 use alloy_rlp::{RlpDecodable, RlpEncodable};
 use hypernode_runner::{Call, Fault, Program, State};
 use revm::context::TxEnv;
 
-use crate::blocks::{self, Block, HISTORY_BYTES_MAX, Head};
+use crate::blocks::{self, Block, GAS_MAX, HISTORY_BYTES_MAX, Head};
 use crate::machine::{self, Setting};
 use crate::rows::{HEAD, refused};
 use crate::transaction;
@@ -17,6 +17,13 @@ use crate::world::{self, Change, World};
 
 /// From this size on, without the blocks, no transaction may make the state larger.
 const STATE_BYTES_MAX: u64 = 256 * 1024 * 1024;
+/// So much more room there is for members that have stored little.
+const RESERVE_BYTES: u64 = 16 * 1024 * 1024;
+/// The prices in fuel. They include the rows, so that no transaction within the gas limit is too expensive. A changed slot costs more
+/// than its gas says, since the branches of its trie are written at once.
+const SIGNATURE_FUEL: u64 = 400;
+const GAS_PER_FUEL: u64 = 64;
+const SLOT_FUEL: u64 = 50;
 /// Begins the call with a genesis. No transaction begins so.
 const GENESIS: u8 = 0x80;
 const SENDERS_MAX: usize = 4_096;
@@ -88,6 +95,8 @@ impl Chain {
     fn add(&self, state: &mut State<'_>, bytes: &[u8], time: u64) -> Result<(), Fault> {
         let (head, block) = (blocks::head(state)?, blocks::newest(state)?.child(time));
         let tx = transaction::decode(bytes, head.chain_id)?;
+        state.spend_fuel(SIGNATURE_FUEL)?;
+        state.require_fuel(tx.gas_limit().min(GAS_MAX) / GAS_PER_FUEL)?;
         let known =
             self.senders.lock().unwrap_or_else(PoisonError::into_inner).remove(tx.tx_hash());
         let sender = known.map_or_else(|| transaction::sender(&tx), Ok)?;
@@ -100,43 +109,41 @@ impl Chain {
         };
         let setting =
             Setting { chain_id: head.chain_id, block: block.environment(), is_trial: false };
-        let (result, changes) = machine::run(World { state, block: None }, &setting, free)?;
-        world::remember(state, &changes, block.number)?;
+        let (result, changes) =
+            state.prepaid(|state| machine::run(World { state, block: None }, &setting, free))?;
+        let slots: usize = changes.values().flatten().map(|change| change.slots.len()).sum();
+        state.spend_fuel(result.gas_used() / GAS_PER_FUEL + SLOT_FUEL * slots as u64)?;
+        state.prepaid(|state| world::remember(state, &changes, block.number))?;
         let before = state.bytes();
-        let state_root = world::apply(state, &changes)?.unwrap_or(block.state_root);
+        let state_root =
+            state.prepaid(|state| world::apply(state, &changes))?.unwrap_or(block.state_root);
+        let has_room = state.has_room(STATE_BYTES_MAX + head.history_bytes + 1, RESERVE_BYTES);
         // A number may need a few more bytes.
-        if state.bytes() > before + 32 && state.bytes() - head.history_bytes > STATE_BYTES_MAX {
+        if state.bytes() > before + 32 && !has_room {
             return Err(refused(
                 "the state is full: only transactions that add no account, slot or code are taken",
             ));
         }
         let (has_succeeded, gas_used, bytes) =
             (result.is_success(), result.gas_used(), Bytes::copy_from_slice(bytes));
-        blocks::add(
-            state,
-            head,
-            Block {
-                state_root,
-                bytes,
-                sender,
-                has_succeeded,
-                gas_used,
-                logs: result.into_logs(),
-                ..block
-            },
-        )
+        let logs = result.into_logs();
+        let block = Block { state_root, bytes, sender, has_succeeded, gas_used, logs, ..block };
+        state.prepaid(|state| blocks::add(state, head, block))
     }
 }
 
 impl Program for Chain {
     const NAME: &'static str = "evm1";
     const BYTES_MAX: u64 = STATE_BYTES_MAX + HISTORY_BYTES_MAX + 32 * 1024 * 1024;
+    const HAS_PRICES: bool = true;
+    // With this, plain transfers of ether and tokens are in proportion to their size.
+    const FUEL_PER_BYTE: u64 = 8;
 
     fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault> {
         // Time never goes back here, so it must not be one that a member can choose.
         let time = call.block_time_ms / 1000;
         match Genesis::of_call(call.bytes) {
-            Some(genesis) => genesis.begin(state, time)?,
+            Some(genesis) => state.prepaid(|state| genesis.begin(state, time))?,
             None => self.add(state, call.bytes, time)?,
         }
         Ok(Vec::new())

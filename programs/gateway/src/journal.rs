@@ -7,7 +7,7 @@ use std::path::Path;
 use heed::byteorder::BigEndian;
 use heed::types::{Bytes, U64};
 use heed::{Database, Env, EnvOpenOptions, RwTxn, WithoutTls};
-use hypernode_runner::ranges::{GROUP_MAX, Numbered, Outcome, decode, digest, encode};
+use hypernode_runner::ranges::{GROUP_MAX, Numbered, Outcome, RangeKey, decode, digest, encode};
 use hypernode_runner::{CALL_BYTES_MAX, Error, Fault};
 use serde::{Deserialize, Serialize};
 
@@ -18,6 +18,8 @@ const WAITING_BYTES_MAX: u64 = 64 * 1024 * 1024;
 const KEPT_BYTES_MAX: usize = 1024;
 const MAP_BYTES: usize = 512 * 1024 * 1024;
 const HEAD: &[u8] = b"head";
+/// The seed of the gateway's key. A journal of release 0.2.0 has none, and keeps its range without one.
+const SEED: &[u8] = b"seed";
 
 /// The digest of a client's key.
 pub(crate) type Key = [u8; 16];
@@ -46,6 +48,8 @@ pub(crate) type Stored = (u64, Option<Outcome>);
 
 pub(crate) struct Journal {
     pub head: Head,
+    /// Invariant: its owner is that of the head.
+    pub key: Option<RangeKey>,
     env: Env<WithoutTls>,
     calls: Database<U64<BigEndian>, Bytes>,
     keys: Database<Bytes, U64<BigEndian>>,
@@ -67,11 +71,17 @@ impl Journal {
         );
         let meta: Database<Bytes, Bytes> = env.create_database(&mut txn, Some("gateway"))?;
         let head = meta.get(&txn, HEAD)?.map(decode::<Head>).transpose()?;
-        let head = head.unwrap_or_else(|| Head {
-            space: space.to_owned(),
-            owner: new_owner(),
-            ..Head::default()
-        });
+        let head = match head {
+            Some(head) => head,
+            None => Head {
+                space: space.to_owned(),
+                owner: new_key(meta, &mut txn)?.owner(),
+                ..Head::default()
+            },
+        };
+        let seed = meta.get(&txn, SEED)?.map(decode).transpose()?;
+        // Release 0.2.0 may have drawn another owner since.
+        let key = seed.map(RangeKey::from_seed).filter(|key| key.owner() == head.owner);
         if head.space != space {
             return Err(Fault::Broken(format!(
                 "it holds the calls of the key space {}",
@@ -81,7 +91,7 @@ impl Journal {
         meta.put(&mut txn, HEAD, &encode(&head))?;
         txn.commit()?;
         File::open(dir)?.sync_all()?;
-        Ok(Journal { head, env, calls, keys, meta, _lock: lock })
+        Ok(Journal { head, key, env, calls, keys, meta, _lock: lock })
     }
 
     /// Stores calls with one flush. One whose key is known keeps its number.
@@ -161,10 +171,16 @@ impl Journal {
 
     /// Takes a range, or gives up one that is another gateway's.
     pub fn set_range(&mut self, range: Option<u64>) -> Result<(), Fault> {
-        self.change(|_, _, head| {
-            (head.range, head.owner) = (range, range.map_or_else(new_owner, |_| head.owner));
-            Ok(())
-        })
+        self.key = self.change(|journal, txn, head| {
+            head.range = range;
+            if range.is_some() {
+                return Ok(journal.key.clone());
+            }
+            let key = new_key(journal.meta, txn)?;
+            head.owner = key.owner();
+            Ok(Some(key))
+        })?;
+        Ok(())
     }
 
     fn forget(&self, txn: &mut RwTxn<'_>, number: u64) -> Result<(), Fault> {
@@ -194,6 +210,9 @@ impl Journal {
     }
 }
 
-fn new_owner() -> u64 {
-    getrandom::u64().expect("Linux has random bytes")
+fn new_key(meta: Database<Bytes, Bytes>, txn: &mut RwTxn<'_>) -> Result<RangeKey, Fault> {
+    let mut seed = [0; 32];
+    getrandom::fill(&mut seed).expect("Linux has random bytes");
+    meta.put(txn, SEED, &encode(&seed))?;
+    Ok(RangeKey::from_seed(seed))
 }

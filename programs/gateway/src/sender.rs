@@ -4,8 +4,9 @@ use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use hypernode_kv::Store;
 use hypernode_runner::ranges::{self, Numbered, Outcome, Ran};
-use hypernode_runner::{Error, Fault};
+use hypernode_runner::{Error, Fault, Program};
 use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
 use smol::future::FutureExt;
@@ -127,8 +128,12 @@ impl<'a> Work<'a> {
 
     /// Asks until the group has run, or each member that answers has said that it cannot.
     async fn hand_over(&self, group: &Numbered) -> Ran {
-        let (path, body) =
-            (self.nodes.path("calls"), hyper::body::Bytes::from(ranges::encode(group)));
+        let mut body = ranges::encode(group);
+        if let Some(key) = &self.journal.borrow().key {
+            let topic = format!("{}:{}", Store::NAME, self.nodes.space);
+            body.extend(ranges::encode(&key.sign(&topic, group)));
+        }
+        let (path, body) = (self.nodes.path("calls"), hyper::body::Bytes::from(body));
         let (servers, mut time, mut refusers) = (&self.nodes.servers, ANSWER_TIME, BTreeSet::new());
         let attempt = async || {
             let answer = servers.ask(&path, Some(body.clone()), time).await;

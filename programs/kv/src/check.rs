@@ -26,7 +26,21 @@ pub fn check(txn: &TxnRequest) -> Result<(), Fault> {
     writes(&txn.success).and(writes(&txn.failure)).map(drop)
 }
 
-/// The same for a put.
+/// The fuel for checking a transaction. Each of its puts is compared with each of its deletes.
+pub(crate) fn price(txn: &TxnRequest) -> u64 {
+    let (mut steps, mut puts, mut deletes, mut left) = (0, 0, 0, vec![txn]);
+    while let Some(txn) = left.pop() {
+        for step in txn.success.iter().chain(&txn.failure) {
+            steps += 1;
+            puts += u64::from(step.request_put.is_some());
+            deletes += u64::from(step.request_delete_range.is_some());
+            left.extend(&step.request_txn);
+        }
+    }
+    steps + puts * deletes / 32
+}
+
+/// Refuses a put that no state allows.
 pub fn check_put(put: &PutRequest) -> Result<(), Fault> {
     require(put.key.len() <= KEY_BYTES_MAX, refusal::KEY_TOO_LONG)?;
     check_key(&put.key)?;

@@ -7,6 +7,10 @@ use serde_json::{Map, Value};
 pub trait Json: Sized {
     /// Its JSON.
     fn to_json(&self) -> Value;
+    /// Appends the text of that JSON. A tree of many keys would take ten times the memory of its text, so lists build none.
+    fn write_json(&self, out: &mut Vec<u8>) {
+        serde_json::to_writer(out, &self.to_json()).expect("a vector takes all");
+    }
     /// Reads it, or says what was expected.
     fn from_json(value: &Value) -> Result<Self, String>;
 }
@@ -78,6 +82,15 @@ impl<T: Item> Json for Vec<T> {
         self.iter().map(Json::to_json).collect()
     }
 
+    fn write_json(&self, out: &mut Vec<u8>) {
+        out.push(b'[');
+        for item in self {
+            separate(out);
+            item.write_json(out);
+        }
+        out.push(b']');
+    }
+
     fn from_json(value: &Value) -> Result<Self, String> {
         value.as_array().ok_or("expected a list")?.iter().map(T::from_json).collect()
     }
@@ -86,6 +99,13 @@ impl<T: Item> Json for Vec<T> {
 impl<T: Json> Json for Option<T> {
     fn to_json(&self) -> Value {
         self.as_ref().map_or(Value::Null, Json::to_json)
+    }
+
+    fn write_json(&self, out: &mut Vec<u8>) {
+        match self {
+            Some(value) => value.write_json(out),
+            None => out.extend(b"null"),
+        }
     }
 
     fn from_json(value: &Value) -> Result<Self, String> {
@@ -100,10 +120,34 @@ pub(crate) fn write<T: Json + Default + PartialEq>(
     value: &T,
 ) {
     if *value != T::default() {
-        let json = value.to_json();
-        let named = json.as_u64().and_then(|at| names.get(usize::try_from(at).ok()?));
-        object.insert(name.to_owned(), named.map_or(json, |name| (*name).into()));
+        object.insert(name.to_owned(), named(value.to_json(), names));
     }
+}
+
+/// The same for the text of an object.
+pub(crate) fn write_text<T: Json + Default + PartialEq>(
+    out: &mut Vec<u8>,
+    (name, names): (&str, &[&str]),
+    value: &T,
+) {
+    if *value != T::default() {
+        separate(out);
+        [b"\"", name.as_bytes(), b"\":"].iter().for_each(|part| out.extend(*part));
+        match names {
+            [] => value.write_json(out),
+            _ => out.extend(named(value.to_json(), names).to_string().bytes()),
+        }
+    }
+}
+
+fn named(json: Value, names: &[&str]) -> Value {
+    let name = json.as_u64().and_then(|at| names.get(usize::try_from(at).ok()?));
+    name.map_or(json, |name| (*name).into())
+}
+
+/// Adds a comma, unless a list or an object has just begun.
+fn separate(out: &mut Vec<u8>) {
+    out.extend((!matches!(out.last(), Some(b'[' | b'{'))).then_some(b','));
 }
 
 /// Reads a field, whose name may also be in camel case.
@@ -148,6 +192,12 @@ macro_rules! messages {
                 let mut object = serde_json::Map::new();
                 $($crate::json::write(&mut object, ([$($json,)? stringify!($field)][0], &[$($($name),*)?]), &self.$field);)*
                 object.into()
+            }
+
+            fn write_json(&self, out: &mut Vec<u8>) {
+                out.push(b'{');
+                $($crate::json::write_text(out, ([$($json,)? stringify!($field)][0], &[$($($name),*)?]), &self.$field);)*
+                out.push(b'}');
             }
 
             fn from_json(value: &serde_json::Value) -> Result<Self, String> {

@@ -3,7 +3,9 @@
 //!
 //! [`Store`] is the program. Its calls and results are etcd's own [`messages`], in protobuf.
 
+mod answer;
 mod check;
+mod counts;
 mod json;
 mod lease;
 pub mod messages;
@@ -12,12 +14,16 @@ mod range;
 mod refusal;
 mod rows;
 mod store;
+mod timers;
 mod txn;
+mod versions;
 mod watch;
 
+pub use answer::ANSWER_BYTES_MAX;
 pub use check::{check, check_put, is_read_only};
 pub use json::Json;
 pub use lease::next_expiries;
-pub use query::query;
+pub use query::{Reader, query};
 pub use refusal::Refusal;
 pub use store::{Store, appended_key};
+pub use timers::{Order, Timers};

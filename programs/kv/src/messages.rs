@@ -241,7 +241,7 @@ crate::json::messages! {
         2 token: String = (string),
     }
 
-    /// Ours: ends a lease, if it still ends at this time, and that has come.
+    /// Ours: ends a lease, unless it was renewed since. `at_ms` names the renewal. Before the switch that time must have come, too.
     Expiry {
         1 id: i64 = (int64),
         2 at_ms: u64 = (uint64),

@@ -36,6 +36,11 @@ impl Refusal {
         Refusal { code, message: format!("etcdserver: {message}") }
     }
 
+    /// Whether a read may succeed with more room for its answer.
+    pub fn is_answer_too_large(&self) -> bool {
+        *self == Refusal::of_etcd(ANSWER_TOO_LARGE)
+    }
+
     /// As the reason of a refused call has it.
     pub fn to_bytes(&self) -> Vec<u8> {
         [&[self.code], self.message.as_bytes()].concat()

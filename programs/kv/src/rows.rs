@@ -3,28 +3,31 @@
 //! Only the present version of a key is found by its name. The history is in the order of revisions, as watches read it, and each
 //! change has the version before it. So an older revision is the present one with the later changes taken back.
 
-use hypernode_runner::{Fault, State};
+use hypernode_runner::{Fault, Row, State};
 use prost::Message;
 
 use crate::messages::{Event, KeyValue};
+use crate::refusal::{self, require};
 
 /// Lease ‖ key → nothing.
 pub(crate) const ATTACHED: u8 = b'a';
 /// Nothing → the revision of the last compaction.
 pub(crate) const COMPACTED: u8 = b'c';
-/// When a lease ends ‖ lease → nothing.
+/// When a lease ends by the time of its last renewal ‖ lease → nothing.
 pub(crate) const ENDS: u8 = b'e';
 /// Revision ‖ number of the change in it → `Event`.
 pub(crate) const HISTORY: u8 = b'h';
 /// Key → `KeyValue`.
 pub(crate) const KEYS: u8 = b'k';
-/// Lease → its seconds, and when it ends.
+/// Lease → its seconds, and that time.
 pub(crate) const LEASES: u8 = b'l';
 /// Nothing → the revision.
 pub(crate) const REVISION: u8 = b'r';
 
 /// From this size on, with the history, nothing more is put. Deletions and compactions still work.
 pub(crate) const PUT_BYTES_MAX: u64 = 256 * 1024 * 1024;
+/// So much more room there is for members that have stored little.
+const RESERVE_BYTES: u64 = 32 * 1024 * 1024;
 
 /// A key, or a range of keys, as etcd names it.
 #[derive(Debug, Clone, Copy)]
@@ -48,12 +51,22 @@ impl Span<'_> {
         &self,
         state: &'s State<'_>,
     ) -> Result<impl Iterator<Item = Result<KeyValue, Fault>> + use<'s>, Fault> {
+        Ok(self.rows(state)?.map(|it| decode(it?.1)))
+    }
+
+    /// The same as keys, each with its encoded version.
+    pub fn rows<'s>(
+        &self,
+        state: &'s State<'_>,
+    ) -> Result<impl Iterator<Item = Result<Row<'s>, Fault>> + use<'s>, Fault> {
         let below = match self.end {
             [] => row(KEYS, &[self.key, &[0]]),
             [0] => vec![KEYS + 1],
             end => row(KEYS, &[end]),
         };
-        Ok(state.range(&row(KEYS, &[self.key]), &below)?.map(|it| decode(it?.1)))
+        Ok(state
+            .range(&row(KEYS, &[self.key]), &below)?
+            .map(|it| it.map(|(key, kv)| (&key[1..], kv))))
     }
 }
 
@@ -71,6 +84,11 @@ pub(crate) fn number(bytes: &[u8]) -> Result<i64, Fault> {
     number.ok_or_else(|| Fault::Broken("a number is damaged".to_owned()))
 }
 
+/// Refuses a call that would add to a full store.
+pub(crate) fn require_room(state: &State<'_>) -> Result<(), Fault> {
+    require(state.has_room(PUT_BYTES_MAX, RESERVE_BYTES), refusal::NO_SPACE)
+}
+
 /// The present revision. An empty store has 1.
 pub(crate) fn revision(state: &State<'_>) -> Result<i64, Fault> {
     state.get(&[REVISION])?.map_or(Ok(1), number)
@@ -81,13 +99,13 @@ pub(crate) fn compacted(state: &State<'_>) -> Result<i64, Fault> {
     state.get(&[COMPACTED])?.map_or(Ok(-1), number)
 }
 
-/// The changes from a revision on, each with its revision.
+/// The encoded changes from a revision on, each with its revision.
 pub(crate) fn history<'s>(
     state: &'s State<'_>,
     from: i64,
-) -> Result<impl Iterator<Item = Result<(i64, Event), Fault>> + use<'s>, Fault> {
+) -> Result<impl Iterator<Item = Result<(i64, &'s [u8]), Fault>> + use<'s>, Fault> {
     let rows = state.range(&row(HISTORY, &[&from.max(0).to_be_bytes()]), &[HISTORY + 1])?;
-    Ok(rows.map(|it| it.and_then(|(key, value)| Ok((number(&key[1..])?, decode(value)?)))))
+    Ok(rows.map(|it| it.and_then(|(key, value)| Ok((number(&key[1..])?, value)))))
 }
 
 /// Makes the changes of one revision.

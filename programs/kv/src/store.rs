@@ -3,6 +3,7 @@
 use hypernode_runner::{Call, Fault, Program, State};
 use prost::Message;
 
+use crate::answer::{ANSWER_BYTES_MAX, Room};
 use crate::messages::{Command, HeaderResponse, PutRequest, ResponseHeader};
 use crate::refusal::{self, require};
 use crate::rows::{self, COMPACTED, HISTORY, PUT_BYTES_MAX, row};
@@ -16,20 +17,27 @@ impl Program for Store {
     const NAME: &'static str = "kv1";
     // A full store must have room to delete all its keys, which adds to the history.
     const BYTES_MAX: u64 = 2 * PUT_BYTES_MAX;
+    const HAS_PRICES: bool = true;
+    const TOO_COSTLY: &'static [u8] =
+        b"\x08etcdserver: the request touches too many keys: split it, or narrow its ranges";
 
     fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault> {
-        run(
-            state,
-            &Command::decode(call.bytes).map_err(|_| refusal::fault(refusal::NO_COMMAND))?,
-            call.time_ms,
-        )
+        let command =
+            Command::decode(call.bytes).map_err(|_| refusal::fault(refusal::NO_COMMAND))?;
+        // A sender can choose the first of these times.
+        let now_ms = if state.is_before_switch() { call.time_ms } else { call.block_time_ms };
+        run(state, &command, now_ms)
     }
 }
 
 /// Runs a command at a time, and returns its response in protobuf.
 fn run(state: &mut State<'_>, command: &Command, now_ms: u64) -> Result<Vec<u8>, Fault> {
     match command {
-        Command { txn: Some(request), .. } => return Ok(txn::run(state, request)?.encode_to_vec()),
+        Command { txn: Some(request), .. } => {
+            return Ok(
+                txn::run(state, request, &mut Room::new(ANSWER_BYTES_MAX), None)?.encode_to_vec()
+            );
+        }
         Command { put: Some(put), .. } => return Ok(txn::put_alone(state, put)?.encode_to_vec()),
         Command { append: Some(put), .. } => {
             let key = appended_key(&put.key, rows::revision(state)? + 1);
@@ -43,7 +51,9 @@ fn run(state: &mut State<'_>, command: &Command, now_ms: u64) -> Result<Vec<u8>,
         }
         Command { revoke: Some(request), .. } => lease::revoke(state, request.id)?,
         Command { expire: Some(expiry), .. } => lease::expire(state, expiry, now_ms)?,
-        Command { compact: Some(request), .. } => compact(state, request.revision)?,
+        Command { compact: Some(request), .. } => {
+            state.prepaid(|state| compact(state, request.revision))?
+        }
         Command { .. } => return Err(refusal::fault(refusal::NO_COMMAND)),
     }
     Ok(HeaderResponse { header: ResponseHeader::at(rows::revision(state)?) }.encode_to_vec())

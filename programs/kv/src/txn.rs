@@ -4,16 +4,19 @@
 //! are checked against that state, and only then done.
 
 use hypernode_runner::{Fault, State};
+use prost::Message;
 
+use crate::answer::Room;
 use crate::check::{self, check};
+use crate::counts::Counts;
 use crate::lease;
 use crate::messages::{
     Compare, DeleteRangeRequest, DeleteRangeResponse, KeyValue, PutRequest, PutResponse, RequestOp,
     ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
-use crate::range::{ANSWER_BYTES_MAX, range, spend};
+use crate::range::range;
 use crate::refusal::{self, require};
-use crate::rows::{self, PUT_BYTES_MAX, Span, Writer};
+use crate::rows::{self, Span, Writer};
 
 /// A transaction with its outcome, and those of the transactions among the steps that it does.
 struct Path<'a> {
@@ -21,15 +24,21 @@ struct Path<'a> {
     steps: Vec<(&'a RequestOp, Option<Path<'a>>)>,
 }
 
-pub(crate) fn run(state: &mut State<'_>, txn: &TxnRequest) -> Result<TxnResponse, Fault> {
+/// Only a read may bring `counts`.
+pub(crate) fn run(
+    state: &mut State<'_>,
+    txn: &TxnRequest,
+    room: &mut Room,
+    mut counts: Option<&mut Counts>,
+) -> Result<TxnResponse, Fault> {
+    state.spend_fuel(check::price(txn))?;
     check(txn)?;
     let (path, mut writer) = (Path::choose(state, txn)?, Writer::new(state)?);
     path.visit(&mut |step| step.request_put.iter().try_for_each(|put| check_put(state, put)))?;
     path.visit(&mut |step| {
         step.request_range.iter().try_for_each(|it| check_revision(state, it.revision))
     })?;
-    let mut room = ANSWER_BYTES_MAX;
-    let response = path.run(state, &mut writer, &mut room)?;
+    let response = path.run(state, &mut writer, room, &mut counts)?;
     Ok(TxnResponse { header: ResponseHeader::at(writer.revision()), ..response })
 }
 
@@ -66,7 +75,8 @@ impl<'a> Path<'a> {
         &self,
         state: &mut State<'_>,
         writer: &mut Writer,
-        room: &mut usize,
+        room: &mut Room,
+        counts: &mut Option<&mut Counts>,
     ) -> Result<TxnResponse, Fault> {
         let mut responses = Vec::new();
         for (step, inner) in &self.steps {
@@ -74,7 +84,7 @@ impl<'a> Path<'a> {
                 response_range: step
                     .request_range
                     .as_ref()
-                    .map(|it| range(state, it, writer.revision(), room))
+                    .map(|it| range(state, it, writer.revision(), room, counts.as_deref_mut()))
                     .transpose()?,
                 response_put: step
                     .request_put
@@ -84,9 +94,12 @@ impl<'a> Path<'a> {
                 response_delete_range: step
                     .request_delete_range
                     .as_ref()
-                    .map(|it| delete(state, writer, it, room))
+                    .map(|it| state.prepaid(|state| delete(state, writer, it, room)))
                     .transpose()?,
-                response_txn: inner.as_ref().map(|it| it.run(state, writer, room)).transpose()?,
+                response_txn: inner
+                    .as_ref()
+                    .map(|it| it.run(state, writer, room, counts))
+                    .transpose()?,
             });
         }
         Ok(TxnResponse { header: ResponseHeader::at(0), succeeded: self.succeeded, responses })
@@ -118,7 +131,7 @@ fn holds(state: &State<'_>, compare: &Compare) -> Result<bool, Fault> {
 }
 
 fn check_put(state: &State<'_>, put: &PutRequest) -> Result<(), Fault> {
-    require(state.bytes() < PUT_BYTES_MAX, refusal::NO_SPACE)?;
+    rows::require_room(state)?;
     require(
         !put.ignore_value && !put.ignore_lease || present(state, &put.key)?.is_some(),
         refusal::KEY_NOT_FOUND,
@@ -157,14 +170,14 @@ fn delete(
     state: &mut State<'_>,
     writer: &mut Writer,
     delete: &DeleteRangeRequest,
-    room: &mut usize,
+    room: &mut Room,
 ) -> Result<DeleteRangeResponse, Fault> {
     let (span, mut response) =
         (Span { key: &delete.key, end: &delete.range_end }, DeleteRangeResponse::default());
     loop {
         let Some(old) = span.present(state)?.next().transpose()? else { break };
         if delete.prev_kv {
-            spend(room, &old)?;
+            room.spend(old.encoded_len())?;
             response.prev_kvs.push(old.clone());
         }
         response.deleted += 1;

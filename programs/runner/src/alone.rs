@@ -5,9 +5,9 @@ use std::path::Path;
 use smol::future::FutureExt;
 
 use crate::batch::{Batch, CALL_BYTES_MAX, Entry};
-use crate::database::Database;
+use crate::database::{Database, Tuning};
 use crate::error::Error;
-use crate::log::{Log, News};
+use crate::log::{Delivery, Log, News};
 use crate::program::{Fault, Program};
 use crate::state::State;
 use crate::writer;
@@ -17,8 +17,8 @@ pub fn with_state<P: Program, T>(
     dir: &Path,
     work: impl FnOnce(&mut State<'_>) -> Result<T, Fault>,
 ) -> Result<T, Fault> {
-    let (database, _) = Database::open(dir, P::NAME, P::BYTES_MAX)?;
-    work(&mut State::new(database.env.write_txn()?, database.rows, 0))
+    let (database, _) = Database::open(dir, P::NAME, P::BYTES_MAX, Tuning::default())?;
+    work(&mut State::new(&database, 0)?)
 }
 
 /// Has a call sealed. Its result is known only where the space runs.
@@ -35,9 +35,10 @@ pub async fn find_call<T>(
     find: impl Fn(&[u8]) -> Option<T>,
 ) -> Result<Option<T>, Error> {
     let (sender, found) = smol::channel::bounded(1);
-    let take = async |news: News| match news {
-        News::Through(_) => _ = sender.try_send(None),
-        News::Record(record) => {
+    let take = async |delivery: Delivery| match delivery {
+        Delivery::Switch(_) | Delivery::Block { .. } => {}
+        Delivery::News(News::Through(_)) => _ = sender.try_send(None),
+        Delivery::News(News::Record(record)) => {
             let entries = Batch::parse(&record.text).map(|it| it.entries).unwrap_or_default();
             let first = entries
                 .iter()
@@ -46,6 +47,6 @@ pub async fn find_call<T>(
         }
     };
     async { Ok(found.recv().await.ok().flatten()) }
-        .or(async { Err(log.follow(topic, None, take).await) })
+        .or(async { Err(log.follow_chain(topic, None, take).await) })
         .await
 }

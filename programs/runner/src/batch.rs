@@ -5,11 +5,14 @@ use std::time::{SystemTime, UNIX_EPOCH};
 use ct_codecs::{Base64, Decoder, Encoder};
 use serde::{Deserialize, Serialize};
 
-use crate::ranges::Numbered;
+use crate::ranges::{Numbered, Signature};
 use crate::snapshot::Root;
 
 /// The longest call. A record has 60 KiB, which are 45 KiB before base64.
 pub const CALL_BYTES_MAX: usize = 45 * 1024 - 64;
+/// What a part takes beside its bytes, and how many of those fit a record.
+const PART_HEAD_BYTES: usize = 20;
+const PART_BYTES: usize = CALL_BYTES_MAX - PART_HEAD_BYTES;
 
 /// Tells a batch from all others of its sender.
 pub(crate) type Nonce = [u8; 16];
@@ -25,7 +28,8 @@ pub(crate) struct Batch {
 
 /// Something to run.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) enum Entry {
+#[non_exhaustive]
+pub enum Entry {
     Call(Vec<u8>),
     /// Does nothing. When it has run, so has all that was final before it was written.
     Barrier,
@@ -35,9 +39,42 @@ pub(crate) enum Entry {
     Mark,
     /// The sender's root at the mark of this height.
     Root(u64, Root),
+    /// From the switch on: calls of a gateway that has a key.
+    Signed(Numbered, Signature),
+    /// From the switch on: a part of an entry that does not fit a record. The entry runs with its last part.
+    Part(Part),
+}
+
+/// Some bytes of an encoded entry.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Part {
+    /// The same in all parts of one entry.
+    pub(crate) id: u64,
+    pub(crate) number: u16,
+    pub(crate) is_last: bool,
+    pub(crate) bytes: Vec<u8>,
 }
 
 impl Entry {
+    /// Whether release 0.2.0 does not know it. Before the switch a record with such an entry is skipped, as that release does.
+    pub(crate) fn is_new(&self) -> bool {
+        matches!(self, Entry::Signed(..) | Entry::Part(_))
+    }
+
+    /// The entry itself if it fits a record, and otherwise its parts.
+    pub fn split(self, id: u64) -> Vec<Entry> {
+        if !self.is_new() || self.bytes() <= CALL_BYTES_MAX {
+            return vec![self];
+        }
+        let whole = postcard::to_stdvec(&self).expect("it is plain data");
+        let last = (whole.len() - 1) / PART_BYTES;
+        let part = |(bytes, number): (&[u8], u16)| {
+            let is_last = usize::from(number) == last;
+            Entry::Part(Part { id, number, is_last, bytes: bytes.to_vec() })
+        };
+        whole.chunks(PART_BYTES).zip(0..).map(part).collect()
+    }
+
     /// What it takes in a batch at most, so that entries of `CALL_BYTES_MAX` in all fit.
     pub fn bytes(&self) -> usize {
         match self {
@@ -45,6 +82,8 @@ impl Entry {
             Entry::Numbered(group) => group.bytes(),
             Entry::Barrier | Entry::Mark => 1,
             Entry::Root(..) => 48,
+            Entry::Signed(group, _) => group.bytes() + size_of::<Signature>(),
+            Entry::Part(part) => part.bytes.len() + PART_HEAD_BYTES,
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Runs the sealed calls of one space, answers reads between them, and stores state and cursor together.
+//! The thread of one space: has its records run, answers reads between them, and stores state and cursor together.
 //!
 //! A result need not wait for the disk: its call is in the chain, and is run again after a crash. So a transaction stays open
 //! for a second, which spares the card. Reads come to this thread to see it.
@@ -11,34 +11,31 @@ use smol::Timer;
 use smol::channel::{Receiver, Sender};
 use smol::future::FutureExt;
 
-use crate::batch::{Batch, Entry, Nonce, now_ms};
-use crate::database::{Cursor, Database};
-use crate::error::Error;
-use crate::log::{News, Phase, Sealed};
-use crate::program::{Call, Fault, Program};
+use crate::batch::{Nonce, now_ms};
+use crate::database::{self, Cursor, Database, Head};
+use crate::log::{Delivery, News, Phase, Sealed};
+use crate::machine::{Machine, Mark, Reply};
+use crate::program::{Fault, Program};
 use crate::progress::Shared;
-use crate::ranges::{self, Outcome};
 use crate::state::State;
 use crate::{snapshot, space};
 
 /// A transaction ends after this time, or when it has run records of so many bytes.
 const OPEN: Duration = Duration::from_secs(1);
 const OPEN_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Marks count only so far apart, since any member can write them.
-pub(crate) const MARK_MS_MIN: u64 = 5_000;
 /// At an older mark we are catching up, and nobody waits for our root.
 const MARK_AGE_MS_MAX: u64 = 600_000;
-/// A snapshot is made when the records since the last one are this part of the state. So snapshots cost a card little.
-const SNAPSHOT_PART: u64 = 4;
 
 /// Where the result of an entry goes.
-pub(crate) type Answer = Sender<Result<Vec<u8>, Error>>;
+pub(crate) type Answer = Sender<Reply>;
 /// Looks at the state, and returns whether it is done. It gets the height of the last block if all of that has run.
 pub(crate) type Reader = Box<dyn FnMut(&mut State<'_>, Option<u64>) -> Result<bool, Fault> + Send>;
 
 /// What the executor is given.
 pub(crate) enum Input {
-    News(News),
+    Delivery(Delivery),
+    /// The node is lower than the state. Reads wait until it has caught up.
+    NodeIsLower,
     /// A batch of ours is about to be written.
     Expect(Nonce, Vec<Answer>),
     /// Runs now, and after each record until it is done.
@@ -50,15 +47,14 @@ pub(crate) enum Input {
 
 /// What cannot be done within a transaction.
 enum Break {
-    Scan { is_kept: bool },
+    Scan(Mark),
     Load(u64, Sender<Option<String>>),
 }
 
 /// The program of a space, and its database.
 pub(crate) struct Executor<P> {
-    program: P,
+    machine: Machine<P>,
     database: Database,
-    cursor: Cursor,
     shared: Shared,
     expected: BTreeMap<Nonce, Vec<Answer>>,
     readers: Vec<Reader>,
@@ -72,12 +68,11 @@ pub(crate) struct Executor<P> {
 }
 
 impl<P: Program> Executor<P> {
-    pub fn new(program: P, (database, cursor): (Database, Cursor), shared: Shared) -> Executor<P> {
+    pub fn new(program: P, (database, head): (Database, Head), shared: Shared) -> Executor<P> {
         let (expected, readers) = (BTreeMap::new(), Vec::new());
         Executor {
-            program,
+            machine: Machine::new(program, head),
             database,
-            cursor,
             shared,
             expected,
             readers,
@@ -93,7 +88,7 @@ impl<P: Program> Executor<P> {
         let database = self.database.clone();
         self.tell_progress();
         while let Ok(first) = inputs.recv_blocking() {
-            let mut state = State::new(database.env.write_txn()?, database.rows, self.cursor.bytes);
+            let mut state = State::new(&database, self.machine.head.cursor.bytes)?;
             let (mut next, mut end, mut pause) = (Some(first), Timer::after(OPEN), None);
             while let Some(input) = next {
                 pause = self.take(&mut state, input)?;
@@ -102,20 +97,21 @@ impl<P: Program> Executor<P> {
                     None
                 };
                 let more = is_over.or(async { inputs.recv().await.ok() });
-                let goes_on = pause.is_none() && self.unstored < OPEN_BYTES_MAX;
+                let goes_on =
+                    pause.is_none() && self.unstored < OPEN_BYTES_MAX && !state.is_large();
                 next = goes_on.then(|| smol::future::block_on(more)).flatten();
             }
             match std::mem::take(&mut self.unstored) {
-                0 => drop(state),
-                _ => database.commit(state.txn, &self.cursor)?,
+                0 if !state.is_large() => drop(state),
+                _ => state.finish(&self.machine.head)?,
             }
             match pause {
-                Some(Break::Scan { is_kept }) => self.begin_scan(is_kept)?,
+                Some(Break::Scan(Mark { is_kept })) => self.begin_scan(is_kept)?,
                 Some(Break::Load(height, loaded)) => {
-                    self.cursor = snapshot::load(&database, height)?;
+                    self.machine.head = snapshot::load(&database, height)?;
                     self.tell_progress();
                     // The space may be ending.
-                    let _ = loaded.try_send(self.cursor.after.clone());
+                    let _ = loaded.try_send(self.machine.head.cursor.after.clone());
                 }
                 None => {}
             }
@@ -140,8 +136,16 @@ impl<P: Program> Executor<P> {
                 unseen = self.readers.len();
                 self.readers.push(reader);
             }
-            Input::News(News::Record(record)) => pause = self.run_record(state, record)?,
-            Input::News(News::Through(height)) => {
+            Input::NodeIsLower => (self.has_caught_up, self.at_end_of) = (false, None),
+            Input::Delivery(Delivery::Switch(height)) => self.take_switch(height)?,
+            Input::Delivery(Delivery::Block { height, hash }) => {
+                self.machine.take_block(height, hash);
+                return Ok(None);
+            }
+            Input::Delivery(Delivery::News(News::Record(record))) => {
+                pause = self.run_record(state, &record)?
+            }
+            Input::Delivery(Delivery::News(News::Through(height))) => {
                 (self.has_caught_up, self.at_end_of) = (true, Some(height));
                 self.shared.with(|it| {
                     (it.through, it.report.phase, it.report.reason) =
@@ -151,8 +155,7 @@ impl<P: Program> Executor<P> {
         }
         if self.has_caught_up {
             for mut reader in self.readers.split_off(unseen) {
-                let is_done = reader(state, self.at_end_of)?;
-                state.undo()?;
+                let is_done = Machine::<P>::read(state, |state| reader(state, self.at_end_of))??;
                 self.readers.extend((!is_done).then_some(reader));
             }
         } else if self.readers.len() > space::READS_MAX {
@@ -162,79 +165,39 @@ impl<P: Program> Executor<P> {
         Ok(pause)
     }
 
+    fn take_switch(&mut self, height: u64) -> Result<(), Fault> {
+        if !self.machine.take_switch(height) {
+            database::note_other_chain(&self.database.dir)?;
+            let why = "it has run calls above the switch by the old rules, and is rebuilt at the next start";
+            return Err(Fault::Broken(why.to_owned()));
+        }
+        self.shared.with(|it| it.is_switched = P::HAS_PRICES);
+        Ok(())
+    }
+
     fn run_record(
         &mut self,
         state: &mut State<'_>,
-        record: Sealed,
-    ) -> Result<Option<Break>, Fault> {
-        let is_marked = match Batch::parse(&record.text) {
-            Some(batch) => self.run_batch(state, &record, batch)?,
-            None => false,
-        };
-        let cursor = &mut self.cursor;
-        if record.height > cursor.height {
-            (cursor.height, cursor.records_below) = (record.height, cursor.records);
-        }
-        (cursor.after, cursor.bytes, self.at_end_of) = (Some(record.id), state.bytes(), None);
-        cursor.records += 1;
-        cursor.since_snapshot += record.text.len() as u64;
-        self.unstored += 1 + record.text.len();
-        let mut pause = None;
-        if is_marked && cursor.has_changed && record.time_ms >= cursor.marked_ms + MARK_MS_MIN {
-            let is_kept = cursor.since_snapshot * SNAPSHOT_PART >= cursor.bytes;
-            (cursor.marked_ms, cursor.has_changed) = (record.time_ms, false);
-            cursor.since_snapshot *= u64::from(!is_kept);
-            pause =
-                (now_ms() < record.time_ms + MARK_AGE_MS_MAX).then_some(Break::Scan { is_kept });
-        }
-        self.tell_progress();
-        Ok(pause)
-    }
-
-    /// Returns whether it has a mark.
-    fn run_batch(
-        &mut self,
-        state: &mut State<'_>,
         record: &Sealed,
-        batch: Batch,
-    ) -> Result<bool, Fault> {
-        // Another member can copy our nonce. If a call stops the space, its caller must wait until the reason is known, so
-        // `expected` keeps the answers until all have run.
-        let answers = record.is_own.then(|| self.expected.get(&batch.nonce).cloned()).flatten();
-        let (mut answers, time_ms) =
-            (answers.into_iter().flatten(), record.time_ms.max(batch.time_ms));
-        let run = |state: &mut State<'_>, bytes: &[u8]| {
-            run_call(
-                &self.program,
-                state,
-                &Call { sender: &record.sender, time_ms, block_time_ms: record.time_ms, bytes },
-            )
-        };
-        for entry in &batch.entries {
-            self.cursor.has_changed |= matches!(entry, Entry::Call(_) | Entry::Numbered(_));
-            let result = match entry {
-                Entry::Barrier | Entry::Mark => Ok(Vec::new()),
-                Entry::Call(call) => run(state, call)?.into_result(),
-                Entry::Numbered(group) => Ok(ranges::encode(&group.run(
-                    state,
-                    (self.database.ranges, &mut self.cursor.range_bytes),
-                    run,
-                )?)),
-                Entry::Root(height, root) => {
-                    self.shared.with(|it| {
-                        it.at(*height)
-                            .map(|it| *it.roots.entry(record.sender.clone()).or_insert(*root))
-                    });
-                    Ok(Vec::new())
-                }
-            };
+    ) -> Result<Option<Break>, Fault> {
+        // If a call stops the space, its caller must wait until the reason is known. So `expected` keeps the answers until here.
+        let result = self.machine.run(state, record)?;
+        // Another member can copy our nonce.
+        let answers =
+            result.nonce.filter(|_| record.is_own).and_then(|it| self.expected.remove(&it));
+        for (answer, reply) in answers.iter().flatten().zip(result.replies) {
             // The caller may have gone.
-            let _ = answers.next().map(|answer| answer.try_send(result));
+            let _ = answer.try_send(reply);
         }
-        if record.is_own {
-            self.expected.remove(&batch.nonce);
+        for (height, root) in result.roots {
+            self.shared.with(|it| {
+                it.at(height).map(|it| *it.roots.entry(record.sender.clone()).or_insert(root))
+            });
         }
-        Ok(batch.entries.contains(&Entry::Mark))
+        self.at_end_of = None;
+        self.unstored += 1 + record.text.len();
+        self.tell_progress();
+        Ok(result.mark.filter(|_| now_ms() < record.time_ms + MARK_AGE_MS_MAX).map(Break::Scan))
     }
 
     /// Has the root of the stored state computed on another thread, while calls go on.
@@ -243,12 +206,13 @@ impl<P: Program> Executor<P> {
             return Ok(());
         }
         self.end_scan();
-        let (database, cursor, shared) =
-            (self.database.clone(), self.cursor.clone(), self.shared.clone());
+        let (database, head, shared) =
+            (self.database.clone(), self.machine.head.clone(), self.shared.clone());
+        let cursor = head.cursor.clone();
         let txn = database.env.clone().static_read_txn()?;
         shared.with(|it| it.compare(cursor.height));
         self.scan =
-            Some(space::spawn(move || match snapshot::scan(&database, &txn, &cursor, is_kept) {
+            Some(space::spawn(move || match snapshot::scan(&database, &txn, &head, is_kept) {
                 Ok((root, snapshot)) => shared.with(|it| {
                     _ = it
                         .at(cursor.height)
@@ -271,27 +235,9 @@ impl<P: Program> Executor<P> {
     }
 
     fn tell_progress(&self) {
-        let Cursor { height, bytes, has_changed, .. } = self.cursor;
+        let Cursor { height, bytes, has_changed, .. } = self.machine.head.cursor;
         self.shared.with(|it| {
             (it.report.height, it.report.bytes, it.has_changed) = (height, bytes, has_changed)
         });
     }
-}
-
-fn run_call<P: Program>(
-    program: &P,
-    state: &mut State<'_>,
-    call: &Call<'_>,
-) -> Result<Outcome, Fault> {
-    let outcome = match program.run(state, call) {
-        Ok(_) if state.bytes() > P::BYTES_MAX => Outcome::Full,
-        Ok(result) => Outcome::Done(result),
-        Err(Fault::Refused(reason)) => Outcome::Refused(reason),
-        Err(broken @ Fault::Broken(_)) => return Err(broken),
-    };
-    match outcome {
-        Outcome::Done(_) => state.keep(),
-        Outcome::Refused(_) | Outcome::Full | Outcome::Forgotten => state.undo()?,
-    }
-    Ok(outcome)
 }

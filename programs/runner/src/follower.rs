@@ -11,7 +11,8 @@ use smol::channel::{self, Sender};
 use crate::error::Error;
 use crate::executor::Input;
 use crate::http::failed;
-use crate::log::{Log, News, Phase, Snapshot};
+use crate::log::{Delivery, Log, News, Phase, Snapshot};
+use crate::position::{self, Position, Standing};
 use crate::progress::Shared;
 use crate::snapshot::{self, FETCHED, snapshot_file};
 
@@ -31,6 +32,8 @@ pub(crate) struct Follower<'a, L> {
     pub shared: &'a Shared,
     /// The id of the last record that the executor was given.
     pub after: Option<String>,
+    /// The block of that record.
+    pub position: Position,
     /// How many members have failed to send a snapshot.
     pub failures: usize,
 }
@@ -52,18 +55,10 @@ impl<L: Log> Follower<'_, L> {
                 );
                 Timer::after(FETCH_PAUSE).await;
             }
-            let (from, mut has_waited) = (self.after.clone(), last.is_some());
-            let take = async |news: News| {
-                if let News::Record(record) = &news {
-                    self.after = Some(record.id.clone());
-                }
-                if std::mem::take(&mut has_waited) {
-                    log::info!("{topic} goes on");
-                }
-                // When the executor has ended, so does this task.
-                let _ = self.inputs.send(Input::News(news)).await;
+            let error = match self.check_position().await {
+                Ok(()) => self.follow(topic, last.is_some()).await,
+                Err(error) => error,
             };
-            let error = self.log.follow(topic, from.as_deref(), take).await;
             match &error {
                 Error::Gone => {}
                 Error::Stopped(why) => _ = self.inputs.send(Input::Stop(why.clone())).await,
@@ -71,6 +66,67 @@ impl<L: Log> Follower<'_, L> {
             }
             last = Some(error);
             Timer::after(PAUSE).await;
+        }
+    }
+
+    async fn follow(&mut self, topic: &str, mut has_waited: bool) -> Error {
+        let (from, mut named) = (self.after.clone(), Position::default());
+        let take = async |delivery: Delivery| {
+            match &delivery {
+                Delivery::Block { height, hash } => {
+                    named = Position { height: *height, block: Some(hash.clone()) }
+                }
+                Delivery::News(News::Record(record)) => {
+                    let block = named.block.clone().filter(|_| named.height == record.height);
+                    self.position = Position { height: record.height, block };
+                    self.after = Some(record.id.clone());
+                }
+                Delivery::Switch(_) | Delivery::News(News::Through(_)) => {}
+            }
+            if std::mem::take(&mut has_waited) {
+                log::info!("{topic} goes on");
+            }
+            // When the executor has ended, so does this task.
+            let _ = self.inputs.send(Input::Delivery(delivery)).await;
+        };
+        self.log.follow_chain(topic, from.as_deref(), take).await
+    }
+
+    /// Fails unless the state belongs to the chain that the node has now.
+    async fn check_position(&self) -> Result<(), Error> {
+        if self.after.is_none() {
+            return Ok(());
+        }
+        let own = self.position.height;
+        let why = |height| {
+            format!(
+                "its state is of block {own}, and the node is only at block {height}; it waits for the node"
+            )
+        };
+        let is_lower = |height| {
+            self.shared.with(|it| {
+                (it.waits_for_node, it.through) = (Some(why(height)), None);
+                (it.report.phase, it.report.reason) = (Phase::Starting, Some(why(height)));
+            })
+        };
+        match self.position.standing(self.log, is_lower).await? {
+            Standing::Fits => {
+                self.shared.with(|it| it.waits_for_node = None);
+                Ok(())
+            }
+            Standing::NodeIsLower(height) => {
+                self.inputs.send(Input::NodeIsLower).await.map_err(failed)?;
+                Timer::after(FETCH_PAUSE).await;
+                Err(failed(why(height)))
+            }
+            Standing::OtherChain => {
+                let outlook = self.log.report(&self.shared.with(|it| it.report())).await?;
+                let agreed: Vec<u64> = outlook.snapshots.iter().map(|it| it.height).collect();
+                position::give_up(self.dir, &agreed).map_err(failed)?;
+                Err(Error::Stopped(format!(
+                    "its state is of a block {own} that the network no longer has, and is rebuilt from the chain at the next start"
+                )))
+            }
         }
     }
 
@@ -98,6 +154,7 @@ impl<L: Log> Follower<'_, L> {
             let (loaded, after) = channel::bounded(1);
             self.inputs.send(Input::Load(snapshot.height, loaded)).await.map_err(failed)?;
             self.after = after.recv().await.map_err(failed)?;
+            self.position = Position { height: snapshot.height, block: None };
             log::info!("{} starts from the snapshot of block {}", snapshot.topic, snapshot.height);
             return Ok(());
         }

@@ -13,9 +13,10 @@ use smol::channel::{self, Sender};
 use smol::future::FutureExt;
 
 use crate::batch::Entry;
-use crate::executor::{Answer, Input, MARK_MS_MIN};
+use crate::executor::{Answer, Input};
 use crate::http::failed;
 use crate::log::{Log, Outlook, Phase, Snapshot};
+use crate::machine::MARK_MS_MIN;
 use crate::progress::{Comparison, Progress, Shared};
 use crate::snapshot::Root;
 use crate::{database, snapshot};

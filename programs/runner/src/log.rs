@@ -16,6 +16,21 @@ pub trait Log: Send + 'static {
     /// [`Error::Gone`] if old records are missing. [`Error::Stopped`] stops the space.
     async fn follow(&self, topic: &str, after: Option<&str>, take: impl AsyncFnMut(News)) -> Error;
 
+    /// The same, with what a space must know about the chain. A log that does not tell it never makes the switch.
+    async fn follow_chain(
+        &self,
+        topic: &str,
+        after: Option<&str>,
+        mut take: impl AsyncFnMut(Delivery),
+    ) -> Error {
+        self.follow(topic, after, async |news| take(Delivery::News(news)).await).await
+    }
+
+    /// Which block is final at a height.
+    async fn locate(&self, _height: u64) -> Result<Location, Error> {
+        Ok(Location::Unknown)
+    }
+
     /// A height above which no block was final anywhere before this call.
     async fn fresh(&self) -> Result<u64, Error>;
 
@@ -41,6 +56,32 @@ pub enum News {
     Record(Sealed),
     /// All records up to this height have come, and this member has no later ones yet.
     Through(u64),
+}
+
+/// What following a topic brings, with what is newer than [`News`].
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Delivery {
+    News(News),
+    /// The height of the switch. It comes before any record above that height.
+    Switch(u64),
+    /// The hash of the block whose records come next.
+    Block {
+        height: u64,
+        hash: String,
+    },
+}
+
+/// What a log has at a height.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum Location {
+    /// The hash of a final block.
+    Block(String),
+    /// Its newest final block is at this lower height.
+    NodeIsLower(u64),
+    /// The block is pruned, or the log cannot tell.
+    Unknown,
 }
 
 /// A record that is final.

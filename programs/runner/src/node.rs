@@ -16,7 +16,7 @@ use smol::future::poll_once;
 
 use crate::error::Error;
 use crate::http::{self, Server, failed};
-use crate::log::{Log, News, Outlook, Report, Sealed, Snapshot};
+use crate::log::{Delivery, Location, Log, News, Outlook, Report, Sealed, Snapshot};
 
 /// For so long a read asks again, with this pause, while the node restarts or its voters are slow.
 const READ_PATIENCE: Duration = Duration::from_secs(10);
@@ -34,6 +34,9 @@ pub struct Node {
 struct Spaces {
     data_dir: Option<PathBuf>,
     network_id: String,
+    /// A node of release 0.2.0 names none, and does not know the options that came with it.
+    final_height: Option<u64>,
+    block: Option<String>,
 }
 
 #[derive(Deserialize)]
@@ -112,13 +115,15 @@ impl Node {
         &self,
         topic: &str,
         after: Option<&str>,
-        mut take: impl AsyncFnMut(News),
+        with_chain: bool,
+        mut take: impl AsyncFnMut(Delivery),
     ) -> Result<(), Error> {
-        self.spaces().await?;
+        let with_chain = self.spaces().await?.final_height.is_some() && with_chain;
         let own: Status = self.json(get("/v1/status")).await?;
         let start = after.map_or(("from", "1"), |id| ("after", id));
         let query = form_urlencoded::Serializer::new(String::new())
             .extend_pairs([("topic", topic), ("progress", "1"), start])
+            .extend_pairs(with_chain.then_some(("chain", "1")))
             .finish();
         let read = async |response| {
             let mut body = good(response).await?.into_body();
@@ -133,14 +138,8 @@ impl Node {
                 for line in std::str::from_utf8(&unread[..end]).map_err(failed)?.lines() {
                     if let Some(text) = line.strip_prefix("id: ") {
                         text.clone_into(&mut id);
-                    } else if let Some(height) = line.strip_prefix(": sealed ") {
-                        take(News::Through(height.parse().map_err(failed)?)).await;
-                    } else if let Some(json) = line.strip_prefix("data: ") {
-                        let Record { sender, height, timestamp: time_ms, content: text } =
-                            serde_json::from_str(json).map_err(failed)?;
-                        let (id, is_own) = (id.clone(), sender == own.public_key);
-                        take(News::Record(Sealed { id, height, sender, is_own, time_ms, text }))
-                            .await;
+                    } else if let Some(delivery) = parse_line(line, &id, &own.public_key)? {
+                        take(delivery).await;
                     }
                 }
                 unread.drain(..end);
@@ -159,11 +158,39 @@ impl Log for Node {
         self.bytes((request.header("idempotency-key", key), body)).await.map(drop)
     }
 
-    async fn follow(&self, topic: &str, after: Option<&str>, take: impl AsyncFnMut(News)) -> Error {
-        self.stream(topic, after, take)
-            .await
-            .err()
-            .unwrap_or_else(|| failed("the node has stopped"))
+    async fn follow(
+        &self,
+        topic: &str,
+        after: Option<&str>,
+        mut take: impl AsyncFnMut(News),
+    ) -> Error {
+        let take = async |delivery| {
+            if let Delivery::News(news) = delivery {
+                take(news).await;
+            }
+        };
+        self.stream(topic, after, false, take).await.err().unwrap_or_else(has_stopped)
+    }
+
+    async fn follow_chain(
+        &self,
+        topic: &str,
+        after: Option<&str>,
+        take: impl AsyncFnMut(Delivery),
+    ) -> Error {
+        self.stream(topic, after, true, take).await.err().unwrap_or_else(has_stopped)
+    }
+
+    async fn locate(&self, height: u64) -> Result<Location, Error> {
+        if self.spaces().await?.final_height.is_none() {
+            return Ok(Location::Unknown);
+        }
+        let Spaces { final_height, block, .. } =
+            self.json(get(&format!("/v1/spaces?height={height}"))).await?;
+        Ok(match final_height.filter(|it| *it < height) {
+            Some(lower) => Location::NodeIsLower(lower),
+            None => block.map_or(Location::Unknown, Location::Block),
+        })
     }
 
     async fn fresh(&self) -> Result<u64, Error> {
@@ -215,6 +242,31 @@ impl Log for Node {
             format!("/v1/snapshots?topic={topic}&height={height}&part={number}&source={source}");
         self.bytes(get(&path)).await.map(Vec::from)
     }
+}
+
+/// What a line of the stream brings. `id` is that of the event which it belongs to.
+fn parse_line(line: &str, id: &str, own_key: &str) -> Result<Option<Delivery>, Error> {
+    let number = |text: &str| text.parse::<u64>().map_err(failed);
+    Ok(if let Some(json) = line.strip_prefix("data: ") {
+        let Record { sender, height, timestamp: time_ms, content: text } =
+            serde_json::from_str(json).map_err(failed)?;
+        let (id, is_own) = (id.to_owned(), sender == own_key);
+        Some(Delivery::News(News::Record(Sealed { id, height, sender, is_own, time_ms, text })))
+    } else if let Some(height) = line.strip_prefix(": sealed ") {
+        Some(Delivery::News(News::Through(number(height)?)))
+    } else if let Some(height) = line.strip_prefix(": switch ") {
+        Some(Delivery::Switch(number(height)?))
+    } else if let Some((height, hash)) =
+        line.strip_prefix(": block ").and_then(|it| it.split_once(' '))
+    {
+        Some(Delivery::Block { height: number(height)?, hash: hash.to_owned() })
+    } else {
+        None
+    })
+}
+
+fn has_stopped() -> Error {
+    failed("the node has stopped")
 }
 
 fn get(path: &str) -> (Builder, Bytes) {

@@ -8,6 +8,13 @@ pub trait Program: Send + 'static {
     const NAME: &'static str;
     /// The most bytes that the keys and values of a space may have.
     const BYTES_MAX: u64;
+    /// Whether its calls cost fuel from the switch on, so that no member can hold up the others. This changes results, too. So set
+    /// it for a new name, or have all members run the new build before their network makes the switch.
+    const HAS_PRICES: bool = false;
+    /// So much fuel for each byte of a call is in proportion to its size. Work beyond that comes from a much smaller budget.
+    const FUEL_PER_BYTE: u64 = 2;
+    /// The reason with which a call or a read is refused that needs more fuel than any may use.
+    const TOO_COSTLY: &'static [u8] = b"this is too much work for one call";
 
     /// Runs a call, and returns its result. After a fault nothing of it stays.
     fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault>;

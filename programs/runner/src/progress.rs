@@ -18,6 +18,10 @@ pub(crate) struct Progress {
     pub report: Report,
     /// Why the space has stopped.
     pub stopped: Option<String>,
+    /// Why it answers nothing at present: its node is lower than its state.
+    pub waits_for_node: Option<String>,
+    /// Whether records that are written now will run by the rules of the switch.
+    pub is_switched: bool,
     /// Whether a call has come since the last mark.
     pub has_changed: bool,
     /// All records up to this height have run.

@@ -1,4 +1,5 @@
-//! The image of a space: a first line, the cursor, the ranges and the rows. Its hash is the root, and its file a snapshot.
+//! The image of a space: a first line, the cursor, the ranges, the rows, and after the switch the accounts.
+//! Its hash is the root, and its file a snapshot.
 //!
 //! Cursor, keys and values each follow their length in four bytes, and an empty key ends a table. The root is computed from all
 //! rows each time. One that is kept up to date with each call would be cheaper, but would not show what a disk has changed.
@@ -13,11 +14,12 @@ use blake2::{Blake2b, Digest};
 use ct_codecs::{Encoder, Hex};
 use heed::{PutFlags, RoTxn};
 
-use crate::database::{Cursor, Database};
+use crate::database::{Database, Head};
 use crate::log::Snapshot;
 use crate::program::Fault;
 
-const FIRST_LINE: &[u8] = b"hypernode snapshot 1\n";
+/// Before the switch, and after it.
+const FIRST_LINES: [&[u8; 21]; 2] = [b"hypernode snapshot 1\n", b"hypernode snapshot 2\n"];
 /// Of the files that other members rely on, and of those that wait until enough members have the same root.
 const HELD: &str = "snapshot-";
 const UNCONFIRMED: &str = "unconfirmed-";
@@ -67,16 +69,16 @@ pub(crate) fn hex(root: &Root) -> String {
 pub(crate) fn scan(
     database: &Database,
     txn: &RoTxn<'_>,
-    cursor: &Cursor,
+    head: &Head,
     is_kept: bool,
 ) -> Result<(Root, Option<Snapshot>), Fault> {
-    let draft = database.dir.join(MADE);
+    let (cursor, draft) = (&head.cursor, database.dir.join(MADE));
     let file = is_kept.then(|| File::create(&draft)).transpose()?;
     let mut out = BufWriter::with_capacity(1 << 16, Image { file, ..Image::default() });
-    out.write_all(FIRST_LINE)?;
+    out.write_all(FIRST_LINES[usize::from(head.is_switched)])?;
     put(&mut out, &postcard::to_stdvec(cursor).expect("it is plain data"))?;
-    for table in [database.ranges, database.rows] {
-        for row in table.iter(txn)? {
+    for table in head.tables() {
+        for row in database.table(*table).iter(txn)? {
             let (key, value) = row?;
             put(&mut out, key).and_then(|()| put(&mut out, value))?;
         }
@@ -100,21 +102,21 @@ pub(crate) fn is_whole(path: &Path, snapshot: &Snapshot) -> bool {
 }
 
 /// Replaces the state by a snapshot that is known to be whole. The cursor is stored last, so a part of it never counts.
-pub(crate) fn load(database: &Database, height: u64) -> Result<Cursor, Fault> {
+pub(crate) fn load(database: &Database, height: u64) -> Result<Head, Fault> {
     let mut file = BufReader::new(File::open(snapshot_file(&database.dir, height))?);
-    let mut line = [0; FIRST_LINE.len()];
+    let mut line = [0; FIRST_LINES[0].len()];
     file.read_exact(&mut line)?;
-    let cursor = (line == FIRST_LINE).then(|| take(&mut file)).transpose()?;
-    let cursor: Cursor =
-        cursor.and_then(|bytes| postcard::from_bytes(&bytes).ok()).ok_or_else(|| {
-            Fault::Broken("the snapshot is of a later version; update this program".to_owned())
-        })?;
+    let cursor = FIRST_LINES.contains(&&line).then(|| take(&mut file)).transpose()?;
+    let cursor = cursor.and_then(|bytes| postcard::from_bytes(&bytes).ok()).ok_or_else(|| {
+        Fault::Broken("the snapshot is of a later version; update this program".to_owned())
+    })?;
+    let head = Head { cursor, is_switched: line == *FIRST_LINES[1], block: None };
     let (mut txn, mut bytes) = (database.env.write_txn()?, LOAD_BYTES);
     database.clear(&mut txn)?;
-    for table in [database.ranges, database.rows] {
+    for table in head.tables().iter().map(|it| database.table(*it)) {
         while let Some(key) = Some(take(&mut file)?).filter(|key| !key.is_empty()) {
             if bytes >= LOAD_BYTES {
-                txn.commit()?;
+                database.commit(txn)?;
                 (txn, bytes) = (database.env.write_txn()?, 0);
             }
             let value = take(&mut file)?;
@@ -122,7 +124,7 @@ pub(crate) fn load(database: &Database, height: u64) -> Result<Cursor, Fault> {
             bytes += key.len() + value.len();
         }
     }
-    database.commit(txn, &cursor).map(|()| cursor)
+    database.finish(txn, &head).map(|()| head)
 }
 
 /// From now on the snapshot that was made at this height stays.
@@ -135,16 +137,27 @@ pub(crate) fn confirm(dir: &Path, height: u64) -> io::Result<()> {
 ///
 /// One that we have said we hold may become agreed at any time. So it stays until we hold a later one that is.
 pub(crate) fn delete_old(dir: &Path, agreed: &[u64]) -> io::Result<()> {
-    let heights = |prefix: &str| {
-        let height_of =
-            |entry: fs::DirEntry| entry.file_name().to_str()?.strip_prefix(prefix)?.parse().ok();
-        Ok::<BTreeSet<u64>, io::Error>(fs::read_dir(dir)?.flatten().filter_map(height_of).collect())
-    };
-    let held = heights(HELD)?;
+    let held = heights(dir, HELD)?;
     let needed = agreed.iter().filter(|it| held.contains(it)).max().unwrap_or(&0);
     held.range(..needed).try_for_each(|height| fs::remove_file(snapshot_file(dir, *height)))?;
-    let mut unconfirmed = heights(UNCONFIRMED)?.into_iter().rev().skip(UNCONFIRMED_MAX);
+    let mut unconfirmed = heights(dir, UNCONFIRMED)?.into_iter().rev().skip(UNCONFIRMED_MAX);
     unconfirmed.try_for_each(|height| fs::remove_file(dir.join(format!("{UNCONFIRMED}{height}"))))
+}
+
+/// Deletes all snapshots but those at these heights.
+pub(crate) fn delete_all_but(dir: &Path, agreed: &[u64]) -> io::Result<()> {
+    for prefix in [HELD, UNCONFIRMED] {
+        for height in heights(dir, prefix)?.iter().filter(|it| !agreed.contains(it)) {
+            fs::remove_file(dir.join(format!("{prefix}{height}")))?;
+        }
+    }
+    Ok(())
+}
+
+fn heights(dir: &Path, prefix: &str) -> io::Result<BTreeSet<u64>> {
+    let height_of =
+        |entry: fs::DirEntry| entry.file_name().to_str()?.strip_prefix(prefix)?.parse().ok();
+    Ok(fs::read_dir(dir)?.flatten().filter_map(height_of).collect())
 }
 
 fn put(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {

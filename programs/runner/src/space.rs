@@ -5,20 +5,24 @@ use std::path::{Path, PathBuf};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
+use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
+use smol::lock::{Mutex, Semaphore};
 
 use crate::batch::{CALL_BYTES_MAX, Entry};
-use crate::database::{self, Database};
+use crate::database::{self, Database, Tuning};
 use crate::error::Error;
 use crate::executor::{Answer, Executor, Input};
 use crate::follower::Follower;
 use crate::http::{failed, within};
 use crate::keeper::Keeper;
 use crate::log::{Log, Report};
+use crate::machine::Reply;
+use crate::position::Position;
 use crate::program::{Fault, Program};
 use crate::progress::Shared;
-use crate::ranges::{self, Epoch, Numbered, Ran};
-use crate::state::{Rows, State};
+use crate::ranges::{self, Epoch, Numbered, Ran, Signature};
+use crate::state::State;
 use crate::writer;
 
 /// The longest topic of a record.
@@ -27,6 +31,8 @@ const TOPIC_BYTES_MAX: usize = 32;
 const CALLS_MAX: usize = 1_024;
 pub(crate) const READS_MAX: usize = 4_096;
 const INPUTS_MAX: usize = 64;
+/// So many expensive calls that have found no fuel try again at a time. Each try costs a record, and most of them would fail.
+const RETRIES_MAX: usize = 32;
 /// For telling the node that the space has stopped.
 const LAST_REPORT: Duration = Duration::from_secs(2);
 
@@ -40,7 +46,9 @@ pub struct Space {
     inputs: Sender<Input>,
     reads: Sender<Read>,
     shared: Shared,
-    ranges: Rows,
+    retries: Semaphore,
+    /// Held while the parts of an entry are queued, since no others may come between them.
+    parts: Mutex<()>,
     /// Nothing is sent. It ends when the space has stopped, and the node knows.
     running: Receiver<()>,
     threads: Vec<JoinHandle<()>>,
@@ -69,7 +77,8 @@ impl Space {
         let topic = topic(P::NAME, name).map_err(Error::Stopped)?;
         let lock = database::lock(dir)
             .map_err(|error| failed(format_args!("{}: {error}", dir.display())))?;
-        let (opened, shared) = (Database::open(dir, &topic, P::BYTES_MAX), Shared::default());
+        let (opened, shared) =
+            (Database::open(dir, &topic, P::BYTES_MAX, Tuning::default()), Shared::default());
         shared.with(|it| {
             it.report =
                 Report { topic, recovered_at: database::recovered_at(dir), ..Report::default() }
@@ -85,13 +94,15 @@ impl Space {
         );
         let ((alive, running), (executing, executes)) =
             (channel::bounded::<()>(1), channel::bounded::<()>(1));
-        let (ranges, after) = (opened.0.ranges, opened.1.after.clone());
+        let position = Position { height: opened.1.cursor.height, block: opened.1.block.clone() };
+        let after = opened.1.cursor.after.clone();
         let mut space = Space {
             calls: calls.0.clone(),
             inputs: inputs.clone(),
             reads,
             shared: shared.clone(),
-            ranges,
+            retries: Semaphore::new(RETRIES_MAX),
+            parts: Mutex::new(()),
             running,
             threads: Vec::new(),
         };
@@ -109,14 +120,14 @@ impl Space {
         })?);
         let link = Link { log, dir: dir.to_owned(), calls, reads: asked, inputs, shared };
         space.threads.push(spawn(move || {
-            link.run(after, &executes);
+            link.run(after, position, &executes);
             drop(alive);
         })?);
         Ok(space)
     }
 
-    /// Has a call sealed and run, and returns its result. That takes as long as the network cannot seal; a call whose wait is
-    /// given up may still happen.
+    /// Has a call sealed and run, and returns its result. That takes as long as the network cannot seal, or this member has no fuel;
+    /// a call whose wait is given up may still happen.
     pub async fn call(&self, bytes: Vec<u8>) -> Result<Vec<u8>, Error> {
         match bytes.len() <= CALL_BYTES_MAX {
             true => self.submit(Entry::Call(bytes)).await,
@@ -132,17 +143,33 @@ impl Space {
         }
     }
 
+    /// The same for a group that its gateway has signed. Before the switch the signature is left out.
+    pub async fn call_signed(&self, group: Numbered, signature: Signature) -> Result<Ran, Error> {
+        match self.shared.with(|it| it.is_switched) && group.bytes() <= CALL_BYTES_MAX {
+            true => Ok(ranges::decode(&self.submit(Entry::Signed(group, signature)).await?)?),
+            false => self.call_numbered(group).await,
+        }
+    }
+
+    /// Writes an entry that does nothing, and returns when it has run. So have all calls that other members had handed to the network.
+    pub async fn barrier(&self) -> Result<(), Error> {
+        self.submit(Entry::Barrier).await.map(drop)
+    }
+
     /// Returns when this member has run every call that was final anywhere before. A read after it is linearizable. It asks the
     /// voters, and fails if too few answer. Only where the node is not connected with enough of them, although they run, does it
     /// write a record.
     pub async fn catch_up(&self) -> Result<(), Error> {
-        let (answer, answered) = channel::bounded(1);
-        self.reads.send(answer).await.map_err(|_| self.stop_error())?;
-        match answered.recv().await.map_err(|_| self.stop_error())?? {
+        match self.fresh_height().await? {
             Some(height) if self.shared.with(|it| it.through >= Some(height)) => Ok(()),
             Some(height) => self.look(move |_, at| Ok((at >= Some(height)).then_some(()))).await,
-            None => self.submit(Entry::Barrier).await.map(drop),
+            None => self.barrier().await,
         }
+    }
+
+    /// Returns when the voters have shown that they could seal, and fails if too few answer. It never writes.
+    pub async fn ask_quorum(&self) -> Result<(), Error> {
+        self.fresh_height().await.map(drop)
     }
 
     /// Looks at the state as this member has it. Whatever `read` changes is taken back.
@@ -163,10 +190,8 @@ impl Space {
 
     /// How far the gateways have come, at the end of a sealed block.
     pub async fn epoch(&self) -> Result<Epoch, Error> {
-        let table = self.ranges;
-        let at = move |state: &State<'_>, height| {
-            Ok(Epoch { height, ranges: ranges::numbers(state, table)? })
-        };
+        let at =
+            move |state: &State<'_>, height| Ok(Epoch { height, ranges: ranges::numbers(state)? });
         self.look(move |state, height| height.map(|height| at(state, height)).transpose()).await
     }
 
@@ -181,10 +206,18 @@ impl Space {
         self.stop_error()
     }
 
+    async fn fresh_height(&self) -> Result<Option<u64>, Error> {
+        self.require_node()?;
+        let (answer, answered) = channel::bounded(1);
+        self.reads.send(answer).await.map_err(|_| self.stop_error())?;
+        answered.recv().await.map_err(|_| self.stop_error())?
+    }
+
     async fn look<T: Send + 'static>(
         &self,
         mut find: impl FnMut(&mut State<'_>, Option<u64>) -> Result<Option<T>, Fault> + Send + 'static,
     ) -> Result<T, Error> {
+        self.require_node()?;
         let (answer, answered) = channel::bounded(1);
         let reader = move |state: &mut State<'_>, height| {
             let found = match (!answer.is_closed()).then(|| find(state, height)) {
@@ -201,10 +234,40 @@ impl Space {
         answered.recv().await.unwrap_or_else(|_| Err(self.stop_error()))
     }
 
+    /// Has an entry written, and again after each wait for fuel. A call without fuel has had no effect.
     async fn submit(&self, entry: Entry) -> Result<Vec<u8>, Error> {
-        let (answer, answered) = channel::bounded(1);
-        self.calls.send((entry, answer)).await.map_err(|_| self.stop_error())?;
-        answered.recv().await.unwrap_or_else(|_| Err(self.stop_error()))
+        let mut turn = None;
+        loop {
+            let wait = match self.write(entry.clone()).await? {
+                Ok(result) => return result,
+                Err(wait) => wait,
+            };
+            let refilled = Timer::after(Duration::from_millis(wait.wait_ms));
+            if wait.is_expensive && turn.is_none() {
+                turn = Some(self.retries.acquire().await);
+            }
+            refilled.await;
+        }
+    }
+
+    async fn write(&self, entry: Entry) -> Result<Reply, Error> {
+        self.require_node()?;
+        let id = if entry.is_new() { getrandom::u64().map_err(failed)? } else { 0 };
+        let (entries, mut replies) = (entry.split(id), Vec::new());
+        let turn = if entries.len() > 1 { Some(self.parts.lock().await) } else { None };
+        for entry in entries {
+            let (answer, answered) = channel::bounded(1);
+            self.calls.send((entry, answer)).await.map_err(|_| self.stop_error())?;
+            replies.push(answered);
+        }
+        drop(turn);
+        let last = replies.last().expect("an entry has a part");
+        last.recv().await.map_err(|_| self.stop_error())
+    }
+
+    /// Fails while the node is lower than the state. Its values may be lost, and a call would be sealed but not run.
+    fn require_node(&self) -> Result<(), Error> {
+        self.shared.with(|it| it.waits_for_node.clone()).map_or(Ok(()), |why| Err(failed(why)))
     }
 
     /// Why an answer was dropped.
@@ -227,10 +290,10 @@ impl Drop for Space {
 
 impl<L: Log> Link<L> {
     /// Runs until the executor has ended.
-    fn run(self, after: Option<String>, executes: &Receiver<()>) {
+    fn run(self, after: Option<String>, position: Position, executes: &Receiver<()>) {
         let Link { log, dir, calls, reads, inputs, shared } = &self;
         let topic = shared.with(|it| it.report.topic.clone());
-        let follower = Follower { log, dir, inputs, shared, after, failures: 0 };
+        let follower = Follower { log, dir, inputs, shared, after, position, failures: 0 };
         let keeper =
             Keeper { log, dir, calls: &calls.0, inputs, shared, outlook: Default::default() };
         // As tasks, so that a wake-up polls only the one that it is for.

@@ -58,7 +58,7 @@ pub(crate) async fn write(
         let begun = Instant::now();
         if let Err(error) = persist(log, topic, &key, &texts).await {
             for answer in waiting.iter().filter_map(|it| it.upgrade()) {
-                let _ = answer.try_send(Err(error.clone()));
+                let _ = answer.try_send(Ok(Err(error.clone())));
             }
         }
         expected = waiting.len() + calls.len();

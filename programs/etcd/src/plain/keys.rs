@@ -8,7 +8,7 @@ use hypernode_kv::{Json, Refusal};
 use serde_json::{Value, json};
 
 use super::options::Options;
-use crate::service::{Access, Right, Service};
+use crate::service::{Right, Service};
 use crate::wire::invalid;
 
 /// Keys in one answer. So many of the longest values fit an answer of the store.
@@ -18,7 +18,11 @@ const LIMIT_DEFAULT: i64 = 100;
 const LIST_BYTES_MAX: usize = 2 * 1024 * 1024;
 
 /// `GET /v1/kv`.
-pub(super) async fn list(service: &Service, mut options: Options) -> Result<Value, Refusal> {
+pub(super) async fn list(
+    service: &Service,
+    right: Right<'_>,
+    mut options: Options,
+) -> Result<Value, Refusal> {
     let (mut key, range_end) = span(&mut options)?.unwrap_or_else(|| of_prefix(Vec::new()));
     if let Some(from) = options.bytes("from")?.filter(|_| !range_end.is_empty()) {
         key = key.max(from);
@@ -26,6 +30,7 @@ pub(super) async fn list(service: &Service, mut options: Options) -> Result<Valu
     let revision = options.number("revision", 1)?.unwrap_or(0);
     let found = range(
         service,
+        right,
         RangeRequest { key, range_end, revision, ..RangeRequest::default() },
         options,
     )
@@ -41,6 +46,7 @@ pub(super) async fn list(service: &Service, mut options: Options) -> Result<Valu
 /// Reads a range, by the options `limit` and `stale`. It has one key more than is wanted if there is one.
 pub(super) async fn range(
     service: &Service,
+    right: Right<'_>,
     request: RangeRequest,
     mut options: Options,
 ) -> Result<RangeResponse, Refusal> {
@@ -51,9 +57,8 @@ pub(super) async fn range(
     }
     options.end()?;
     let request_range = Some(RangeRequest { limit: limit + 1, serializable, ..request });
-    let mut done = service
-        .txn((Access::Read, None), RequestOp { request_range, ..RequestOp::default() }.into())
-        .await?;
+    let mut done =
+        service.txn(right, RequestOp { request_range, ..RequestOp::default() }.into()).await?;
     let found = done.responses.pop().and_then(|it| it.response_range).unwrap_or_default();
     Ok(RangeResponse { more: found.count > limit, ..found })
 }
@@ -141,12 +146,17 @@ async fn write(
 }
 
 /// `GET /v1/kv/changes`.
-pub(super) async fn changes(service: &Service, mut options: Options) -> Result<Value, Refusal> {
+pub(super) async fn changes(
+    service: &Service,
+    right: Right<'_>,
+    mut options: Options,
+) -> Result<Value, Refusal> {
     let (key, range_end) = span(&mut options)?.unwrap_or_else(|| of_prefix(Vec::new()));
     let from = options.number("from", 1)?;
     options.end()?;
     let Some(start_revision) = from else {
-        let present = service.read(Query { fresh: true, ..Query::default() }).await?.revision;
+        let present =
+            service.read(right.share, Query { fresh: true, ..Query::default() }).await?.revision;
         return Ok(json!({ "changes": [], "next": present + 1 }));
     };
     let watches = vec![WatchCreateRequest {
@@ -155,13 +165,14 @@ pub(super) async fn changes(service: &Service, mut options: Options) -> Result<V
         start_revision,
         ..WatchCreateRequest::default()
     }];
-    let mut found = super::look(service, Query { watches, ..Query::default() }).await?;
+    let mut found = super::look(service, right, Query { watches, ..Query::default() }).await?;
     let news = found.news.pop().unwrap_or_default();
     if news.canceled {
-        return Err(Refusal {
-            code: 11,
-            message: format!("the changes before revision {} are compacted", news.compact_revision),
-        });
+        let message = match news.cancel_reason {
+            reason if !reason.is_empty() => reason,
+            _ => format!("the changes before revision {} are compacted", news.compact_revision),
+        };
+        return Err(Refusal { code: 11, message });
     }
     let change = |event: &Event| {
         let mut change = event.kv.as_ref().map_or_else(|| json!({}), of_key);

@@ -36,19 +36,27 @@ pub(super) async fn append(
             Ok(json!({ "revision": done.header.map_or(0, |it| it.revision) }))
         }
         Some("stored") => Ok(
-            json!({ "revision": null, "number": in_time(service.space.accept(&command, right.1)).await? }),
+            json!({ "revision": null, "number": in_time(service.space.accept(&command, right.key)).await? }),
         ),
         Some(_) => Err(invalid("wait is sealed or stored")),
     }
 }
 
 /// `GET /v1/kv/records`.
-pub(super) async fn list(service: &Service, mut options: Options) -> Result<Value, Refusal> {
+pub(super) async fn list(
+    service: &Service,
+    right: Right<'_>,
+    mut options: Options,
+) -> Result<Value, Refusal> {
     let (prefix, from) = (prefix(&mut options)?, options.number("from", 0)?.unwrap_or(0));
     let (key, range_end) = (appended_key(&prefix, from), appended_key(&prefix, i64::MAX));
-    let found =
-        keys::range(service, RangeRequest { key, range_end, ..RangeRequest::default() }, options)
-            .await?;
+    let found = keys::range(
+        service,
+        right,
+        RangeRequest { key, range_end, ..RangeRequest::default() },
+        options,
+    )
+    .await?;
     let (records, next) = keys::page(&found, |kv: &KeyValue| {
         let mut record = json!({ "revision": kv.create_revision });
         keys::put_bytes(&mut record, "content", &kv.value);

@@ -9,7 +9,7 @@ use std::time::Duration;
 use alloy_consensus::Transaction;
 use alloy_primitives::{Address, B256, Bytes};
 use hypernode_runner::http::within;
-use hypernode_runner::{CALL_BYTES_MAX, Error};
+use hypernode_runner::{CALL_BYTES_MAX, Error, State};
 use smol::Timer;
 use smol::channel::{self, Sender};
 use smol::future::FutureExt;
@@ -21,6 +21,8 @@ use crate::{blocks, transaction};
 /// The waits for earlier transactions double from the first on, so often. That is four seconds.
 const FIRST_WAIT: Duration = Duration::from_millis(2);
 const WAITS: u32 = 11;
+/// The longest that an earlier transaction waits for fuel, with the time for its seal.
+const FUEL_WAIT: Duration = Duration::from_secs(8);
 
 /// The transactions of this server that are not final yet.
 #[derive(Default)]
@@ -81,7 +83,7 @@ impl Rpc {
         }
         let _underway = Underway::new(self, sender, nonce);
         self.chain.expect(hash, sender);
-        match within(TIMEOUT, self.space.call(bytes.into())).await {
+        match within(TIMEOUT, self.call_in_order(&bytes, sender, nonce)).await {
             Ok(_) => Ok(hash),
             // Another member may have brought it first.
             Err(Error::Refused(_)) if is_final().await? => Ok(hash),
@@ -90,6 +92,29 @@ impl Rpc {
                 format_args!("{hash} is not final, and may still become so: {why}"),
             )),
             Err(error) => Err(error.into()),
+        }
+    }
+
+    /// Has a transaction run. The one before it may have had to wait for fuel, and then this one goes again after it.
+    async fn call_in_order(
+        &self,
+        bytes: &[u8],
+        sender: Address,
+        nonce: u64,
+    ) -> Result<Vec<u8>, Error> {
+        let next = move |state: &State<'_>| {
+            Ok(World { state, block: None }.account(sender)?.map_or(0, |it| it.nonce))
+        };
+        loop {
+            let result = self.space.call(bytes.to_vec()).await;
+            if !matches!(&result, Err(Error::Refused(why)) if why.starts_with(b"nonce too high")) {
+                return result;
+            }
+            let known = self.space.read(move |state| next(state)).await?;
+            let moved = self.space.wait_for(move |state| Ok((next(state)? != known).then_some(())));
+            if known < nonce && within(FUEL_WAIT, moved).await.is_err() {
+                return result;
+            }
         }
     }
 

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
-use hypernode_etcd::{Access, Listeners, Service};
+use hypernode_etcd::{Access, Listeners, LocalStore, Service};
 use hypernode_kv::Store;
 use hypernode_runner::{Error, Node, Program, Space};
 
@@ -76,7 +76,7 @@ impl Serve {
             .map_err(|error| failed(&error, "look at its disk"))?;
         let tokens = Tokens::of(&config.data_dir);
         let service = Service {
-            space: Box::new(space),
+            space: Box::new(LocalStore::new(space, config.memory.answer_bytes())),
             guard: Box::new(move |client, token| access(&tokens, client, token)),
             cluster_id: id(&format!("{} {}", config.network.id(), self.space)),
             member_id: id(&status.address),
