@@ -31,7 +31,7 @@ const BYTE_FIELDS: [&str; 4] = ["key", "range_end", "value", "keys"];
 const TIMEOUT: Duration = Duration::from_secs(60);
 
 #[test]
-fn store_answers_as_etcd_did() {
+fn store_answers_as_etcd_did_before_and_after_the_switch() {
     let directory = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/scenarios");
     // The script that records names one file, and the address of an empty etcd.
     if let (Ok(name), Ok(etcd)) = (std::env::var("RECORD"), std::env::var("ETCD_ADDRESS")) {
@@ -41,10 +41,12 @@ fn store_answers_as_etcd_did() {
     assert!(!files.is_empty());
     std::thread::scope(|scope| {
         for file in &files {
-            scope.spawn(move || {
-                let [member] = network::start();
-                replay(file, member.address);
-            });
+            for rules in [network::Rules::BeforeSwitch, network::Rules::AfterSwitch] {
+                scope.spawn(move || {
+                    let [member] = network::start(rules);
+                    replay(file, member.address);
+                });
+            }
         }
     });
 }

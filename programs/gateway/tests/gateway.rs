@@ -50,7 +50,7 @@ struct Network {
 
 impl Network {
     fn start(loss: Loss) -> Network {
-        let members = network::start();
+        let members = network::start(network::Rules::AfterSwitch);
         let lines = Arc::new(Mutex::new(Lines { loss, answers: 0, lost_answers: 0 }));
         let proxies = members.each_ref().map(|it| start_proxy(it.address, lines.clone()));
         Network { members, proxies, lines, directory: tempfile::tempdir().unwrap() }

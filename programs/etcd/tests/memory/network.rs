@@ -4,9 +4,11 @@ use std::net::{SocketAddr, TcpListener};
 use std::sync::{Arc, Mutex};
 use std::thread::JoinHandle;
 
-use hypernode_etcd::{Access, Listeners, Service, serve};
+use hypernode_etcd::{Access, Listeners, LocalStore, Service, serve};
 use hypernode_kv::Store;
-use hypernode_runner::{Error, Log, News, Outlook, Report, Sealed, Snapshot, Space, now_ms};
+use hypernode_runner::{
+    Delivery, Error, Log, News, Outlook, Report, Sealed, Snapshot, Space, now_ms,
+};
 use smol::channel::Sender;
 use smol::future::FutureExt;
 use tempfile::TempDir;
@@ -19,8 +21,17 @@ struct Chain {
     followers: Vec<Sender<()>>,
 }
 
+/// By which rules a network runs its calls.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Rules {
+    #[allow(dead_code, reason = "not every test needs it")]
+    BeforeSwitch,
+    AfterSwitch,
+}
+
 /// One member's view of the chain.
 struct MemoryLog {
+    rules: Rules,
     public_key: String,
     chain: Arc<Mutex<Chain>>,
 }
@@ -62,6 +73,18 @@ impl Log for MemoryLog {
         }
     }
 
+    async fn follow_chain(
+        &self,
+        topic: &str,
+        after: Option<&str>,
+        mut take: impl AsyncFnMut(Delivery),
+    ) -> Error {
+        if self.rules == Rules::AfterSwitch {
+            take(Delivery::Switch(0)).await;
+        }
+        self.follow(topic, after, async |news| take(Delivery::News(news)).await).await
+    }
+
     async fn fresh(&self) -> Result<u64, Error> {
         Ok(self.chain.lock().unwrap().records.len() as u64)
     }
@@ -88,10 +111,14 @@ pub struct Member {
 }
 
 /// Starts the members of a new network.
-pub fn start<const COUNT: usize>() -> [Member; COUNT] {
+pub fn start<const COUNT: usize>(rules: Rules) -> [Member; COUNT] {
     let chain = Arc::<Mutex<Chain>>::default();
     std::array::from_fn(|number| {
-        Member::start(MemoryLog { public_key: format!("{number:064x}"), chain: chain.clone() })
+        Member::start(MemoryLog {
+            rules,
+            public_key: format!("{number:064x}"),
+            chain: chain.clone(),
+        })
     })
 }
 
@@ -104,7 +131,7 @@ impl Member {
         let (stop, stopped) = smol::channel::bounded(1);
         let thread = std::thread::spawn(move || {
             let service = Service {
-                space: Box::new(space),
+                space: Box::new(LocalStore::new(space, 0)),
                 space_name: "default".to_owned(),
                 guard: Box::new(|_, _| Access::Write),
                 cluster_id: 1,

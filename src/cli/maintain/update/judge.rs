@@ -188,6 +188,11 @@ pub fn roll_back(mut memory: Memory, out: &mut Output) -> Outcome {
         return Err(Failure::new(Exit::Missing, "no_version_before", message)
             .action("install the package that you want with `apt install`"));
     };
+    if before < Version::FIRST_WITH_SWITCH && system::status()["switch"]["height"].is_u64() {
+        note(format_args!(
+            "warning: the network has switched to the rules of version 0.3, so with {before} this node takes no part until it is updated again"
+        ));
+    }
     let why = "you went back with `update rollback`";
     // By hand a release can be installed that was rejected before.
     let rejected = memory.rejected.as_ref().filter(|it| Some(it.version) == now);

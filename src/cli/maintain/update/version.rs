@@ -13,6 +13,9 @@ use crate::cli::text::number::whole;
 pub struct Version([u64; 3]);
 
 impl Version {
+    /// Older versions stop at the switch.
+    pub const FIRST_WITH_SWITCH: Version = Version([0, 3, 0]);
+
     /// The version of this program.
     pub fn of_this_program() -> Version {
         env!("CARGO_PKG_VERSION").parse().expect("Cargo.toml has three numbers")
