@@ -1,0 +1,125 @@
+"""Many keys and large reads for the store, and what they cost its process. `benches/store-limits` uses it, too."""
+
+import json
+import os
+import resource
+import subprocess
+import threading
+import time
+from concurrent.futures import ThreadPoolExecutor
+from pathlib import Path
+
+from .gateway import coded
+from .hostile import field
+from .spaces import ETCD_PORT, Etcd, found_together, prefix, store_process
+from .waiting import wait
+
+PUTS_IN_TRANSACTION = 125
+LARGE_KEYS, LARGE_VALUE_BYTES = 250, 40_000
+READERS = 40
+STEP_SECONDS = 900
+
+
+def fill(board, count):
+    """Writes so many keys below small/, with values of 40 bytes."""
+    value = coded("v" * 40)
+
+    def write(first):
+        numbers = range(first, min(count, first + PUTS_IN_TRANSACTION))
+        steps = [{"request_put": {"key": coded(f"small/{it:07}"), "value": value}} for it in numbers]
+        Etcd(board).ask("kv/txn", {"success": steps})
+
+    with ThreadPoolExecutor(8) as pool:
+        list(pool.map(write, range(0, count, PUTS_IN_TRANSACTION)))
+
+
+def cpu_seconds(pid):
+    fields = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()
+    return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
+
+
+def wait_until_idle(pid, seconds):
+    """Some work goes on after its answer, such as the last pieces of a compaction."""
+    samples = []
+
+    def is_idle():
+        samples.append(cpu_seconds(pid))
+        return len(samples) > 2 and samples[-1] - samples[-3] < 0.1
+
+    wait("the store to be idle", seconds, is_idle)
+
+
+class LimitedStore:
+    """The store of a network with one member, in the memory class 512MB. Its process dies if it takes more memory."""
+
+    def __init__(self, network, limit_bytes):
+        self.board = network.add_home("anna")
+        self.board.settings["memory"] = "512MB"
+        found_together(network, "programs", self.board)
+        self.etcd, self.pid = Etcd(self.board), store_process(self.board)
+        resource.prlimit(self.pid, resource.RLIMIT_DATA, (limit_bytes, limit_bytes))
+
+    def measure(self, step, *arguments):
+        """Does a step, and returns its seconds, and the store's seconds of CPU and the peak of its heap in bytes."""
+        sizes, is_over = [0], threading.Event()
+        sampler = threading.Thread(target=self._sample_memory, args=(sizes, is_over))
+        sampler.start()
+        began, cpu = time.monotonic(), cpu_seconds(self.pid)
+        try:
+            step(*arguments)
+            seconds = time.monotonic() - began
+            wait_until_idle(self.pid, STEP_SECONDS)
+        finally:
+            is_over.set()
+            sampler.join()
+            self._assert_alive()
+        return seconds, cpu_seconds(self.pid) - cpu, max(sizes)
+
+    def fill(self, count):
+        fill(self.board, count)
+        with ThreadPoolExecutor(8) as pool:
+            list(pool.map(lambda it: self.etcd.put(f"large/{it:03}", "v" * LARGE_VALUE_BYTES), range(LARGE_KEYS)))
+
+    def list_all(self, count):
+        listed = self.board.run("kv", "list", "small/", seconds=STEP_SECONDS)
+        assert listed.returncode == 0, listed.stderr
+        assert [line.split()[0] for line in listed.stdout.splitlines()] == [f"small/{it:07}" for it in range(count)]
+
+    def read_with_grpc(self):
+        request = field(1, b"large/") + field(2, b"large0")
+        headers = ["--http2-prior-knowledge", "--header", "Content-Type: application/grpc"]
+        self._read_at_once("/etcdserverpb.KV/Range", headers, b"\0" + len(request).to_bytes(4, "big") + request)
+
+    def read_with_json(self):
+        self._read_at_once("/v3/kv/range", [], json.dumps(prefix("large/")).encode())
+
+    def delete_all(self):
+        deleted = self.board.run("kv", "delete", "--prefix", "small/", seconds=STEP_SECONDS)
+        assert deleted.returncode == 0, deleted.stderr
+        assert (self.etcd.count("small/"), self.etcd.count("large/")) == (0, LARGE_KEYS)
+
+    def compact(self):
+        self.etcd.ask("kv/compaction", {"revision": self.etcd.put("last", "")})
+
+    def _read_at_once(self, path, options, body):
+        file = self.board.directory.with_name("request")
+        file.write_bytes(body)
+        words = [*self.board.machine.prefix, "curl", "--silent", "--max-time", "300", *options]
+        words += ["--data-binary", f"@{file}", "--output", "/dev/null", "--write-out", "%{size_download}"]
+        words += [f"http://127.0.0.1:{ETCD_PORT}{path}"]
+        environment = self.board.network.environment
+        readers = [subprocess.Popen(words, env=environment, stdout=subprocess.PIPE) for _ in range(READERS)]
+        sizes = [int(it.communicate()[0]) for it in readers]
+        assert all(it.returncode == 0 for it in readers) and min(sizes) > LARGE_KEYS * LARGE_VALUE_BYTES, sizes
+
+    def _sample_memory(self, sizes, is_over):
+        # The mapped database does not count, since the kernel can drop its pages.
+        while not is_over.wait(0.02):
+            try:
+                lines = Path(f"/proc/{self.pid}/status").read_text().splitlines()
+            except OSError:
+                return
+            sizes += [int(line.split()[1]) * 1024 for line in lines if line.startswith("RssAnon:")]
+
+    def _assert_alive(self):
+        assert store_process(self.board) == self.pid, "the store has died"
