@@ -110,6 +110,10 @@ def test_leases_outlast_a_wrong_clock_and_an_outage(network):
     for board in (anna, ben, cleo, dora):
         assert set(Etcd(board).values("held/")) == leases.expected(), board
 
+    # Writes now wait whenever it is cleo's turn to make a block.
+    cleo.cut_power()
+    leases.hold(2 * network.round_seconds, "while cleo is off")
+
 
 def test_store_stays_up_with_little_memory(network):
     store, keys = LimitedStore(network, 256 << 20), 20_000
@@ -203,7 +207,7 @@ class Village:
         wait(f"the contents at {board}", self.network.rounds(6), has_contents)
 
     def compare(self, when):
-        """Everybody writes. Then all four have the contents, and the same roots at a mark above those writes."""
+        """Everybody writes. Then all four have the contents, and the same roots at a new mark."""
         for board in self.boards:
             self.wait_for_contents(board)
             wait(f"a fresh read at {board}", self.network.rounds(6), lambda it=board: Etcd(it).range("key/"))
@@ -264,13 +268,14 @@ def test_data_of_the_release_goes_through_the_update_and_the_switch(network):
 
     Etcd(dora).ask("lease/grant", {"ID": 2, "TTL": 2 * network.round_seconds})
     Etcd(dora).put("leased/short", "", lease=2)
-    assert anna.ask("status")["switch"] == {"height": None, "waits_for": ["dora"], "voted": False}
+    before = anna.ask("status")["switch"]
+    assert (before["height"], before["waits_for"], before["voted"]) == (None, ["dora"], False)
     for board in (anna, ben, cleo):
         board.ask("members", "upgrade", "--force")
     height = wait("the switch", network.rounds(8), lambda: anna.ask("status")["switch"]["height"])
     network.log(f"the switch is at block {height}")
     village.write([anna, ben, cleo])
-    wait("dora to ask for an update", network.rounds(4), lambda: "update" in village.log_of("dora").lower())
+    wait("dora to ask for an update", network.rounds(4), lambda: "have decided on a parameter" in dora.say("status"))
     village.stop(dora)
     village.start_new_release(dora)
 

@@ -37,9 +37,10 @@ def counts(number):
     return field(2, field(1, field(1, b"s") + field(2, b"t") + field(9, 1))) * number
 
 
-def call(steps):
-    """An entry with a transaction of these steps and a put."""
-    command = field(1, steps + field(2, field(2, field(1, b"hostile"))))
+def call(steps, padding=0):
+    """An entry with a transaction of these steps and a put. A longer call may use more fuel, so it can be padded."""
+    ignored = field(15, bytes(padding)) if padding else b""
+    command = field(1, steps + field(2, field(2, field(1, b"hostile")))) + ignored
     return CALL + varint(len(command)) + command
 
 
@@ -61,6 +62,7 @@ ATTACKS = {
     "port: puts of 44,000 bytes": lambda board: Etcd(board).put("hostile", "v" * 44_000),
     "raw: puts and marks": lambda board: write_batch(board, [call(b""), MARK]),
     "raw: calls of 1 count": lambda board: write_batch(board, [call(counts(1))]),
+    "raw: 4 counts, padded to 45 KB": lambda board: write_batch(board, [call(counts(4), 45_000)]),
     "raw: calls of 127 counts": lambda board: write_batch(board, [call(counts(127))]),
     "raw: 3,600 nested counts": lambda board: write_batch(board, [call(field(2, field(4, counts(60))) * 60)]),
 }

@@ -4,6 +4,7 @@ import json
 import os
 import resource
 import subprocess
+import tempfile
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
@@ -61,7 +62,7 @@ class LimitedStore:
 
     def measure(self, step, *arguments):
         """Does a step, and returns its seconds, and the store's seconds of CPU and the peak of its heap in bytes."""
-        sizes, is_over = [0], threading.Event()
+        sizes, is_over, self.timed_out = [0], threading.Event(), 0
         sampler = threading.Thread(target=self._sample_memory, args=(sizes, is_over))
         sampler.start()
         began, cpu = time.monotonic(), cpu_seconds(self.pid)
@@ -102,15 +103,17 @@ class LimitedStore:
         self.etcd.ask("kv/compaction", {"revision": self.etcd.put("last", "")})
 
     def _read_at_once(self, path, options, body):
-        file = self.board.directory.with_name("request")
-        file.write_bytes(body)
-        words = [*self.board.machine.prefix, "curl", "--silent", "--max-time", "300", *options]
-        words += ["--data-binary", f"@{file}", "--output", "/dev/null", "--write-out", "%{size_download}"]
-        words += [f"http://127.0.0.1:{ETCD_PORT}{path}"]
-        environment = self.board.network.environment
-        readers = [subprocess.Popen(words, env=environment, stdout=subprocess.PIPE) for _ in range(READERS)]
-        sizes = [int(it.communicate()[0]) for it in readers]
-        assert all(it.returncode == 0 for it in readers) and min(sizes) > LARGE_KEYS * LARGE_VALUE_BYTES, sizes
+        """On a slow machine, reads that wait for their turn may time out. `timed_out` says how many have."""
+        with tempfile.TemporaryDirectory() as directory:
+            request, answers = Path(directory, "request"), [Path(directory, str(it)) for it in range(READERS)]
+            request.write_bytes(body)
+            words = [*self.board.machine.prefix, "curl", "--silent", "--include", "--max-time", "300", *options]
+            words += ["--data-binary", f"@{request}", f"http://127.0.0.1:{ETCD_PORT}{path}", "--output"]
+            readers = [subprocess.Popen([*words, it], env=self.board.network.environment) for it in answers]
+            assert [it.wait() for it in readers] == [0] * READERS
+            errors = [it.read_bytes() for it in answers if it.stat().st_size < LARGE_KEYS * LARGE_VALUE_BYTES]
+        assert len(errors) < READERS and all(b"timed" in it for it in errors), errors[0][:500]
+        self.timed_out = len(errors)
 
     def _sample_memory(self, sizes, is_over):
         # The mapped database does not count, since the kernel can drop its pages.

@@ -41,11 +41,15 @@ def found_together(network, profile, *boards):
 
     def is_ready(board):
         status = board.ask("status")
-        is_before_switch = "switch" in status and status["switch"]["height"] is None
-        return status["rules"]["pace_ms"] and not is_before_switch and Etcd(board).count("") == 0
+        if not status["rules"]["pace_ms"] or "switch" in status and status["switch"]["height"] is None:
+            return False
+        return Etcd(board).count("") == 0
 
     for board in boards:
         wait(f"the store of {board}", network.rounds(12), lambda it=board: is_ready(it))
+    # A round takes its pace from an earlier round's seal. Until then each write waits for the next slot.
+    paced = first.ask("status")["seal"]["round"] + 2
+    wait("the pace", network.rounds(3), lambda: first.ask("status")["round"] >= paced)
     network.log(f"{len(boards)} members serve the store")
 
 
