@@ -8,6 +8,7 @@ pub(crate) mod backfill;
 mod base;
 mod calls;
 pub mod export;
+pub mod extent;
 pub mod import;
 pub mod item;
 pub(crate) mod jump;

@@ -4,11 +4,17 @@
 //! May import: `host`, `disk`.
 
 mod compression;
+pub mod disks;
 pub mod error;
 pub mod file;
 pub mod loader;
 pub mod objects;
 pub mod place;
 pub mod s3;
+mod snapshots;
+pub mod source;
+mod spaces;
 pub(crate) mod state;
+mod stored_snapshots;
 mod stream;
+mod view;

@@ -2,10 +2,12 @@
 
 use std::fs;
 use std::net::{TcpListener, TcpStream};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 
+use hypernode_core::types::hex;
 use serde_json::Value;
+use sha2::{Digest, Sha256};
 
 use super::mesh::Running;
 use super::{Mesh, json, program, seal, wait_until};
@@ -63,6 +65,28 @@ impl Minio {
     /// That of the error; empty without one.
     fn code(&self, mesh: &Mesh, node: usize, arguments: &[&str]) -> String {
         self.run(mesh, node, arguments)["error"]["code"].as_str().unwrap_or_default().to_owned()
+    }
+
+    /// Sends a request whose body, if any, is among the options. Returns the answer.
+    fn curl(&self, path: &str, options: &[&str], body: &str) -> String {
+        let digest = format!("x-amz-content-sha256: {}", hex::encode(&Sha256::digest(body)));
+        let mut curl = Command::new("curl");
+        curl.args([
+            "-sS",
+            "--fail-with-body",
+            "--aws-sigv4",
+            "aws:amz:us-east-1:s3",
+            "-H",
+            &digest,
+        ]);
+        curl.args([
+            "--user",
+            &format!("dummy:{SECRET}"),
+            &format!("http://{}/{path}", self.address),
+        ]);
+        let output = curl.args(options).output().unwrap();
+        assert!(output.status.success(), "{output:?}");
+        String::from_utf8(output.stdout).unwrap()
     }
 
     fn segments(&self) -> usize {
@@ -138,6 +162,29 @@ fn network_seals_again_from_an_archive_of_more_than_a_thousand_objects() {
         (0..NODES).all(|node| seal(&mesh, node) > last["seal"].as_u64().unwrap() + 2)
     });
     assert!(mesh.run(NODES - 1, &["read", "--from", "1"]).stdout.len() > 1_090_000);
+}
+
+#[test]
+fn bucket_with_object_lock_takes_an_archive_and_keeps_two_snapshots() {
+    let (mut mesh, minio) = (Mesh::with_rules_2(20), Minio::new());
+    let (_server, url) = (minio.start(&mesh), "s3://locked/my nodes");
+    minio.curl("locked", &["-X", "PUT", "-H", "x-amz-bucket-object-lock-enabled: true"], "");
+    let rule = "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled><Rule><DefaultRetention>\
+                <Mode>COMPLIANCE</Mode><Days>1</Days></DefaultRetention></Rule></ObjectLockConfiguration>";
+    minio.curl("locked?object-lock=", &["-X", "PUT", "--data-binary", rule], rule);
+    let mut file = PathBuf::new();
+    for calls in 1..=4 {
+        file = mesh.call_and_hold_snapshot(calls, &calls.to_be_bytes());
+        let pushed = minio.run(&mesh, 0, &["push", url]);
+        assert_eq!(pushed["objects_sent"], 3, "a segment, the snapshot and the head: {pushed}");
+    }
+    let listed = minio.curl("locked?list-type=2", &[], "");
+    assert_eq!(listed.matches("/snapshots/").count(), 2, "{listed}");
+    assert_eq!(minio.code(&mesh, 1, &["check", url]), "");
+    assert_eq!(minio.code(&mesh, 1, &["restore", url]), "");
+    assert_eq!(fs::read(mesh.dir(1).join(file)).unwrap(), 4_u64.to_be_bytes());
+    let refused = minio.run(&mesh, 0, &["push", "s3://other"]);
+    assert!(refused["error"]["message"].as_str().unwrap().ends_with("bucket does not exist"));
 }
 
 #[test]

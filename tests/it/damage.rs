@@ -319,10 +319,10 @@ fn database_in_use_and_database_of_other_network_are_different_errors() {
     build(folder.path(), &sample);
     let store = Store::open(folder.path(), sample.network.id(), MAP).unwrap();
     for action in ["check", "stat"] {
-        let said = bad(1, &["db", action, "--data-dir", name]);
+        let said = bad(75, &["db", action, "--data-dir", name]);
         assert!(said.contains("in use by process") && said.contains("stop the node"), "{said}");
     }
-    assert_eq!(bad_json(1, &["db", "check", "--data-dir", name, "--json"])["code"], "database");
+    assert_eq!(bad_json(75, &["db", "check", "--data-dir", name, "--json"])["code"], "database");
     store.close().unwrap();
     good(&["db", "check", "--data-dir", name]);
     let found = flaws(folder.path(), Hash([1; 32]));

@@ -14,6 +14,8 @@ use std::process::{Child, Command, Output, Stdio};
 use std::rc::Rc;
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use blake2::digest::consts::U32;
+use blake2::{Blake2b, Digest};
 use hypernode::shell::disk::sign_state_file::SignStateFile;
 use hypernode::shell::disk::store::Store;
 use hypernode::shell::engine::{Engine, Outward, Parts};
@@ -21,19 +23,22 @@ use hypernode::shell::http::client;
 use hypernode_core::contract::discovery::DialFailure;
 use hypernode_core::contract::event::{Event, Fault, PeerId, Request, RequestId, WriteOrder};
 use hypernode_core::contract::limits::Limits;
+use hypernode_core::contract::snapshot::{self, Snapshot};
 use hypernode_core::retention::policy::Keep;
-use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
+use hypernode_core::types::clock::{Height, Monotonic, Now, Timestamp};
 use hypernode_core::types::decision::Decision;
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::hash::hash;
+use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::name::Name;
-use hypernode_core::types::network::Network;
+use hypernode_core::types::network::{Network, Profile};
 use serde_json::Value;
 
 /// So many nodes have a directory. The first ones are founders.
 pub const NODES: usize = 32;
+/// The topic of [`Mesh::call_and_hold_snapshot`].
+pub const PROGRAM_TOPIC: &str = "test1:garden";
 
 /// The nodes, and the connections between them.
 pub struct Mesh {
@@ -58,7 +63,22 @@ pub struct Running(pub Child);
 
 impl Mesh {
     /// So many founders, whose network has begun so many rounds ago.
-    pub fn new(founders: usize, (slot_seconds, slots, rounds): (u64, u64, u64)) -> Mesh {
+    pub fn new(founders: usize, times: (u64, u64, u64)) -> Mesh {
+        Mesh::with_profile(founders, times, None)
+    }
+
+    /// One founder, who has switched to rules 2 and has so many rounds left until the present.
+    pub fn with_rules_2(rounds: u64) -> Mesh {
+        let mut mesh = Mesh::with_profile(1, (10, 2, rounds + 20), Some(Profile::Devnet));
+        mesh.pass(20);
+        mesh
+    }
+
+    fn with_profile(
+        founders: usize,
+        (slot_seconds, slots, rounds): (u64, u64, u64),
+        profile: Option<Profile>,
+    ) -> Mesh {
         let ports: Vec<_> = (0..NODES).map(|_| TcpListener::bind("127.0.0.1:0").unwrap()).collect();
         let endpoints: Vec<Endpoint> =
             ports.iter().map(|it| it.local_addr().unwrap().to_string().parse().unwrap()).collect();
@@ -67,6 +87,7 @@ impl Mesh {
         let mut text = format!(
             "name = \"mesh\"\norigin = {origin}\nslot_seconds = {slot_seconds}\nslots = {slots}\n"
         );
+        text.insert_str(0, &profile.map(Profile::line).unwrap_or_default());
         text += "seal_slots = 1\nsource = \"members\"\n";
         for (node, endpoint) in endpoints.iter().enumerate().take(founders) {
             text += &format!(
@@ -177,8 +198,29 @@ impl Mesh {
 
     /// A node writes a record.
     pub fn write(&mut self, node: usize, content: String) {
-        let order = WriteOrder { topic: "test".to_owned(), content, number: None, key: None };
+        self.write_into(node, "test", content);
+    }
+
+    fn write_into(&mut self, node: usize, topic: &str, content: String) {
+        let order = WriteOrder { topic: topic.to_owned(), content, number: None, key: None };
         self.ask(node, Request::Write(Box::new(order)));
+    }
+
+    /// The only founder writes its call number `calls` of a program that is not there, and then holds these bytes as its snapshot.
+    /// Two rounds pass. Returns the file, relative to a node's directory.
+    pub fn call_and_hold_snapshot(&mut self, calls: u64, bytes: &[u8]) -> PathBuf {
+        self.write_into(0, PROGRAM_TOPIC, format!("call {calls}"));
+        self.pass(1);
+        let height: Height = self.engines[&0].status(self.now()).unwrap().tip.point.height.next();
+        let dir = hypernode_runner::directory("data".as_ref(), PROGRAM_TOPIC);
+        let file = hypernode_runner::snapshot_file(&dir, height.0);
+        fs::create_dir_all(self.dir(0).join(dir)).unwrap();
+        fs::write(self.dir(0).join(&file), bytes).unwrap();
+        let (topic, root) = (PROGRAM_TOPIC.to_owned(), Hash(Blake2b::<U32>::digest(bytes).into()));
+        let held = Snapshot { topic, height, records: calls, bytes: bytes.len() as u64, root };
+        self.write_into(0, snapshot::TOPIC, held.to_text());
+        self.pass(1);
+        file
     }
 
     /// All that run vote to admit a node, or to drop it.

@@ -15,6 +15,8 @@ use crate::cluster::wait_for;
 use crate::mesh::{Mesh, Running};
 
 mod archive;
+mod slow_receiver;
+mod snapshots;
 
 const RECORDS: u64 = 12;
 const ROUNDS: u64 = 10 * RECORDS;

@@ -85,11 +85,11 @@ fn us() -> String {
 fn second_process_in_same_directory_is_refused() {
     let place = Place::new(1);
     let store = place.store(place.network.id());
-    place.refused(1, &["database", &us(), "stop the other node"]);
+    place.refused(75, &["database", &us(), "stop the other node"]);
     drop(store);
     let guard =
         SignStateFile::begin(&place.path("sign"), place.network.id(), place.public_key()).unwrap();
-    place.refused(1, &["sign-state", &us(), "stop the node that uses it first"]);
+    place.refused(75, &["sign-state", &us(), "stop the node that uses it first"]);
     drop(guard);
 }
 

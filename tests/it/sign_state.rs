@@ -297,9 +297,9 @@ fn sign_state_of_running_node_is_not_changed() {
     let node = Node::new(&folder.path().join("one"));
     let export = node.good(&["export"]);
     let runs = node.guard();
-    assert_eq!(node.import(&export), Some(1));
+    assert_eq!(node.import(&export), Some(75));
     for arguments in [&["wait"][..], &["export"], &["export", "--retire"]] {
-        let said = node.bad(1, arguments);
+        let said = node.bad(75, arguments);
         assert!(said.contains(&format!("in use by process {}", std::process::id())), "{said}");
     }
     assert_eq!(node.state(), "proven", "to look does no harm");

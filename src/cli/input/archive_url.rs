@@ -1,7 +1,10 @@
 //! The place of an archive as people write it, with the `AWS_*` variables that other programs take.
 
+use std::path::Path;
+
 use crate::cli::exit::Exit;
 use crate::cli::failure::Failure;
+use crate::shell::archive::objects::HEAD;
 use crate::shell::archive::place::Place;
 use crate::shell::archive::s3::Bucket;
 
@@ -22,7 +25,10 @@ fn read(
     environment: &dyn Fn(&str) -> Option<String>,
 ) -> Result<Place, Failure> {
     let wrong = || Failure::usage("an archive is in a directory, or at s3://BUCKET/PREFIX");
-    let (scheme, rest) = url.trim().split_once("://").unwrap_or(("file", url));
+    // Release 0.2.0 took blanks and a CR around a directory's name for a part of it. Such an archive stays in use.
+    let has_head = |dir: &str| Path::new(dir).join(HEAD).is_file();
+    let url = if has_head(url) && !has_head(url.trim()) { url } else { url.trim() };
+    let (scheme, rest) = url.split_once("://").unwrap_or(("file", url));
     match scheme.to_ascii_lowercase().as_str() {
         "s3" => bucket(rest, endpoint, environment).map(Place::S3),
         // A slash too few would make a directory of that name.
@@ -127,8 +133,8 @@ mod tests {
         );
         assert_eq!(seen("s3://b", Some("http://[::1]:9000")).unwrap(), "http://[::1]:9000 b ");
         assert_eq!(
-            [seen("file:///mnt/a", None), seen("/mnt/a", None)],
-            ["/mnt/a"; 2].map(|it| Some(it.to_owned()))
+            ["file:///mnt/a", "/mnt/a", " /mnt/a", "/mnt/a\r"].map(|it| seen(it, None)),
+            ["/mnt/a"; 4].map(|it| Some(it.to_owned()))
         );
         for url in [
             "",

@@ -1,19 +1,24 @@
 //! `archive push|restore`: a copy of the chain that grows, in a directory or in S3-compatible storage.
 
+use std::io::{self, ErrorKind};
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::checkpoint::Checkpoint;
 use serde_json::json;
 
-use super::transfer::{Node, failure, progress};
+use super::transfer::{GET_SNAPSHOTS, Node, failure, lacks, progress};
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::archive_url;
 use crate::cli::text::number::{bytes, count, positive};
 use crate::cli::text::output::{Output, note};
 use crate::cli::text::progress::Progress;
+use crate::shell::archive::disks;
 use crate::shell::archive::objects::{self, Pushed};
+use crate::shell::archive::place::Place;
+use crate::shell::archive::state::ArchiveState;
+use crate::shell::host::clock::SystemClock;
 
 const OBJECT_KIB: u64 = 8 * 1024;
 const OBJECT_KIB_MAX: u64 = 64 * 1024;
@@ -126,7 +131,7 @@ impl Archive {
             Action::Restore(Restore { url, config, endpoint, replace, json }) => {
                 let place = archive_url::place(&url, endpoint)?;
                 Node::read(config.as_deref())?.fill(
-                    (&url, replace),
+                    (url.trim(), replace),
                     ("archive.restore", json, out),
                     |target, progress| objects::restore(&place, target, progress),
                 )
@@ -139,16 +144,18 @@ impl Check {
     fn run(self, out: &mut Output) -> Outcome {
         let place = archive_url::place(&self.url, self.endpoint)?;
         let (node, mut line) = (Node::read(self.config.as_deref())?, Progress::new());
-        let sealed = objects::check(&place, &node.config.network, &mut |done, all| {
+        let checked = objects::check(&place, &node.config.network, &mut |done, all| {
             line.show(format_args!("read {done} of {all} objects"))
         });
         drop(line);
-        let Checkpoint { index, height, .. } = sealed.map_err(|error| failure(&self.url, error))?;
+        let url = self.url.trim();
+        let contents = checked.map_err(|error| failure(url, error))?;
+        require_whole(url, &contents.missing_snapshots)?;
+        let Checkpoint { index, height, .. } = contents.sealed;
         match self.json {
             true => out.json("archive.check", &json!({"seal": index, "height": height}))?,
             false => out.line(format_args!(
-                "{} is whole, and reaches to seal {index}, height {height}",
-                self.url
+                "{url} is whole, and reaches to seal {index}, height {height}"
             ))?,
         }
         Ok(Exit::Done)
@@ -162,31 +169,80 @@ impl Push {
         let size = size.ok_or_else(|| {
             Failure::usage(format!("--object-kib: 1 to {OBJECT_KIB_MAX} are possible"))
         })?;
-        let place = archive_url::place(&self.url, self.endpoint)?;
-        let node = Node::read(self.config.as_deref())?;
-        let snapshot = node.snapshot()?;
-        let pushed = objects::push(
-            (snapshot.reader(), &node.config.network),
-            (&place, size * 1024),
-            &mut progress("pushed"),
+        let (url, place) = (self.url.trim(), archive_url::place(&self.url, self.endpoint));
+        let node = Node::read(self.config.as_deref());
+        let node = node.map_err(|failure| place.as_ref().err().cloned().unwrap_or(failure))?;
+        let (data_dir, now) = (&node.config.data_dir, || SystemClock::start().now().wall.0 / 1000);
+        // If this fails, so will the record at the end, which says it.
+        let _ = ArchiveState::record_start(data_dir, now());
+        let pushed = place.and_then(|place| push(&node, (url, &place), size * 1024));
+        let error = pushed.as_ref().err().map(Failure::message);
+        warn_if_unwritten(
+            "the result of this push",
+            ArchiveState::record_end(data_dir, now(), error),
         );
-        let pushed = pushed.map_err(|error| failure(&self.url, error))?;
+        let pushed = pushed?;
         if self.json {
-            return out.json("archive.push", &pushed).map(|()| Exit::Done);
+            out.json("archive.push", &pushed)?;
+        } else {
+            say(url, &pushed, out)?;
         }
-        let Pushed { seal, height, objects_sent, bytes_sent, pruned_before, .. } = pushed;
-        let (objects, size) = (count(objects_sent as u64, "object"), bytes(bytes_sent));
-        out.line(format_args!(
-            "{} reaches to seal {seal}, height {height}; sent {objects}, {size}",
-            self.url
-        ))?;
-        out.flush()?;
-        if let Some((first, last)) = pruned_before {
+        if let Some(error) = pushed.cleanup_error {
             note(format_args!(
-                "from height {first} on it lacks up to {} without records: the node has pruned before this push",
-                count(last.0 + 1 - first.0, "block")
+                "old snapshots could not be deleted: {}",
+                failure(url, error).message()
             ));
         }
         Ok(Exit::Done)
+    }
+}
+
+fn push(
+    node: &Node,
+    (url, place): (&str, &Place),
+    segment_bytes: usize,
+) -> Result<Pushed, Failure> {
+    let data_dir = &node.config.data_dir;
+    let pushed = node.copy(url, |source| {
+        if let Place::Directory(dir) = place {
+            disks::check_archive(data_dir, dir)?;
+            warn_if_unwritten("the archive's mount point", disks::remember(data_dir, dir));
+        }
+        objects::push(source, (place, segment_bytes), &mut progress("pushed"))
+    })?;
+    let done = format!("the chain is pushed up to seal {}", pushed.seal);
+    require_whole(url, &pushed.missing_snapshots).map_err(|failure| failure.after(&done))?;
+    Ok(pushed)
+}
+
+fn say(url: &str, pushed: &Pushed, out: &mut Output) -> Result<(), Failure> {
+    let Pushed { seal, height, objects_sent, bytes_sent, pruned_before, .. } = *pushed;
+    let (objects, size) = (count(objects_sent as u64, "object"), bytes(bytes_sent));
+    out.line(format_args!(
+        "{url} reaches to seal {seal}, height {height}; sent {objects}, {size}"
+    ))?;
+    out.flush()?;
+    if let Some((first, last)) = pruned_before {
+        note(format_args!(
+            "from height {first} on it lacks up to {}, but no records except calls of programs: the node has pruned before this push",
+            count(last.0 + 1 - first.0, "block")
+        ));
+    }
+    Ok(())
+}
+
+fn require_whole(url: &str, missing_snapshots: &[String]) -> Result<(), Failure> {
+    if missing_snapshots.is_empty() {
+        return Ok(());
+    }
+    let message = format!("{url} {}", lacks(missing_snapshots));
+    Err(Failure::new(Exit::Damaged, "snapshot_missing", message)
+        .action(format!("push again {GET_SNAPSHOTS}")))
+}
+
+/// A push goes on when the node's disk is full or read-only, since then it is needed most.
+fn warn_if_unwritten(what: &str, written: io::Result<()>) {
+    if let Some(error) = written.err().filter(|it| it.kind() != ErrorKind::NotFound) {
+        note(format_args!("{what} cannot be noted in the node's data directory: {error}"));
     }
 }

@@ -13,7 +13,7 @@ use crate::cli::input::config::{Config, Layers};
 use crate::cli::input::file;
 use crate::cli::text::duration::words;
 use crate::cli::text::output::Output;
-use crate::shell::disk::store::{Store, StoreError};
+use crate::shell::disk::store::{Snapshot, Store, StoreError, StoreReader};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{Document, Evidence, HaltDocument};
@@ -86,10 +86,10 @@ impl Show {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let text = match api.text("/v1/halt") {
             Err(failure) if failure.is_not_running() && self.api.is_none() => {
-                let store = open(&configuration(self.config.as_deref())?)?;
-                let document = read(&store)?;
-                close(store)?;
-                to_json(&document)
+                // It only reads, so that the evidence can be saved from a full or read-only disk.
+                let config = configuration(self.config.as_deref())?;
+                let database = Snapshot::open(data_dir(&config)?, config.network.id());
+                to_json(&read(database.map_err(refused)?.reader())?)
             }
             text => text?,
         };
@@ -113,7 +113,7 @@ impl Show {
 impl Clear {
     fn run(self, out: &mut Output) -> Outcome {
         let mut store = open(&configuration(self.config.as_deref())?)?;
-        let document = read(&store)?;
+        let document = read(store.reader())?;
         // Also a record that cannot be read.
         store.persist(&halt::clear()).map_err(refused)?;
         close(store)?;
@@ -159,17 +159,21 @@ fn configuration(file: Option<&Path>) -> Result<Config, Failure> {
 }
 
 fn open(config: &Config) -> Result<Store, Failure> {
+    Store::open(data_dir(config)?, config.network.id(), config.bounds.map_bytes).map_err(refused)
+}
+
+/// The node's data directory, if it has a database.
+fn data_dir(config: &Config) -> Result<&Path, Failure> {
     let dir = config.data_dir.join("chain");
-    if !file::is_there(&dir)? {
+    if !file::is_there(&dir.join("data.mdb"))? {
         let message = format!("there is no database in {}", dir.display());
         return Err(Failure::new(Exit::Missing, "database_missing", message)
             .action("name the configuration of the node with --config"));
     }
-    Store::open(&config.data_dir, config.network.id(), config.bounds.map_bytes).map_err(refused)
+    Ok(&config.data_dir)
 }
 
-fn read(store: &Store) -> Result<HaltDocument, Failure> {
-    let reader = store.reader();
+fn read(reader: StoreReader<'_>) -> Result<HaltDocument, Failure> {
     let document = match halt::Halt::open(&reader) {
         Ok(halt) => HaltDocument::new(halt.record()),
         Err(_) => HaltDocument::unreadable(),

@@ -17,6 +17,7 @@ use crate::cli::input::config::{Config, Layers};
 use crate::cli::input::file;
 use crate::cli::input::secret;
 use crate::cli::text::output::{Output, note};
+use crate::shell::disk::file_permissions;
 use crate::shell::disk::sign_state_file::{Look, SignStateError, SignStateFile};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
@@ -142,8 +143,8 @@ pub fn begin(dir: &Path, network: &Network, key: PublicKey) -> Result<(), Failur
 fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> Outcome {
     let config = configuration(config)?;
     let key = secret::read(&config.key)?.public();
-    let mut guard =
-        SignStateFile::open_held(&config.sign_dir, config.network.id(), key).map_err(refused)?;
+    let opened = SignStateFile::open_held(&config.sign_dir, config.network.id(), key);
+    let mut guard = opened.map_err(refused_export)?;
     let state = guard.state();
     if let ProtectionState::Unproven(reason) = state.protection {
         // Moved elsewhere, it would look as if nothing were missing.
@@ -156,7 +157,8 @@ fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> Outcome {
     let document = Document::new(&config.network, key, &state);
     if retire {
         let protection = ProtectionState::Unproven(UnprovenReason::Retired);
-        record(&mut guard, sign::SignState { protection, ..state })?;
+        let retired = SignRecord::Correction(sign::SignState { protection, ..state });
+        guard.record(retired).map_err(refused_export)?;
         note("this node signs nothing any more, until `hypernode sign-state import` or `wait`");
     }
     out.line(document.to_json())?;
@@ -288,6 +290,16 @@ fn show(out: &mut Output, json: bool, look: &Look, network: &Network) -> Outcome
 
 fn configuration(file: Option<&Path>) -> Result<Config, Failure> {
     Layers::read(file)?.validate()
+}
+
+/// An export takes the lock, and may write. `show` does neither, so it rescues the sign state from a disk that cannot be written.
+fn refused_export(error: SignStateError) -> Failure {
+    match &error {
+        SignStateError::Io { source, .. } if !file_permissions::is_denied(source) => refused(error).action(
+            "stop the node for good, and save the output of `hypernode sign-state show --json`: it writes nothing, and `import` takes it",
+        ),
+        _ => refused(error),
+    }
 }
 
 fn refused(error: SignStateError) -> Failure {

@@ -4,6 +4,7 @@ use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
+use hypernode_core::contract::snapshot::Snapshot as ProgramSnapshot;
 use hypernode_core::retention::export::ExportError;
 use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::Height;
@@ -18,12 +19,15 @@ use crate::cli::text::output::{Output, note, shown};
 use crate::cli::text::progress::Progress;
 use crate::shell::archive::error::ArchiveError;
 use crate::shell::archive::loader::{Loaded, Target};
+use crate::shell::archive::s3;
+use crate::shell::archive::source::Source;
 use crate::shell::disk::key_file;
 use crate::shell::disk::mount;
 use crate::shell::disk::sign_state_file::SignStateFile;
 use crate::shell::disk::store::{Snapshot, StoreError};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
+use crate::shell::http::client;
 
 /// The node whose database is meant.
 pub struct Node {
@@ -38,6 +42,9 @@ struct Filled {
     /// Below it there are only blocks with records.
     first_height: Height,
     replaced: Option<PathBuf>,
+    replaced_states: Option<PathBuf>,
+    /// The topics of the key spaces that cannot be rebuilt until another member sends a snapshot.
+    missing_snapshots: Vec<String>,
     /// The newest seal on which the key has voted, if the database lacks one before it.
     voted_on: Option<u64>,
 }
@@ -49,15 +56,41 @@ impl Node {
         Ok(Node { config: layers.validate()?, keep: layers.keep()? })
     }
 
-    /// Its database, whether it runs or not.
-    pub fn snapshot(&self) -> Result<Snapshot, Failure> {
+    /// Lets `work` copy it, whether it runs or not. `place` is what people call the export or the archive.
+    pub fn copy<T>(
+        &self,
+        place: &str,
+        work: impl FnOnce((Snapshot, &Source<'_>)) -> Result<T, ArchiveError>,
+    ) -> Result<T, Failure> {
+        let Config { network, data_dir, api_socket, .. } = &self.config;
+        let fetch_part = |snapshot: &ProgramSnapshot, part, member| {
+            let ProgramSnapshot { topic, height, .. } = snapshot;
+            let topic: String = form_urlencoded::byte_serialize(topic.as_bytes()).collect();
+            let path =
+                format!("/v1/snapshots?topic={topic}&height={height}&part={part}&source={member}");
+            client::get(api_socket, &path).ok().filter(|it| it.status == 200).map(|it| it.body)
+        };
+        let source = Source { network, data_dir, fetch_part: &fetch_part };
+        work((self.database()?, &source)).map_err(|error| failure(place, error))
+    }
+
+    fn database(&self) -> Result<Snapshot, Failure> {
         let dir = &self.config.data_dir;
         if !file::is_there(&dir.join("chain/data.mdb"))? {
             let message = format!("there is no database in {}", dir.display());
             return Err(Failure::new(Exit::Missing, "database_missing", message)
                 .action("name the configuration of the node with --config"));
         }
-        Snapshot::open(dir, self.config.network.id()).map_err(store_failure)
+        Snapshot::open(dir, self.config.network.id()).map_err(|error| match &error {
+            // A reader must register in a file of the database, unless no node runs.
+            StoreError::Io { source, .. } if source.kind() == ErrorKind::ReadOnlyFilesystem => {
+                store_failure(error).action(
+                    "stop the node, and give this command again: then it needs to write nothing there. If the disk is not read-only, \
+                     this service needs data_dir in ReadWritePaths",
+                )
+            }
+            _ => store_failure(error),
+        })
     }
 
     /// Its public key, if it has one yet.
@@ -90,12 +123,19 @@ impl Node {
             now: SystemClock::start().now(),
         };
         let loaded = load(&target, &mut progress("checked"));
-        let Loaded { sealed, first_height, replaced } =
+        let Loaded { sealed, first_height, replaced, replaced_states, missing_snapshots } =
             loaded.map_err(|error| failure(source, error))?;
         let vote = SignStateFile::look(sign_dir).ok().and_then(|look| look.state.vote);
         let voted_on = vote.map(|vote| vote.index).filter(|index| *index > sealed.index + 1);
-        let filled =
-            Filled { seal: sealed.index, height: sealed.height, first_height, replaced, voted_on };
+        let filled = Filled {
+            seal: sealed.index,
+            height: sealed.height,
+            first_height,
+            replaced,
+            replaced_states,
+            missing_snapshots,
+            voted_on,
+        };
         match json {
             true => out.json(schema, &filled)?,
             false => filled.say(out)?,
@@ -112,7 +152,7 @@ impl Filled {
         ))?;
         if *first_height > Height(1) {
             out.line(format_args!(
-                "Below height {first_height} it lacks some blocks, but none with records."
+                "Below height {first_height} it lacks some blocks, but no records except old calls of programs."
             ))?;
         }
         if let Some(path) = &self.replaced {
@@ -121,7 +161,19 @@ impl Filled {
                 shown(path)
             ))?;
         }
+        if let Some(path) = &self.replaced_states {
+            out.line(format_args!(
+                "The old states of the key-value store and other programs are now in {}; delete that when they run.",
+                shown(path)
+            ))?;
+        }
         out.flush()?;
+        if !self.missing_snapshots.is_empty() {
+            note(format_args!(
+                "the copy {}. The node fetches it from another member; if nobody has it, see \"Snapshots of programs\" in the manual",
+                lacks(&self.missing_snapshots)
+            ));
+        }
         if let Some(index) = self.voted_on {
             note(format_args!(
                 "this key has voted on seal {index} already. The node fetches the seals up to there from other members; if nobody has them, \
@@ -130,6 +182,18 @@ impl Filled {
         }
         Ok(())
     }
+}
+
+/// When and where a copy gets the snapshots that it lacks.
+pub const GET_SNAPSHOTS: &str =
+    "while the node runs and reaches the other members, or at a member that runs the program";
+
+/// The rest of a sentence about a copy that lacks the snapshots of these topics.
+pub fn lacks(topics: &[String]) -> String {
+    format!(
+        "is not whole: {} cannot be rebuilt from it, because old calls were pruned and the newest snapshot is missing",
+        topics.join(", ")
+    )
 }
 
 /// Shows how far the work is.
@@ -145,10 +209,7 @@ pub fn progress(verb: &'static str) -> impl FnMut(Height, Height) {
 
 /// `place` is what people call the export or the archive.
 pub fn failure(place: &str, error: ArchiveError) -> Failure {
-    let refused = |code: &'static str, why: String, action: &str| {
-        Failure::new(Exit::Damaged, code, format!("{place} {why}; nothing was changed"))
-            .action(action)
-    };
+    let refused = |code, why: String, action| refusal(place, code, &why, action);
     match error {
         ArchiveError::Store(error) => store_failure(error),
         ArchiveError::Export(error) => export_failure(error),
@@ -194,23 +255,62 @@ pub fn failure(place: &str, error: ArchiveError) -> Failure {
                 .action("--replace puts the new one in its place, and keeps the old file")
         }
         ArchiveError::Io(error) => file_failure(place, &error),
-        ArchiveError::Unreachable(why) => {
-            let action = match why.contains("wrong version number") {
-                true => "this server speaks no TLS: write http:// before the endpoint",
-                false => {
-                    "look at the endpoint, and give the same command again: a push goes on where it stopped"
-                }
-            };
-            Failure::new(Exit::Unreachable, "archive_unreachable", format!("{place}: {why}"))
-                .action(action)
+        ArchiveError::Unreachable(why) => unreachable_failure(place, &why),
+        ArchiveError::HistoryChanged => Failure::new(
+            Exit::Later,
+            "not_ready",
+            "the node has pruned or fetched old blocks meanwhile",
+        )
+        .action("give the same command again"),
+        ArchiveError::ProgramRuns(dir) => Failure::new(
+            Exit::Later,
+            "program_runs",
+            format!("a program uses {}; nothing was changed", dir.display()),
+        )
+        .action("stop it first, for example with `sudo systemctl stop hypernode-evm`"),
+        ArchiveError::Programs(path, error) => {
+            file::refused("file", format!("{} cannot be changed", path.display()), &error)
         }
-        ArchiveError::Refused(status, code) => server_failure(place, status, &code),
+        ArchiveError::Unmounted { point, known_from } => {
+            unmounted_failure(place, &point, known_from)
+        }
+        ArchiveError::Refused { status, code, message } => {
+            server_failure(place, status, &code, &message)
+        }
         ArchiveError::NoCurl(error) => {
             Failure::new(Exit::Failed, "curl_missing", "S3 needs the program curl")
                 .because(&error)
                 .action("`sudo apt install curl`")
         }
     }
+}
+
+/// The failure for a copy that cannot be used.
+fn refusal(place: &str, code: &'static str, why: &str, action: &str) -> Failure {
+    Failure::new(Exit::Damaged, code, format!("{place} {why}; nothing was changed")).action(action)
+}
+
+fn unreachable_failure(place: &str, why: &str) -> Failure {
+    let action = match why.contains("wrong version number") {
+        true => "this server speaks no TLS: write http:// before the endpoint",
+        false => {
+            "look at the endpoint, and give the same command again: a push goes on where it stopped"
+        }
+    };
+    Failure::new(Exit::Unreachable, "archive_unreachable", format!("{place}: {why}")).action(action)
+}
+
+fn unmounted_failure(place: &str, point: &Path, known_from: Option<PathBuf>) -> Failure {
+    let otherwise = match known_from {
+        Some(file) => {
+            format!("if no disk belongs there any more, delete its line in {}", file.display())
+        }
+        None => "if the archive is meant to be on the system's disk, make its directory first"
+            .to_owned(),
+    };
+    let message =
+        format!("{place}: no disk is mounted at {}, so nothing was written", point.display());
+    Failure::new(Exit::Later, "archive_disk", message).action(format!("mount it; {otherwise}"))
 }
 
 /// What a file that begins so may be, and what to do.
@@ -271,7 +371,7 @@ fn export_failure(error: ExportError) -> Failure {
     Failure::new(exit, code, error.to_string()).action(action)
 }
 
-fn server_failure(place: &str, status: u16, code: &str) -> Failure {
+fn server_failure(place: &str, status: u16, code: &str, message: &str) -> Failure {
     let (exit, action) = match (status, code) {
         (_, "NoSuchBucket") => (Exit::Missing, "look at the name of the bucket; a push makes none"),
         (_, "RequestTimeTooSkewed") => (Exit::Failed, "set the clock"),
@@ -287,7 +387,7 @@ fn server_failure(place: &str, status: u16, code: &str) -> Failure {
     Failure::new(
         exit,
         "archive_refused",
-        format!("{place}: the server answers {status} {code}").trim_end(),
+        format!("{place}: {}", s3::describe(status, code, message)),
     )
     .action(action)
 }

@@ -2,12 +2,17 @@
 
 use std::io::{self, BufRead, BufReader, ErrorKind, Read};
 
-use ruzstd::decoding::errors::FrameDecoderError;
+use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
 /// What a frame begins with.
-pub const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
+const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
+
+/// Whether a file with these first four bytes is zstd. `pzstd` begins with a skippable frame (RFC 8878, 3.1.2).
+pub fn is_packed(start: &[u8]) -> bool {
+    start == MAGIC || matches!(start, [0x50..=0x5f, 0x2a, 0x4d, 0x18])
+}
 
 /// One frame.
 pub fn frame(plain: &[u8]) -> Vec<u8> {
@@ -35,6 +40,11 @@ impl<R: Read> Unpacker<R> {
         decoder.decode_all(&empty, &mut []).expect("it is a frame without content");
         Unpacker { source: BufReader::new(source), decoder }
     }
+
+    fn skip(&mut self, bytes: u64) -> io::Result<()> {
+        let skipped = io::copy(&mut self.source.by_ref().take(bytes), &mut io::sink())?;
+        (skipped == bytes).then_some(()).ok_or(ErrorKind::UnexpectedEof.into())
+    }
 }
 
 impl<R: Read> Read for Unpacker<R> {
@@ -53,7 +63,12 @@ impl<R: Read> Read for Unpacker<R> {
             } else if self.source.fill_buf()?.is_empty() {
                 return Ok(0);
             } else {
-                self.decoder.reset(&mut self.source).map_err(invalid)?;
+                match self.decoder.reset(&mut self.source) {
+                    Err(FrameDecoderError::ReadFrameHeaderError(
+                        ReadFrameHeaderError::SkipFrame { length, .. },
+                    )) => self.skip(length.into())?,
+                    begun => begun.map_err(invalid)?,
+                }
             }
         }
         self.decoder.read(buffer)
@@ -63,6 +78,16 @@ impl<R: Read> Read for Unpacker<R> {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn skippable_frames_are_skipped_unless_they_are_cut_off() {
+        let skippable = [0x50, 0x2a, 0x4d, 0x18, 4, 0, 0, 0, 1, 2, 3, 4];
+        let packed =
+            [&skippable[..], &frame(b"one"), &skippable, &frame(b"two"), &skippable].concat();
+        assert!(is_packed(&packed[..4]));
+        assert_eq!(io::read_to_string(Unpacker::new(&packed[..])).unwrap(), "onetwo");
+        assert!(io::read_to_string(Unpacker::new(&packed[..packed.len() - 1])).is_err());
+    }
 
     #[test]
     fn frames_are_read_as_one_text_and_a_huge_window_is_refused() {

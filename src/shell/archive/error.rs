@@ -1,6 +1,7 @@
 //! What goes wrong with an export or an archive.
 
 use std::io;
+use std::path::PathBuf;
 
 use hypernode_core::retention::export::ExportError;
 use hypernode_core::retention::import::ImportError;
@@ -34,8 +35,23 @@ pub enum ArchiveError {
     Io(io::Error),
     /// The server does not answer, or fails.
     Unreachable(String),
-    /// The server refuses: its status, and the code in its answer.
-    Refused(u16, String),
+    /// The server refuses. The code and the message are those in its answer, or empty.
+    Refused {
+        status: u16,
+        code: String,
+        message: String,
+    },
+    /// The node has pruned or fetched old blocks while they were being read.
+    HistoryChanged,
+    /// A program still uses this directory of a key space.
+    ProgramRuns(PathBuf),
+    /// This file or directory of a key space cannot be read or written.
+    Programs(PathBuf, io::Error),
+    /// The place is below a mount point at which nothing is mounted. `known_from` is the file that lists it, if one does.
+    Unmounted {
+        point: PathBuf,
+        known_from: Option<PathBuf>,
+    },
     /// The program `curl` cannot be started.
     NoCurl(io::Error),
 }

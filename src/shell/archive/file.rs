@@ -1,19 +1,23 @@
-//! An export as one file.
+//! An export as one file: the items of the database, and then the snapshots of programs.
 
+use std::fs::File;
 use std::io::{Read, Write};
 
 use hypernode_core::contract::tables;
-use hypernode_core::retention::export::{self, Export, ExportError};
-use hypernode_core::retention::item::{Item, Position};
+use hypernode_core::retention::export::{self, Export};
+use hypernode_core::retention::item::Position;
 use hypernode_core::types::checkpoint::Checkpoint;
+use hypernode_core::types::clock::Height;
 use hypernode_core::types::key::PublicKey;
-use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
 
 use super::error::ArchiveError;
 use super::loader::{Loaded, Loader, Progress, Target};
+use super::snapshots::{self, Entry, Newest};
+use super::source::{self, Contents, Source};
 use super::stream::{Kind, Reader, Writer};
-use crate::shell::disk::store::StoreReader;
+use super::view::{self, Emit};
+use crate::shell::disk::store::Snapshot as Database;
 
 /// The first value of the stream.
 #[derive(Serialize, Deserialize)]
@@ -23,53 +27,74 @@ struct Header {
     owner: Option<PublicKey>,
 }
 
-/// Writes a database, with its private rows if their `owner` is given. Returns its newest seal.
+/// Writes a database, with its private rows if their `owner` is given. After an error the stream has no end, so nobody takes it.
 pub fn export(
-    (db, network): (StoreReader<'_>, &Network),
+    (database, source): (Database, &Source<'_>),
     owner: Option<PublicKey>,
-    out: impl Write,
+    mut out: impl Write,
     progress: &mut Progress<'_>,
-) -> Result<Checkpoint, ArchiveError> {
-    let mut stream = Writer::new(out, Kind::Export, network.id());
-    let sealed = write((&db, network), owner, &mut stream, progress);
-    // After a failed read the stream gets no end, so nobody takes it.
-    db.finish()?;
-    let sealed = sealed?;
-    stream.finish()?;
-    Ok(sealed)
+) -> Result<Contents, ArchiveError> {
+    let (mut stream, sealed, newest) = view::copy(
+        database,
+        |db, emit| write_database((db, source), owner, emit, progress),
+        |packed| Ok(out.write_all(&packed)?),
+    )?;
+    let (entries, files): (Vec<Entry>, Vec<Option<File>>) = newest
+        .into_iter()
+        .map(|mut it| {
+            let lacks_calls = it.calls_gone_below > Height(0);
+            let file = it.take_file(lacks_calls, (source.data_dir, source.fetch_part));
+            let held = file.as_ref().map(|_| it.agreed.clone());
+            (Entry { agreed: it.agreed, held, lacks_calls }, file)
+        })
+        .unzip();
+    stream.put_snapshot_list(&entries)?;
+    for (entry, file) in entries.iter().zip(files) {
+        let Some(file) = file else { continue };
+        for number in 0..snapshots::part_count(&entry.agreed) {
+            stream.put(&snapshots::read_part(&file, number)?)?;
+            out.write_all(&stream.take_packed())?;
+        }
+    }
+    out.write_all(&stream.finish()?.0)?;
+    out.flush()?;
+    Ok(Contents { sealed, missing_snapshots: snapshots::missing(&entries) })
 }
 
-fn write(
-    (db, network): (&dyn tables::Reader, &Network),
+fn write_database(
+    (db, source): (&dyn tables::Reader, &Source<'_>),
     owner: Option<PublicKey>,
-    stream: &mut Writer<impl Write>,
+    emit: &mut Emit<'_, Vec<u8>>,
     progress: &mut Progress<'_>,
-) -> Result<Checkpoint, ArchiveError> {
+) -> Result<(Writer<Vec<u8>>, Checkpoint, Vec<Newest>), ArchiveError> {
+    let network = source.network;
     let export = Export::new(db, network).map_err(ArchiveError::Export)?;
-    let (sealed, mut written) = (*export.sealed(), Ok(()));
+    let (sealed, newest) = (*export.sealed(), Newest::list(db, source.data_dir));
+    let mut head = source::head(&export)?;
+    head.extend(export::private(db).take_while(|_| owner.is_some()));
+    let mut stream = Writer::new(Vec::new(), Kind::Export, network.id(), !newest.is_empty());
     stream.put(&Header { sealed, owner })?;
-    let mut sink = |item: Item, height| {
-        progress(height, sealed.height);
-        written = stream.put(&item);
-        written.is_ok()
-    };
-    let done: Result<(), ExportError> =
-        export.history(Position::genesis(network), &mut sink).and_then(|_| export.head(&mut sink));
-    written?;
-    done.map_err(ArchiveError::Export)?;
-    export::private(db).take_while(|_| owner.is_some()).try_for_each(|item| stream.put(&item))?;
-    Ok(sealed)
+    source::history(&export, Position::genesis(network), progress, |item| {
+        stream.put(item)?;
+        Some(stream.take_packed()).filter(|it| !it.is_empty()).map_or(Ok(()), &mut *emit)
+    })?;
+    head.iter().try_for_each(|item| stream.put(item))?;
+    Ok((stream, sealed, newest))
 }
 
-/// Gives a node the database of an export.
+/// Gives a node the database and the snapshots of an export.
 pub fn import(
     source: impl Read,
     target: &Target<'_>,
     progress: &mut Progress<'_>,
 ) -> Result<Loaded, ArchiveError> {
     let mut stream = Reader::open(source, Kind::Export, target.network.id())?;
-    let Header { sealed, owner } = stream.first()?;
+    let Header { sealed, owner } = stream.required()?;
     let mut loader = Loader::begin(target)?;
     loader.take(&mut stream, (&sealed, owner), progress)?;
+    for snapshot in stream.snapshot_list()?.into_iter().filter_map(|it| it.held) {
+        loader.spaces.receive(&snapshot, |_| stream.required())?;
+    }
+    stream.finish()?;
     loader.finish()
 }

@@ -5,11 +5,12 @@ use std::path::{Path, PathBuf};
 use std::rc::Rc;
 
 use hypernode_core::contract::pruned::Floor;
+use hypernode_core::contract::snapshot;
 use hypernode_core::contract::tables::{Batch, Reader as _, Table};
-use hypernode_core::retention::export;
 use hypernode_core::retention::import::Import;
 use hypernode_core::retention::item::Item;
 use hypernode_core::retention::policy::{Keep, Retention};
+use hypernode_core::retention::{export, extent};
 use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::{Height, Now};
 use hypernode_core::types::codec;
@@ -17,8 +18,10 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 
 use super::error::ArchiveError;
+use super::snapshots;
+use super::spaces::Spaces;
 use super::stream::Reader;
-use crate::shell::disk::store::{Replacement, Snapshot, StoreError};
+use crate::shell::disk::store::{Replacement, Snapshot, Store, StoreError};
 
 /// Items of so many bytes are written together.
 const BATCH_BYTES: usize = 1024 * 1024;
@@ -46,6 +49,10 @@ pub struct Loaded {
     pub first_height: Height,
     /// Where the old database is now.
     pub replaced: Option<PathBuf>,
+    /// Where the old states of the programs are now.
+    pub replaced_states: Option<PathBuf>,
+    /// The topics of the key spaces that the node cannot rebuild unless another member sends a snapshot.
+    pub missing_snapshots: Vec<String>,
 }
 
 /// An import that is under way. If it is dropped, the node's database is as it was.
@@ -53,13 +60,14 @@ pub struct Loader<'a> {
     target: &'a Target<'a>,
     new: Replacement,
     import: Import,
+    pub(super) spaces: Spaces<'a>,
     /// What only the node knows, from its old database.
     private: Vec<Item>,
     keeps_old: bool,
 }
 
 impl<'a> Loader<'a> {
-    /// Fails while the node runs.
+    /// Fails while the node or one of its programs runs.
     pub fn begin(target: &'a Target<'a>) -> Result<Loader<'a>, ArchiveError> {
         let mut new = Replacement::begin(target.data_dir, target.network.id(), target.map_bytes)?;
         let Old { private, signed, is_worth_keeping: keeps_old } = match old(target) {
@@ -74,7 +82,8 @@ impl<'a> Loader<'a> {
             return Err(ArchiveError::Occupied);
         }
         let import = Import::new(target.network.clone(), target.own, &new.store.reader());
-        Ok(Loader { target, new, import, private, keeps_old })
+        let spaces = Spaces::lock(target.data_dir)?;
+        Ok(Loader { target, new, import, spaces, private, keeps_old })
     }
 
     /// Takes all items of a stream. `sealed` is the seal with which the history will end; `owner` is whose private rows it may hold.
@@ -107,10 +116,16 @@ impl<'a> Loader<'a> {
         self.write(private)?;
         let first_height = Floor::of(&self.new.store.reader()).height;
         let sealed = self.import.finish().map_err(ArchiveError::Unproven)?;
-        Ok(Loaded { sealed, first_height, replaced: self.new.finish(self.keeps_old)? })
+        // In this order, a power cut leaves a database that has its snapshots.
+        self.spaces.place_snapshots()?;
+        let missing_snapshots = missing_snapshots(&self.new.store, self.target.data_dir)?;
+        let replaced = self.new.finish(self.keeps_old)?;
+        let replaced_states = self.spaces.move_states_aside(sealed.height)?;
+        Ok(Loaded { sealed, first_height, replaced, replaced_states, missing_snapshots })
     }
 
-    fn write(&mut self, items: Vec<Item>) -> Result<(), ArchiveError> {
+    /// Checks and stores some items.
+    pub(super) fn write(&mut self, items: Vec<Item>) -> Result<(), ArchiveError> {
         let reader = self.new.store.reader();
         let batch = self.import.take(&reader, self.target.now, items);
         reader.finish()?;
@@ -129,6 +144,19 @@ impl<'a> Loader<'a> {
             store.persist(&batch)?;
         }
     }
+}
+
+/// The topics of which a database lacks calls, and the node the snapshot that stands for them.
+fn missing_snapshots(store: &Store, data_dir: &Path) -> Result<Vec<String>, StoreError> {
+    let db = store.reader();
+    let mut newest = extent::newest_snapshots(&db);
+    newest.retain(|it| snapshot::calls_gone_below(&db, &it.topic) > Height(0));
+    db.finish()?;
+    Ok(newest
+        .into_iter()
+        .filter(|it| !snapshots::is_here(data_dir, it))
+        .map(|it| it.topic)
+        .collect())
 }
 
 /// What the node's database has.

@@ -1,13 +1,15 @@
 //! An archive: segments of the history, which never change, and a head that lists them and holds the newest state.
 //!
-//! The head is written last. So an archive is whole at every moment, and needs no listing of its place. A segment is named by its
+//! The head also lists the snapshots of programs, and is written last. So an archive is usable at every moment. A segment is named by its
 //! digest, so two nodes that push at once do no harm, and a push that is repeated finds what the first attempt has sent.
+
+use std::io;
 
 use hypernode_core::contract::pruned::Floor;
 use hypernode_core::contract::tables;
 use hypernode_core::retention::export::Export;
+use hypernode_core::retention::extent::GapFinder;
 use hypernode_core::retention::item::{Item, Position};
-use hypernode_core::types::checkpoint::Checkpoint;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
@@ -15,17 +17,23 @@ use serde::{Deserialize, Serialize};
 
 use super::error::ArchiveError;
 use super::loader::{Loaded, Loader, Progress, Target};
-use super::place::Place;
+use super::place::{Place, SEGMENTS};
+use super::snapshots::{self, Entry, Newest};
+use super::source::{self, Contents, Source};
+use super::stored_snapshots;
 use super::stream::{Kind, Reader, Writer};
-use crate::shell::disk::store::StoreReader;
+use super::view::{self, Emit};
+use crate::shell::disk::store::Snapshot as Database;
 
 /// The name of the head.
-const HEAD: &str = "head.zst";
+pub const HEAD: &str = "head.zst";
 /// It is written after the first head. So a head that is lost shows, and no push begins anew over what is left.
 const README: (&str, &str) = (
     "README.txt",
     "An archive of hypernode. Change nothing here. See `hypernode archive --help`.\n",
 );
+/// A copy of the network file, without which nobody can restore the archive.
+const NETWORK_FILE: &str = "network.toml";
 /// A push asks a server for so many of the older segments, each time for others.
 const SAMPLED_MAX: usize = 16;
 
@@ -50,140 +58,223 @@ pub struct Pushed {
     pub bytes_sent: u64,
     /// Blocks without records from the first height up to the second were pruned before they could be pushed.
     pub pruned_before: Option<(Height, Height)>,
+    /// The topics of the key spaces that cannot be rebuilt from the archive.
+    #[serde(skip)]
+    pub missing_snapshots: Vec<String>,
+    /// Why old snapshots were not deleted.
+    #[serde(skip)]
+    pub cleanup_error: Option<ArchiveError>,
 }
 
-/// Cuts items into segments, and sends them.
-struct Upload<'a> {
-    place: &'a Place,
-    network: Hash,
-    segments: Vec<Hash>,
-    open: Option<Writer<Vec<u8>>>,
-    sent: (usize, u64),
+/// The head of an archive.
+struct Head {
+    index: Index,
+    items: Vec<Item>,
+    snapshots: Vec<Entry>,
+}
+
+/// A segment that is ready to be sent.
+struct Segment {
+    bytes: Vec<u8>,
+    digest: Hash,
+}
+
+/// What a push has read beside the segments.
+struct Reading {
+    end: Position,
+    head: Vec<Item>,
+    newest: Vec<Newest>,
+    floor: Floor,
+}
+
+/// Sends objects, and counts them.
+pub(super) struct Upload<'a> {
+    pub place: &'a Place,
+    objects: usize,
+    bytes: u64,
 }
 
 /// Adds what the archive lacks. A segment ends when it has `segment_bytes` before compression.
 pub fn push(
-    (db, network): (StoreReader<'_>, &Network),
+    (database, source): (Database, &Source<'_>),
     (place, segment_bytes): (&Place, usize),
     progress: &mut Progress<'_>,
 ) -> Result<Pushed, ArchiveError> {
-    let Index { end: since, segments } = match head_of(place)? {
-        Some(head) => index_in(&head, network)?,
+    let network = source.network;
+    let (Index { end: since, mut segments }, old) = match head_of(place, network)? {
+        Some(head) => (head.index, head.snapshots),
         None if place.has_other_files()? => return Err(ArchiveError::NotEmpty),
-        None => Index { end: Position::genesis(network), segments: Vec::new() },
+        None => (Index { end: Position::genesis(network), segments: Vec::new() }, Vec::new()),
     };
     let step = if place.is_remote() { segments.len().div_ceil(SAMPLED_MAX).max(1) } else { 1 };
     for (number, digest) in segments.iter().enumerate().skip(segments.len() % step).step_by(step) {
         let name = name_of(number, digest);
         place.has(&name)?.then_some(()).ok_or_else(|| missing(&name))?;
     }
-    let (first, floor) = (since.checkpoint.height.next(), Floor::of(&db));
-    let mut upload = Upload { place, network: network.id(), segments, open: None, sent: (0, 0) };
-    let head = upload.all((&db, network), (since, segment_bytes), progress);
-    // After a failed read no head may name what was sent.
-    db.finish()?;
-    let (head, sealed) = head?;
-    upload.send(HEAD, &head)?;
-    if !place.has(README.0)? {
+    place.prepare()?;
+    let (first, mut upload) =
+        (since.checkpoint.height.next(), Upload { place, objects: 0, bytes: 0 });
+    let Reading { end, head: items, newest, floor } = view::copy(
+        database,
+        |db, emit| read((db, source), (since.clone(), segment_bytes), emit, progress),
+        |Segment { bytes, digest }| {
+            let name = name_of(segments.len(), &digest);
+            segments.push(digest);
+            if place.is_known(&name)? { Ok(()) } else { upload.send(&name, &bytes) }
+        },
+    )?;
+    let snapshots = stored_snapshots::push(&mut upload, (source, newest), (&old, first))?;
+    let head = Head { index: Index { end, segments }, items, snapshots };
+    upload.send(HEAD, &head.encode(network.id())?)?;
+    if !place.is_known(README.0)? {
         place.put(README.0, README.1.as_bytes())?;
     }
+    let network_file = network.to_toml().into_bytes();
+    if place.get(NETWORK_FILE)?.as_ref() != Some(&network_file) {
+        place.put(NETWORK_FILE, &network_file)?;
+    }
+    let cleanup =
+        || stored_snapshots::delete_old(place, [&head.snapshots, &old], since.checkpoint.height);
     Ok(Pushed {
-        seal: sealed.index,
-        height: sealed.height,
-        segments: upload.segments.len(),
-        objects_sent: upload.sent.0,
-        bytes_sent: upload.sent.1,
+        seal: head.index.end.checkpoint.index,
+        height: head.index.end.checkpoint.height,
+        segments: head.index.segments.len(),
+        objects_sent: upload.objects,
+        bytes_sent: upload.bytes,
         pruned_before: floor.is_above(first).then(|| (first, Height(floor.height.0 - 1))),
+        missing_snapshots: snapshots::missing(&head.snapshots),
+        cleanup_error: if head.snapshots.is_empty() { None } else { cleanup().err() },
     })
 }
 
+/// Cuts the history after a position into segments.
+fn read(
+    (db, source): (&dyn tables::Reader, &Source<'_>),
+    (since, segment_bytes): (Position, usize),
+    emit: &mut Emit<'_, Segment>,
+    progress: &mut Progress<'_>,
+) -> Result<Reading, ArchiveError> {
+    let export = Export::new(db, source.network).map_err(ArchiveError::Export)?;
+    let (head, newest, floor) =
+        (source::head(&export)?, Newest::list(db, source.data_dir), Floor::of(db));
+    let mut close = |open: Option<Writer<Vec<u8>>>| match open.map(Writer::finish).transpose()? {
+        Some((bytes, digest)) => emit(Segment { bytes, digest }),
+        None => Ok(()),
+    };
+    let (network, mut open) = (source.network.id(), None);
+    let end = source::history(&export, since, progress, |item| {
+        open.get_or_insert_with(|| Writer::new(Vec::new(), Kind::Segment, network, false))
+            .put(item)?;
+        close(open.take_if(|it| it.plain_bytes() >= segment_bytes))
+    })?;
+    close(open)?;
+    Ok(Reading { end, head, newest, floor })
+}
+
 impl Upload<'_> {
-    /// Sends the segments. Returns the head, and the newest seal.
-    fn all(
-        &mut self,
-        (db, network): (&dyn tables::Reader, &Network),
-        (since, segment_bytes): (Position, usize),
-        progress: &mut Progress<'_>,
-    ) -> Result<(Vec<u8>, Checkpoint), ArchiveError> {
-        let export = Export::new(db, network).map_err(ArchiveError::Export)?;
-        let (sealed, mut sent) = (*export.sealed(), Ok(()));
-        let end = export.history(since, &mut |item, height| {
-            progress(height, sealed.height);
-            sent = self.add(&item, segment_bytes);
-            sent.is_ok()
-        });
-        sent?;
-        let end = end.map_err(ArchiveError::Export)?;
-        self.close()?;
-        let mut head = Writer::new(Vec::new(), Kind::Head, self.network);
-        head.put(&Index { end, segments: self.segments.clone() })?;
-        export.head(&mut |item, _| head.put(&item).is_ok()).map_err(ArchiveError::Export)?;
-        Ok((head.finish()?.0, sealed))
-    }
-
-    fn add(&mut self, item: &Item, segment_bytes: usize) -> Result<(), ArchiveError> {
-        let open =
-            self.open.get_or_insert_with(|| Writer::new(Vec::new(), Kind::Segment, self.network));
-        open.put(item)?;
-        if open.plain_bytes() >= segment_bytes { self.close() } else { Ok(()) }
-    }
-
-    fn close(&mut self) -> Result<(), ArchiveError> {
-        let Some((bytes, digest)) = self.open.take().map(Writer::finish).transpose()? else {
-            return Ok(());
-        };
-        let name = name_of(self.segments.len(), &digest);
-        self.segments.push(digest);
-        if self.place.has(&name)? { Ok(()) } else { self.send(&name, &bytes) }
-    }
-
-    fn send(&mut self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
-        self.sent = (self.sent.0 + 1, self.sent.1 + bytes.len() as u64);
+    /// Stores an object.
+    pub fn send(&mut self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
+        (self.objects, self.bytes) = (self.objects + 1, self.bytes + bytes.len() as u64);
         self.place.put(name, bytes)
     }
 }
 
-/// Gives a node the database of an archive.
+impl AsRef<[u8]> for Segment {
+    fn as_ref(&self) -> &[u8] {
+        &self.bytes
+    }
+}
+
+impl Head {
+    fn encode(&self, network: Hash) -> io::Result<Vec<u8>> {
+        let mut stream = Writer::new(Vec::new(), Kind::Head, network, !self.snapshots.is_empty());
+        stream.put(&self.index)?;
+        self.items.iter().try_for_each(|item| stream.put(item))?;
+        stream.put_snapshot_list(&self.snapshots)?;
+        Ok(stream.finish()?.0)
+    }
+
+    fn decode(bytes: &[u8], network: Hash) -> Result<Head, ArchiveError> {
+        let mut stream = Reader::open(bytes, Kind::Head, network)?;
+        let index = stream.required()?;
+        let items = std::iter::from_fn(|| stream.next().transpose()).collect::<Result<_, _>>()?;
+        let snapshots = stream.snapshot_list()?;
+        stream.finish().map(|_| Head { index, items, snapshots })
+    }
+}
+
+/// Gives a node the database and the snapshots of an archive.
 pub fn restore(
     place: &Place,
     target: &Target<'_>,
     progress: &mut Progress<'_>,
 ) -> Result<Loaded, ArchiveError> {
-    let (head, network) = (head_of(place)?.ok_or(ArchiveError::Missing)?, target.network.id());
-    let Index { end, segments } = index_in(&head, &target.network)?;
+    let head = head_of(place, &target.network)?.ok_or(ArchiveError::Missing)?;
+    let (Index { end, segments }, network) = (&head.index, target.network.id());
     let mut loader = Loader::begin(target)?;
     for (number, digest) in segments.iter().enumerate() {
         let bytes = segment(place, network, (number, digest))?;
         let mut stream = Reader::open(&bytes[..], Kind::Segment, network)?;
         loader.take(&mut stream, (&end.checkpoint, None), progress)?;
     }
-    let mut rest = Reader::open(&head[..], Kind::Head, network)?;
-    rest.first::<Index>()?;
-    loader.take(&mut rest, (&end.checkpoint, None), progress)?;
+    loader.write(head.items.into_iter().filter(|it| !it.is_private()).collect())?;
+    for snapshot in head.snapshots.iter().filter_map(|it| it.held.as_ref()) {
+        let part = |number| stored_snapshots::part(place, network, (snapshot, number));
+        match loader.spaces.receive(snapshot, part) {
+            // The chain is worth restoring without it. If the snapshot is needed, the result says that it is missing.
+            Err(ArchiveError::Damaged(_)) => {}
+            received => received?,
+        }
+    }
     loader.finish()
 }
 
-/// Reads all objects, and compares them with their digests. Returns the newest seal. `progress` is told how many are read, and of how many.
+/// Reads all objects, and compares them with their digests. `progress` is told how many are read, and of how many.
 pub fn check(
     place: &Place,
     network: &Network,
-    progress: &mut dyn FnMut(usize, usize),
-) -> Result<Checkpoint, ArchiveError> {
-    let Index { end, segments } =
-        index_in(&head_of(place)?.ok_or(ArchiveError::Missing)?, network)?;
+    progress: &mut dyn FnMut(u64, u64),
+) -> Result<Contents, ArchiveError> {
+    let Head { index: Index { end, segments }, snapshots: entries, .. } =
+        head_of(place, network)?.ok_or(ArchiveError::Missing)?;
+    let held = || entries.iter().filter_map(|it| it.held.as_ref());
+    let all = segments.len() as u64 + held().map(snapshots::part_count).sum::<u64>();
+    let (mut done, mut gaps) = (0, GapFinder::default());
+    let mut count = || {
+        progress(done, all);
+        done += 1;
+    };
     for (number, digest) in segments.iter().enumerate() {
-        progress(number, segments.len());
-        segment(place, network.id(), (number, digest))?;
+        count();
+        let bytes = segment(place, network.id(), (number, digest))?;
+        let mut stream = Reader::open(&bytes[..], Kind::Segment, network.id())?;
+        while let Some(item) = stream.next()? {
+            gaps.add(&item);
+        }
     }
-    Ok(end.checkpoint)
+    for snapshot in held() {
+        let part = |number| {
+            count();
+            stored_snapshots::part(place, network.id(), (snapshot, number))
+        };
+        snapshots::join_parts(snapshot, part, &mut io::sink())?;
+    }
+    let missing_snapshots = match gaps.finish() {
+        // A head of format 1 lists no snapshots, also if calls were pruned.
+        topics if topics.is_empty() || entries.is_empty() => topics.into_iter().collect(),
+        _ => snapshots::missing(&entries),
+    };
+    Ok(Contents { sealed: end.checkpoint, missing_snapshots })
 }
 
-fn head_of(place: &Place) -> Result<Option<Vec<u8>>, ArchiveError> {
-    match place.get(HEAD)? {
-        None if place.get(README.0)?.is_some_and(|text| text == README.1.as_bytes()) => {
-            Err(missing(HEAD))
-        }
-        head => Ok(head),
+fn head_of(place: &Place, network: &Network) -> Result<Option<Head>, ArchiveError> {
+    let Some(bytes) = place.get(HEAD)? else {
+        let is_lost = place.get(README.0)?.is_some_and(|text| text == README.1.as_bytes());
+        return if is_lost { Err(missing(HEAD)) } else { Ok(None) };
+    };
+    match Head::decode(&bytes, network.id()) {
+        Err(ArchiveError::Damaged(why)) => Err(ArchiveError::Damaged(format!("{HEAD}: {why}"))),
+        head => head.map(Some),
     }
 }
 
@@ -201,22 +292,10 @@ fn segment(
     }
 }
 
-fn missing(name: &str) -> ArchiveError {
+pub(super) fn missing(name: &str) -> ArchiveError {
     ArchiveError::Damaged(format!("{name} is missing"))
 }
 
-fn index_in(head: &[u8], network: &Network) -> Result<Index, ArchiveError> {
-    let read =
-        |mut stream: Reader<'_>| stream.first().and_then(|index| stream.finish().map(|_| index));
-    Reader::open(head, Kind::Head, network.id()).and_then(read).map_err(|error| {
-        if let ArchiveError::Damaged(why) = error {
-            ArchiveError::Damaged(format!("{HEAD}: {why}"))
-        } else {
-            error
-        }
-    })
-}
-
 fn name_of(number: usize, digest: &Hash) -> String {
-    format!("segments/{:08}-{}.zst", number + 1, &digest.to_string()[..32])
+    format!("{SEGMENTS}/{:08}-{}.zst", number + 1, &digest.to_string()[..32])
 }

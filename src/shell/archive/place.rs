@@ -10,6 +10,9 @@ use crate::shell::disk::directory;
 
 /// The largest object. It is held in memory.
 pub const OBJECT_BYTES_MAX: u64 = 96 * 1024 * 1024;
+/// The folders in an archive.
+pub const SEGMENTS: &str = "segments";
+pub const SNAPSHOTS: &str = "snapshots";
 
 /// A place for objects.
 pub enum Place {
@@ -39,17 +42,58 @@ impl Place {
         let Place::Directory(dir) = self else { return Ok(false) };
         let is_other = |entry: fs::DirEntry| {
             let name = entry.file_name().to_string_lossy().into_owned();
-            !name.starts_with('.') && !["segments", "lost+found"].contains(&&*name)
+            !name.starts_with('.') && ![SEGMENTS, SNAPSHOTS, "lost+found"].contains(&&*name)
         };
         Ok(dir.exists() && fs::read_dir(dir)?.flatten().any(is_other))
     }
 
-    /// Whether an object is known to be there.
+    /// Whether an object is there. It is an error if the place cannot tell.
     pub fn has(&self, name: &str) -> Result<bool, ArchiveError> {
         match self {
-            Place::Directory(dir) => Ok(dir.join(name).is_file()),
+            Place::Directory(dir) => match fs::metadata(dir.join(name)) {
+                Err(error) if error.kind() == ErrorKind::NotFound => Ok(false),
+                found => Ok(found?.is_file()),
+            },
             Place::S3(bucket) => bucket.has(name),
         }
+    }
+
+    /// Whether an object is known to be there, so that it need not be stored again.
+    pub fn is_known(&self, name: &str) -> Result<bool, ArchiveError> {
+        match self.has(name) {
+            // That is how S3 says "not there" to a key that may not list the bucket.
+            Err(ArchiveError::Refused { status: 403, .. }) => Ok(false),
+            answer => answer,
+        }
+    }
+
+    /// The names in a folder. A bucket tells only the first thousand.
+    pub fn list(&self, folder: &str) -> Result<Vec<String>, ArchiveError> {
+        match self {
+            Place::Directory(dir) => match fs::read_dir(dir.join(folder)) {
+                Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
+                all => {
+                    Ok(all?.flatten().filter_map(|it| it.file_name().into_string().ok()).collect())
+                }
+            },
+            Place::S3(bucket) => bucket.list(folder),
+        }
+    }
+
+    /// Deletes an object.
+    pub fn delete(&self, name: &str) -> Result<(), ArchiveError> {
+        match self {
+            Place::Directory(dir) => Ok(fs::remove_file(dir.join(name))?),
+            Place::S3(bucket) => bucket.delete(name),
+        }
+    }
+
+    /// Makes the directory of a new archive. Only this does, so a push fails if its disk is unmounted while it runs.
+    pub fn prepare(&self) -> io::Result<()> {
+        let Place::Directory(dir) = self else { return Ok(()) };
+        // What is missing above it may be a disk that is not mounted.
+        fs::metadata(directory::folder_of(dir))?;
+        directory::make(dir)
     }
 
     /// Stores an object, whole or not at all.
@@ -63,8 +107,7 @@ impl Place {
         }
         match self {
             Place::Directory(dir) => {
-                // What is missing above it may be a disk that is not mounted.
-                fs::metadata(directory::folder_of(dir))?;
+                fs::metadata(dir)?;
                 let path = dir.join(name);
                 directory::make(directory::folder_of(&path))?;
                 Ok(directory::replace(&path, |file| file.write_all(bytes))?)

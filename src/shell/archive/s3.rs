@@ -1,20 +1,28 @@
 //! S3-compatible storage, through `curl`, which signs requests and knows about TLS and proxies.
 //!
-//! curl gets its options on standard input, because all users can see a command line.
+//! curl gets its options on standard input, because all users can see a command line. Bodies go through files in memory, so that a
+//! push also works when the card is full or read-only.
 
 use std::fmt::Write as _;
-use std::io::{Read, Write};
-use std::path::Path;
+use std::fs::File;
+use std::io::{self, Read, Write};
+use std::os::fd::AsRawFd;
 use std::process::{Command, Stdio};
 
+use ct_codecs::{Base64, Encoder};
 use hypernode_core::types::hex;
+use md5::Md5;
+use rustix::fs::{MemfdFlags, memfd_create};
 use sha2::{Digest, Sha256};
-use tempfile::NamedTempFile;
 
 use super::error::ArchiveError;
 
 /// The longest answer that is no object.
 const ANSWER_BYTES_MAX: u64 = 64 * 1024;
+/// The longest listing: a thousand names of 1 KiB, and what is said of each.
+const LISTING_BYTES_MAX: u64 = 2 * 1024 * 1024;
+/// So much of a server's message is shown.
+const MESSAGE_CHARS_MAX: usize = 300;
 /// curl compares this with the length that the answer to HEAD names.
 const OBJECT_ANY_BYTES: u64 = 1 << 30;
 /// A server that does not answer, or sends next to nothing for a minute, is given up. One that is busy is asked twice more.
@@ -39,28 +47,60 @@ pub struct Bucket {
 impl Bucket {
     /// An object of at most so many bytes; nothing if there is none of this name.
     pub fn get(&self, name: &str, most: u64) -> Result<Option<Vec<u8>>, ArchiveError> {
-        match self.ask(name, (&[], &[]), most)? {
+        match self.ask(&self.url(name), (&[], &[]), most)? {
             (200, body) => Ok(Some(body)),
             (404, body) if code_in(&body) == "NoSuchKey" => Ok(None),
             (status, body) => Err(refusal(status, &body)),
         }
     }
 
-    /// Whether an object is known to be there.
+    /// Whether an object is there. It is an error if the server does not tell.
     pub fn has(&self, name: &str) -> Result<bool, ArchiveError> {
-        Ok(self.ask(name, (&[("head", "")], &[]), OBJECT_ANY_BYTES)?.0 == 200)
+        let ask = |option| self.ask(&self.url(name), (&[option], &[]), OBJECT_ANY_BYTES);
+        let mut answer = ask(("head", ""))?;
+        if ![200, 404].contains(&answer.0) {
+            // The answer to HEAD has no body, so it cannot say what is wrong.
+            answer = ask(("range", "0-0"))?;
+        }
+        match answer {
+            (200 | 206, _) => Ok(true),
+            (404, _) => Ok(false),
+            (status, body) => Err(refusal(status, &body)),
+        }
     }
 
     /// Stores an object. The server checks its digest.
     pub fn put(&self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
-        let mut file = NamedTempFile::new()?;
+        let (mut file, path) = file_in_memory()?;
         file.write_all(bytes)?;
-        match self.ask(
-            name,
-            (&[("upload-file", &text_of(file.path()))], bytes),
-            ANSWER_BYTES_MAX,
-        )? {
+        // A bucket with Object Lock wants a checksum, and this is the one that all servers know.
+        let checksum = Base64::encode_to_string(Md5::digest(bytes)).expect("it is short");
+        let options = [("upload-file", &*path), ("header", &format!("Content-MD5: {checksum}"))];
+        match self.ask(&self.url(name), (&options, bytes), ANSWER_BYTES_MAX)? {
             (200, _) => Ok(()),
+            (status, body) => Err(refusal(status, &body)),
+        }
+    }
+
+    /// The first thousand names in a folder.
+    pub fn list(&self, folder: &str) -> Result<Vec<String>, ArchiveError> {
+        let prefix = self.path(&format!("{folder}/")).replace('/', "%2F");
+        // Older versions of curl sign the query as it is, so its parameters must be in this order.
+        let url = format!("{}?delimiter=%2F&list-type=2&prefix={prefix}", self.root_url());
+        match self.ask(&url, (&[], &[]), LISTING_BYTES_MAX)? {
+            (200, body) => {
+                let text = String::from_utf8_lossy(&body);
+                let names = elements(&text, "Key").filter_map(|key| key.rsplit('/').next());
+                Ok(names.map(str::to_owned).collect())
+            }
+            (status, body) => Err(refusal(status, &body)),
+        }
+    }
+
+    /// Deletes an object. A bucket with versions keeps it as an old version.
+    pub fn delete(&self, name: &str) -> Result<(), ArchiveError> {
+        match self.ask(&self.url(name), (&[("request", "DELETE")], &[]), ANSWER_BYTES_MAX)? {
+            (200 | 204 | 404, _) => Ok(()),
             (status, body) => Err(refusal(status, &body)),
         }
     }
@@ -68,14 +108,13 @@ impl Bucket {
     /// The status and the body of the answer.
     fn ask(
         &self,
-        name: &str,
+        url: &str,
         (options, body): (&[(&str, &str)], &[u8]),
         most: u64,
     ) -> Result<(u16, Vec<u8>), ArchiveError> {
-        let answer = NamedTempFile::new()?;
-        let mut config = self.config(name, body);
-        let output =
-            [("output", &*text_of(answer.path())), ("max-filesize", &most.to_string())].map(line);
+        let (answer, path) = file_in_memory()?;
+        let mut config = self.config(url, body);
+        let output = [("output", &*path), ("max-filesize", &most.to_string())].map(line);
         config.extend(options.iter().copied().chain(PATIENCE).map(line).chain(output));
         let mut curl = Command::new("curl");
         // -q must come first: it keeps curl from reading ~/.curlrc.
@@ -101,14 +140,14 @@ impl Bucket {
             return Err(ArchiveError::Unreachable(said.unwrap_or("curl has failed").to_owned()));
         };
         let mut bytes = Vec::new();
-        answer.reopen()?.take(most).read_to_end(&mut bytes)?;
+        answer.take(most).read_to_end(&mut bytes)?;
         Ok((status, bytes))
     }
 
     /// What says where the request goes, and signs it.
-    fn config(&self, name: &str, body: &[u8]) -> String {
+    fn config(&self, url: &str, body: &[u8]) -> String {
         let mut lines = vec![
-            ("url", self.url(name)),
+            ("url", url.to_owned()),
             ("user", format!("{}:{}", self.access_key, self.secret_key)),
             ("aws-sigv4", format!("aws:amz:{}:s3", self.region)),
             ("header", format!("x-amz-content-sha256: {}", hex::encode(&Sha256::digest(body)))),
@@ -121,21 +160,29 @@ impl Bucket {
     }
 
     fn url(&self, object: &str) -> String {
+        self.root_url() + &self.path(object)
+    }
+
+    fn root_url(&self) -> String {
         let Bucket { name, region, .. } = self;
-        let mut url = match &self.endpoint {
+        match &self.endpoint {
             Some(endpoint) => format!("{endpoint}/{name}/"),
             // Amazon's certificate covers no name with a dot.
             None if name.contains('.') => format!("https://s3.{region}.amazonaws.com/{name}/"),
             None => format!("https://{name}.s3.{region}.amazonaws.com/"),
-        };
+        }
+    }
+
+    fn path(&self, object: &str) -> String {
+        let mut path = String::new();
         // curl signs the path as it is, and the server escapes it in just this way.
         for byte in format!("{}/{object}", self.prefix).trim_start_matches('/').bytes() {
             match byte.is_ascii_alphanumeric() || b"-._~/".contains(&byte) {
-                true => url.push(char::from(byte)),
-                false => write!(url, "%{byte:02X}").expect("a string takes all text"),
+                true => path.push(char::from(byte)),
+                false => write!(path, "%{byte:02X}").expect("a string takes all text"),
             }
         }
-        url
+        path
     }
 }
 
@@ -149,29 +196,71 @@ fn line((option, value): (&str, &str)) -> String {
     format!("{option} = \"{value}\"\n")
 }
 
-fn text_of(path: &Path) -> String {
-    path.to_string_lossy().into_owned()
+/// A file that is on no disk, and the path by which curl, which inherits it, can open it.
+fn file_in_memory() -> io::Result<(File, String)> {
+    let file = File::from(memfd_create("s3", MemfdFlags::empty())?);
+    let path = format!("/proc/self/fd/{}", file.as_raw_fd());
+    Ok((file, path))
+}
+
+/// The text of each element of this name in an answer of S3.
+fn elements<'a>(text: &'a str, name: &str) -> impl Iterator<Item = &'a str> {
+    let parts: Vec<&str> = text.split(&format!("<{name}>")).skip(1).collect();
+    parts.into_iter().filter_map(|after| after.split('<').next())
 }
 
 /// Such as `NoSuchBucket`.
 fn code_in(body: &[u8]) -> String {
     let text = String::from_utf8_lossy(body);
-    let after = text.split_once("<Code>").map_or("", |(_, after)| after);
-    after.chars().take_while(char::is_ascii_alphanumeric).take(64).collect()
+    let code = elements(&text, "Code").next().unwrap_or_default();
+    code.chars().take_while(char::is_ascii_alphanumeric).take(64).collect()
+}
+
+/// The message of an error of S3, or the plain text with which a proxy has answered.
+fn message_in(body: &[u8]) -> String {
+    let text = String::from_utf8_lossy(body);
+    let plain = Some(&*text).filter(|it| !it.contains('<'));
+    let message = elements(&text, "Message").next().or(plain).unwrap_or_default();
+    let message: String =
+        message.trim().trim_end_matches('.').chars().take(MESSAGE_CHARS_MAX).collect();
+    let entities = [
+        ("&quot;", "\""),
+        ("&#34;", "\""),
+        ("&apos;", "'"),
+        ("&#39;", "'"),
+        ("&lt;", "<"),
+        ("&gt;", ">"),
+        ("&amp;", "&"),
+    ];
+    entities.iter().fold(message, |text, (entity, letter)| text.replace(entity, letter))
+}
+
+/// What a server has answered, for people. The code and the message may be empty.
+pub fn describe(status: u16, code: &str, message: &str) -> String {
+    let answer = format!("the server answers {status} {code}");
+    format!("{}: {message}", answer.trim_end()).trim_end_matches(": ").to_owned()
 }
 
 fn refusal(status: u16, body: &[u8]) -> ArchiveError {
+    let (code, message) = (code_in(body), message_in(body));
     match status {
-        429 | 500.. => {
-            ArchiveError::Unreachable(format!("the server answers {status} {}", code_in(body)))
-        }
-        _ => ArchiveError::Refused(status, code_in(body)),
+        429 | 500.. => ArchiveError::Unreachable(describe(status, &code, &message)),
+        _ => ArchiveError::Refused { status, code, message },
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn refusal_has_the_message_of_the_server() {
+        let body = b"<Error><Code>InvalidRequest</Code><Message>Send &quot;a&quot; &amp; b</Message></Error>";
+        let ArchiveError::Refused { code, message, .. } = refusal(400, body) else { panic!() };
+        assert_eq!((&*code, &*message), ("InvalidRequest", "Send \"a\" & b"));
+        let ArchiveError::Unreachable(why) = refusal(429, b"slow down\n") else { panic!() };
+        assert_eq!(why, "the server answers 429: slow down");
+    }
 
     #[test]
     fn no_name_or_key_can_add_an_option_or_leave_the_prefix() {
@@ -187,7 +276,7 @@ mod tests {
         };
         let url = "https://b.s3.eu-west-1.amazonaws.com/my%20node/%C3%A4%3Fx%3D1%23/head.zst";
         assert_eq!(bucket.url("head.zst"), url);
-        let config = bucket.config("head.zst", &[]);
+        let config = bucket.config(url, &[]);
         assert_eq!(config.lines().nth(1), Some(r#"user = "id:a\"\nurl = \"x""#));
         assert_eq!(config.lines().count(), 4);
     }

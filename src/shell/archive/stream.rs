@@ -1,5 +1,7 @@
 //! The bytes of an export, and of each object of an archive: a line that names the format, the network's id, values with their lengths,
 //! a length of 0, and the digest of all that. It is compressed as a whole.
+//!
+//! Format 2 has a second section, which begins with the list of snapshots. Without snapshots format 1 is written, which all versions read.
 
 use std::io::{self, ErrorKind, Read, Write};
 
@@ -13,8 +15,12 @@ use serde::de::DeserializeOwned;
 
 use super::compression::{self, Unpacker};
 use super::error::ArchiveError;
+use super::snapshots::Entry;
 
-const FORMAT: &[u8; 2] = b"1\n";
+const FORMAT: [u8; 2] = *b"1\n";
+const FORMAT_WITH_SNAPSHOTS: [u8; 2] = *b"2\n";
+/// It stands in the place of a length, before the second section.
+const SECTION_END: [u8; 4] = [0xff; 4];
 /// Plain bytes in one frame of zstd.
 const FRAME_BYTES: usize = 1024 * 1024;
 
@@ -24,6 +30,7 @@ pub enum Kind {
     Export,
     Segment,
     Head,
+    Part,
 }
 
 impl Kind {
@@ -32,6 +39,7 @@ impl Kind {
             Kind::Export => "hypernode export ",
             Kind::Segment => "hypernode archive segment ",
             Kind::Head => "hypernode archive head ",
+            Kind::Part => "hypernode archive snapshot ",
         }
     }
 }
@@ -45,11 +53,12 @@ pub struct Writer<W> {
 }
 
 impl<W: Write> Writer<W> {
-    /// Nothing is written yet.
-    pub fn new(out: W, kind: Kind, network: Hash) -> Writer<W> {
+    /// Nothing is written yet. A stream that `has_snapshots` must get a list of them that is not empty.
+    pub fn new(out: W, kind: Kind, network: Hash, has_snapshots: bool) -> Writer<W> {
+        let format = if has_snapshots { FORMAT_WITH_SNAPSHOTS } else { FORMAT };
         let mut writer =
             Writer { out, pending: Vec::new(), digest: Blake2b::new(), plain_bytes: 0 };
-        writer.add(&[kind.name().as_bytes(), FORMAT, &network.0].concat());
+        writer.add(&[kind.name().as_bytes(), &format, &network.0].concat());
         writer
     }
 
@@ -62,6 +71,15 @@ impl<W: Write> Writer<W> {
             self.out.write_all(&compression::frame(&std::mem::take(&mut self.pending)))?;
         }
         Ok(())
+    }
+
+    /// Begins the second section, unless the list is empty.
+    pub fn put_snapshot_list(&mut self, entries: &[Entry]) -> io::Result<()> {
+        if entries.is_empty() {
+            return Ok(());
+        }
+        self.add(&SECTION_END);
+        self.put(&entries)
     }
 
     /// Its size so far, before compression.
@@ -85,12 +103,21 @@ impl<W: Write> Writer<W> {
     }
 }
 
+impl Writer<Vec<u8>> {
+    /// Takes out the bytes that are ready.
+    pub fn take_packed(&mut self) -> Vec<u8> {
+        std::mem::take(&mut self.out)
+    }
+}
+
 /// Reads a stream, compressed or not.
 pub struct Reader<'a> {
     plain: Box<dyn Read + 'a>,
     digest: Blake2b<U32>,
     /// Once the end is read, and is right.
     end: Option<Hash>,
+    /// Whether a second section is still to come.
+    awaits_snapshots: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -102,19 +129,22 @@ impl<'a> Reader<'a> {
     ) -> Result<Reader<'a>, ArchiveError> {
         let mut start = Vec::new();
         source.by_ref().take(4).read_to_end(&mut start)?;
-        let is_packed = start == compression::MAGIC;
+        let is_packed = compression::is_packed(&start);
         let source = io::Cursor::new(start.clone()).chain(source);
         let plain: Box<dyn Read> =
             if is_packed { Box::new(Unpacker::new(source)) } else { Box::new(source) };
-        let mut reader = Reader { plain, digest: Blake2b::new(), end: None };
+        let mut reader =
+            Reader { plain, digest: Blake2b::new(), end: None, awaits_snapshots: false };
         match reader.bytes(kind.name().len()) {
             Ok(name) if name == kind.name().as_bytes() => {}
             Err(error @ ArchiveError::Io(_)) => return Err(error),
             Err(error) if is_packed => return Err(error),
             Ok(_) | Err(_) => return Err(ArchiveError::NoExport(start)),
         }
-        if reader.array()? != *FORMAT {
-            return Err(ArchiveError::NewerFormat);
+        match reader.array()? {
+            FORMAT => {}
+            FORMAT_WITH_SNAPSHOTS => reader.awaits_snapshots = true,
+            _ => return Err(ArchiveError::NewerFormat),
         }
         match Hash(reader.array()?) {
             found if found == network => Ok(reader),
@@ -122,21 +152,30 @@ impl<'a> Reader<'a> {
         }
     }
 
-    /// The first value, which every stream of its kind has.
-    pub fn first<T: Serialize + DeserializeOwned>(&mut self) -> Result<T, ArchiveError> {
+    /// The next value, which must be there.
+    pub fn required<T: Serialize + DeserializeOwned>(&mut self) -> Result<T, ArchiveError> {
         self.next()?.ok_or_else(changed)
     }
 
-    /// The next value. Nothing at the end, if the digest is right.
+    /// The next value. Nothing at the end of the first section, and at the end if the digest is right.
     pub fn next<T: Serialize + DeserializeOwned>(&mut self) -> Result<Option<T>, ArchiveError> {
         let value = self.raw()?.map(|bytes| codec::decode(&bytes, ITEM_BYTES_MAX));
         value.transpose().map_err(|_| changed())
     }
 
+    /// The list of snapshots. All values of the first section must have been read.
+    pub fn snapshot_list(&mut self) -> Result<Vec<Entry>, ArchiveError> {
+        Ok(self.next()?.unwrap_or_default())
+    }
+
     /// Reads on to the end, and returns the digest.
     pub fn finish(&mut self) -> Result<Hash, ArchiveError> {
-        while self.raw()?.is_some() {}
-        self.end.ok_or_else(changed)
+        loop {
+            if let Some(digest) = self.end {
+                return Ok(digest);
+            }
+            self.raw()?;
+        }
     }
 
     /// What is wrong with the content counts only if the bytes are as they were written.
@@ -148,7 +187,11 @@ impl<'a> Reader<'a> {
         if self.end.is_some() {
             return Ok(None);
         }
-        match usize::try_from(u32::from_be_bytes(self.array()?)) {
+        let length = self.array()?;
+        if length == SECTION_END && std::mem::take(&mut self.awaits_snapshots) {
+            return Ok(None);
+        }
+        match usize::try_from(u32::from_be_bytes(length)) {
             Ok(0) => {}
             Ok(length @ ..=ITEM_BYTES_MAX) => return self.bytes(length).map(Some),
             Ok(_) | Err(_) => return Err(changed()),
@@ -201,7 +244,7 @@ mod tests {
     #[test]
     fn no_changed_bit_and_no_cut_gives_other_values() {
         let values = vec!["one".repeat(50), "two".to_owned()];
-        let mut writer = Writer::new(Vec::new(), Kind::Export, NETWORK);
+        let mut writer = Writer::new(Vec::new(), Kind::Export, NETWORK, false);
         values.iter().for_each(|value| writer.put(value).unwrap());
         let (packed, mut plain) = (writer.finish().unwrap().0, Vec::new());
         Unpacker::new(&packed[..]).read_to_end(&mut plain).unwrap();

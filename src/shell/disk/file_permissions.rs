@@ -23,9 +23,16 @@ pub fn exit_code(error: &io::Error) -> u8 {
     if is_denied(error) { 77 } else { 74 }
 }
 
-/// What to do about such an error; `otherwise` when rights are not the matter.
+/// What to do about such an error; `otherwise` unless rights are the matter, or the disk is full or read-only.
 pub fn action(error: &io::Error, otherwise: &'static str) -> &'static str {
-    if is_denied(error) { ACTION } else { otherwise }
+    match error.kind() {
+        ErrorKind::PermissionDenied => ACTION,
+        ErrorKind::StorageFull | ErrorKind::QuotaExceeded => "free some space",
+        ErrorKind::ReadOnlyFilesystem => {
+            "check the disk: `sudo dmesg` says why it is read-only. If it is not, this service needs the directory in ReadWritePaths"
+        }
+        _ => otherwise,
+    }
 }
 
 /// Whether rights are the matter.

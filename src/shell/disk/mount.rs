@@ -66,13 +66,13 @@ pub fn remember(sign_dir: &Path, data_dir: &Path) {
 }
 
 /// The highest directory of the file system that holds a path; nothing for that of the root.
-fn mount_point(path: &Path) -> Option<PathBuf> {
+pub(crate) fn mount_point(path: &Path) -> Option<PathBuf> {
     let path = path.canonicalize().ok()?;
     path.ancestors().find(|path| is_mounted(path)).map(Path::to_owned)
 }
 
 /// Whether a directory is of another file system than the one above it.
-fn is_mounted(path: &Path) -> bool {
+pub(crate) fn is_mounted(path: &Path) -> bool {
     let device = |path: &Path| fs::metadata(path).map(|found| found.dev()).ok();
     let (Some(here), Some(above)) = (device(path), path.parent().and_then(device)) else {
         return false;

@@ -50,8 +50,9 @@ impl RunError {
                 SignStateError::OtherKey { .. }
                 | SignStateError::OtherNetwork { .. }
                 | SignStateError::NewerFormat { .. } => 78,
+                SignStateError::Locked { .. } => 75,
                 // Opening signs nothing.
-                SignStateError::Locked { .. } | SignStateError::Refused(_) => 1,
+                SignStateError::Refused(_) => 1,
             },
             RunError::Socket(error) => match error {
                 SocketError::TooLong { .. } | SocketError::NoSocket { .. } => 78,
@@ -117,7 +118,7 @@ fn store(error: &StoreError) -> u8 {
     match error {
         StoreError::Damaged { .. } => 65,
         StoreError::OtherNetwork { .. } | StoreError::NewerFormat { .. } => 78,
-        StoreError::Locked { .. } => 1,
+        StoreError::Locked { .. } => 75,
         StoreError::DiskFull { .. } | StoreError::MapFull { .. } => 74,
         StoreError::Io { source, .. } => file_permissions::exit_code(source),
     }

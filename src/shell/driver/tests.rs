@@ -145,7 +145,7 @@ fn failed_start_has_exit_code_of_its_reason() {
     assert_eq!(exit_code(good()), Some(1));
     drop(taken);
     let lock = Store::open(&good().data_dir, network.id(), 1 << 20);
-    assert_eq!(exit_code(good()), Some(1));
+    assert_eq!(exit_code(good()), Some(75));
     drop(lock);
     let damaged = good();
     fs::write(damaged.sign_dir.join("sign-state"), "zeros").expect("it is ours");

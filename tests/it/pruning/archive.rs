@@ -1,4 +1,4 @@
-//! Exports, and archives in a directory. `tests/system/archive` has S3.
+//! Exports, and archives in a directory. `tests/interop/s3.rs` has S3.
 
 use std::fs::{self, File};
 use std::process::Stdio;
@@ -10,7 +10,7 @@ use super::{KEEP, ROUNDS, assert_records, assert_valid, json, kept, past, pruned
 use crate::cluster::wait_for;
 use crate::mesh::Mesh;
 
-fn code(mesh: &Mesh, node: usize, arguments: &[&str]) -> (Option<i32>, String) {
+pub(super) fn code(mesh: &Mesh, node: usize, arguments: &[&str]) -> (Option<i32>, String) {
     let output = mesh.run(node, &[arguments, &["--json"]].concat());
     (output.status.code(), json(&output)["error"]["code"].as_str().unwrap_or_default().to_owned())
 }
@@ -33,7 +33,7 @@ fn export_of_a_running_node_replaces_another_database_whole_or_not_at_all() {
     assert_eq!(code(&mesh, 0, &["db", "export", "../whole"]), (Some(1), "exists".to_owned()));
     assert_eq!(
         code(&mesh, 0, &["db", "import", "../whole", "--replace"]).0,
-        Some(1),
+        Some(75),
         "the node runs"
     );
     drop(founder);

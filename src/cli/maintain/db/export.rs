@@ -11,10 +11,12 @@ use serde::Serialize;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::input::file;
-use crate::cli::maintain::transfer::{Node, failure, progress};
+use crate::cli::maintain::transfer::{GET_SNAPSHOTS, Node, failure, lacks, progress};
 use crate::cli::text::number::bytes;
 use crate::cli::text::output::{Output, note, shown};
+use crate::shell::archive::disks;
 use crate::shell::archive::file::{export, import};
+use crate::shell::archive::source::Contents;
 use crate::shell::disk::draft::Draft;
 
 /// Write the database into one compressed file that 32-bit and 64-bit machines can import. The node may run. The file holds no key and
@@ -67,6 +69,8 @@ struct Exported<'a> {
     bytes: u64,
     seal: u64,
     height: Height,
+    /// The topics of the key spaces that cannot be rebuilt from it.
+    missing_snapshots: Vec<String>,
 }
 
 impl Export {
@@ -82,23 +86,34 @@ impl Export {
             return Err(Failure::usage(why).action("name a file: hypernode db export FILE"));
         }
         let node = Node::read(self.config.as_deref())?;
-        let (snapshot, owner) = (node.snapshot()?, if self.private { node.key()? } else { None });
-        let source = (snapshot.reader(), &node.config.network);
+        let owner = if self.private { node.key()? } else { None };
         let Some(path) = path else {
-            let sealed = export(source, owner, io::stdout(), &mut progress("exported"));
-            let sealed = sealed.map_err(|error| failure("standard output", error))?;
-            note(format_args!("exported up to seal {}, height {}", sealed.index, sealed.height));
+            let done = node.copy("standard output", |source| {
+                export(source, owner, io::stdout(), &mut progress("exported"))
+            })?;
+            note(format_args!(
+                "exported up to seal {}, height {}",
+                done.sealed.index, done.sealed.height
+            ));
+            warn_unless_whole(&done.missing_snapshots);
             return Ok(Exit::Done);
         };
+        disks::check(&node.config.data_dir, path).map_err(|error| failure(&shown(path), error))?;
         file::check_place(path, "export")?;
-        let write = || {
+        let done = node.copy(&shown(path), |source| {
             let mut draft = Draft::beside(path)?;
-            let sealed = export(source, owner, draft.file(), &mut progress("exported"))?;
+            let Contents { sealed, missing_snapshots } =
+                export(source, owner, draft.file(), &mut progress("exported"))?;
             let bytes = draft.file().metadata()?.len();
             draft.create(path)?;
-            Ok(Exported { file: path, bytes, seal: sealed.index, height: sealed.height })
-        };
-        let done = write().map_err(|error| failure(&shown(path), error))?;
+            Ok(Exported {
+                file: path,
+                bytes,
+                seal: sealed.index,
+                height: sealed.height,
+                missing_snapshots,
+            })
+        })?;
         match self.json {
             true => out.json("db.export", &done)?,
             false => out.line(format_args!(
@@ -109,7 +124,16 @@ impl Export {
                 done.height
             ))?,
         }
+        out.flush()?;
+        warn_unless_whole(&done.missing_snapshots);
         Ok(Exit::Done)
+    }
+}
+
+/// Such an export is no backup, but it can still carry the database to another board.
+fn warn_unless_whole(missing_snapshots: &[String]) {
+    if !missing_snapshots.is_empty() {
+        note(format_args!("the export {}; export again {GET_SNAPSHOTS}", lacks(missing_snapshots)));
     }
 }
 

@@ -9,8 +9,14 @@ use heed::{EnvFlags, EnvOpenOptions};
 use hypernode_core::types::hash::Hash;
 use rustix::fs::{FlockOperation, flock};
 
-use super::{DATA, OpenStore, SIGNED_NAME, StoreError, StoreReader, Tree, make};
+use super::{
+    DATA, HEADROOM_BYTES, MAP_MAX_BYTES, MAP_UNIT_BYTES, OpenStore, SIGNED_NAME, StoreError,
+    StoreReader, Tree, make,
+};
 use crate::shell::disk::directory::Lock;
+
+/// By so much the database may grow while it is open here. A transaction cannot begin once it has outgrown the map.
+const GROWTH_BYTES_MAX: u64 = if cfg!(target_pointer_width = "32") { 1 << 28 } else { 1 << 32 };
 
 /// A database that is open for reading.
 pub struct Snapshot {
@@ -35,6 +41,11 @@ impl Snapshot {
             Err(error) => Lock::acquire_to_read(&dir.join("lock")).map_err(|_| io(error))?,
         };
         let mut options = EnvOpenOptions::new().read_txn_without_tls();
+        let length = file.metadata().map_err(io)?.len();
+        let map_bytes = length.saturating_add(GROWTH_BYTES_MAX).min(MAP_MAX_BYTES + HEADROOM_BYTES);
+        if let Ok(bytes) = usize::try_from(map_bytes.next_multiple_of(MAP_UNIT_BYTES)) {
+            options.map_size(bytes);
+        }
         // SAFETY: the flag only forbids writing. A node that writes meanwhile does so through LMDB, which leaves alone the pages
         // of the readers in its table; and our lock keeps the node from clearing that table.
         let env = unsafe { options.flags(EnvFlags::READ_ONLY).open(&dir) }.map_err(heed)?;

@@ -1,0 +1,75 @@
+//! Which of the old blocks a database has, and which snapshots stand for calls that it lacks.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use super::item::{Item, Piece};
+use super::{calls, old_blocks};
+use crate::contract::pruned::{self, Filled, Floor, Swept};
+use crate::contract::snapshot::{self, Snapshot};
+use crate::contract::tables::{Extra, Reader};
+use crate::types::clock::Height;
+use crate::types::key::PublicKey;
+
+/// Any member can name a topic in a record, so a [`GapFinder`] remembers only so many.
+const TOPICS_MAX: usize = 256;
+
+/// How far pruning and fetching have come. Two views of a database with the same extent have the same sealed history, up to the
+/// last seal of the older view.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Extent {
+    floor: Floor,
+    swept: Option<Swept>,
+    filled: Option<Filled>,
+    lacks_records: bool,
+    calls_gone: Vec<(Vec<u8>, Height)>,
+}
+
+impl Extent {
+    /// The extent of a database as the reader shows it.
+    pub fn of(db: &dyn Reader) -> Extent {
+        Extent {
+            floor: Floor::of(db),
+            swept: pruned::get(db, Extra::Swept, &[]),
+            filled: pruned::get(db, Extra::Filled, &[]),
+            lacks_records: pruned::missing_records(db).is_some(),
+            calls_gone: pruned::rows(db, Extra::CallsGone, &[]).collect(),
+        }
+    }
+}
+
+/// The newest agreed snapshot of each topic.
+pub fn newest_snapshots(db: &dyn Reader) -> Vec<Snapshot> {
+    snapshot::newest_of_each(db).collect()
+}
+
+/// Finds out from the items of a history whether calls are missing in it. It verifies nothing.
+#[derive(Debug, Default)]
+pub struct GapFinder {
+    /// The last number of each writer.
+    numbers: BTreeMap<PublicKey, u64>,
+    has_gaps: bool,
+    /// The topics of which a member has said that it holds a snapshot. Only their calls can be pruned.
+    topics: BTreeSet<String>,
+}
+
+impl GapFinder {
+    /// Looks at the next item.
+    pub fn add(&mut self, item: &Item) {
+        let Piece::Block(block) = &item.0 else { return };
+        for (writer, (low, high)) in old_blocks::numbers(&block.messages) {
+            let last = self.numbers.insert(writer, high).unwrap_or(0);
+            self.has_gaps |= last.checked_add(1) != Some(low);
+        }
+        let said = calls::records(&block.messages).filter(|it| it.topic == snapshot::TOPIC);
+        for snapshot in said.filter_map(|it| Snapshot::parse(&it.content)) {
+            if self.topics.len() < TOPICS_MAX {
+                self.topics.insert(snapshot.topic);
+            }
+        }
+    }
+
+    /// The topics that may lack calls. It is empty if no writer's numbers have a gap.
+    pub fn finish(self) -> BTreeSet<String> {
+        if self.has_gaps { self.topics } else { BTreeSet::new() }
+    }
+}

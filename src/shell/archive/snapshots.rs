@@ -1,0 +1,137 @@
+//! The snapshots of programs in an export or an archive.
+//!
+//! Once calls are pruned, the chain alone cannot rebuild a key space. So a copy also holds the newest agreed snapshot of each topic.
+//! A snapshot is opaque here: the chain names its length and its hash.
+
+use std::fs::File;
+use std::io::{self, Read, Seek, Write};
+use std::path::{Path, PathBuf};
+
+use blake2::digest::consts::U32;
+use blake2::{Blake2b, Digest};
+use hypernode_core::contract::snapshot::{self, Snapshot};
+use hypernode_core::contract::tables::Reader;
+use hypernode_core::retention::extent;
+use hypernode_core::types::clock::Height;
+use serde::{Deserialize, Serialize};
+
+use super::error::ArchiveError;
+
+/// A snapshot is stored in parts of this size, so that memory does not grow with it. It belongs to the format.
+const PART_BYTES: u64 = 4 * 1024 * 1024;
+/// So many members are asked for a snapshot that the node lacks.
+const MEMBERS_ASKED_MAX: u32 = 8;
+
+/// Fetches from another member what `GET /v1/snapshots` does. The arguments are the snapshot, the number of the part, and which
+/// member to ask.
+pub type FetchPart<'a> = dyn Fn(&Snapshot, u32, u32) -> Option<Vec<u8>> + 'a;
+
+/// What a copy has of one topic.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub struct Entry {
+    /// The newest agreed snapshot in the copy's chain.
+    pub agreed: Snapshot,
+    /// The snapshot that the copy holds: that one, or in an archive perhaps an older one.
+    pub held: Option<Snapshot>,
+    /// Whether calls were pruned before they were copied.
+    pub lacks_calls: bool,
+}
+
+/// The newest agreed snapshot of a topic, as the node has it.
+pub(super) struct Newest {
+    pub agreed: Snapshot,
+    pub calls_gone_below: Height,
+    /// It is opened at once, because the program deletes it when a later one is agreed.
+    file: Option<File>,
+}
+
+/// The topics that cannot be rebuilt from a copy. A restored node that lacks calls accepts only the newest agreed snapshot.
+pub(super) fn missing(entries: &[Entry]) -> Vec<String> {
+    let is_missing = |it: &&Entry| it.lacks_calls && it.held.as_ref() != Some(&it.agreed);
+    entries.iter().filter(is_missing).map(|it| it.agreed.topic.clone()).collect()
+}
+
+impl Newest {
+    /// One for each topic that has an agreed snapshot.
+    pub fn list(db: &dyn Reader, data_dir: &Path) -> Vec<Newest> {
+        let newest = |agreed: Snapshot| Newest {
+            calls_gone_below: snapshot::calls_gone_below(db, &agreed.topic),
+            file: open(data_dir, &agreed),
+            agreed,
+        };
+        extent::newest_snapshots(db).into_iter().map(newest).collect()
+    }
+
+    /// Its file, verified. If the node has none, and the copy `is_needed` to be whole, it is fetched into a file without a name.
+    pub fn take_file(
+        &mut self,
+        is_needed: bool,
+        (data_dir, fetch_part): (&Path, &FetchPart<'_>),
+    ) -> Option<File> {
+        let agreed = &self.agreed;
+        let fetch = |member| {
+            let mut file =
+                tempfile::tempfile_in(data_dir).or_else(|_| tempfile::tempfile()).ok()?;
+            let (mut number, mut bytes) = (0, 0);
+            while bytes < agreed.bytes {
+                let part = fetch_part(agreed, number, member).filter(|it| !it.is_empty())?;
+                file.write_all(&part).ok()?;
+                (number, bytes) = (number.checked_add(1)?, bytes + part.len() as u64);
+            }
+            verified(file, agreed)
+        };
+        let own = self.file.take().and_then(|file| verified(file, agreed));
+        own.or_else(|| (0..MEMBERS_ASKED_MAX).filter(|_| is_needed).find_map(fetch))
+    }
+}
+
+/// Where the program of its topic looks for a snapshot.
+pub(super) fn path(data_dir: &Path, snapshot: &Snapshot) -> PathBuf {
+    let dir = hypernode_runner::directory(data_dir, &snapshot.topic);
+    hypernode_runner::snapshot_file(&dir, snapshot.height.0)
+}
+
+/// Whether the node has the right file of a snapshot.
+pub(super) fn is_here(data_dir: &Path, snapshot: &Snapshot) -> bool {
+    open(data_dir, snapshot).and_then(|file| verified(file, snapshot)).is_some()
+}
+
+/// How many parts a snapshot has.
+pub(super) fn part_count(snapshot: &Snapshot) -> u64 {
+    snapshot.bytes.div_ceil(PART_BYTES)
+}
+
+/// Reads one part of a snapshot's file.
+pub(super) fn read_part(mut file: &File, number: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    file.seek(io::SeekFrom::Start(number * PART_BYTES))?;
+    file.take(PART_BYTES).read_to_end(&mut bytes).map(|_| bytes)
+}
+
+/// Writes all parts of a snapshot, and fails if they are not what its hash names.
+pub(super) fn join_parts(
+    snapshot: &Snapshot,
+    mut part: impl FnMut(u64) -> Result<Vec<u8>, ArchiveError>,
+    out: &mut impl Write,
+) -> Result<(), ArchiveError> {
+    let mut hasher = Blake2b::<U32>::new();
+    for number in 0..part_count(snapshot) {
+        let bytes = part(number)?;
+        hasher.update(&bytes);
+        out.write_all(&bytes)?;
+    }
+    let changed =
+        || ArchiveError::Damaged(format!("its snapshot of {} is changed", snapshot.topic));
+    (hasher.finalize()[..] == snapshot.root.0).then_some(()).ok_or_else(changed)
+}
+
+fn open(data_dir: &Path, snapshot: &Snapshot) -> Option<File> {
+    // Opening a pipe would wait for ever.
+    Some(path(data_dir, snapshot)).filter(|it| it.is_file()).and_then(|it| File::open(it).ok())
+}
+
+fn verified(file: File, snapshot: &Snapshot) -> Option<File> {
+    let has_length = file.metadata().is_ok_and(|it| it.len() == snapshot.bytes);
+    let part = |number| Ok(read_part(&file, number)?);
+    (has_length && join_parts(snapshot, part, &mut io::sink()).is_ok()).then_some(file)
+}

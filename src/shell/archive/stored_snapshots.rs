@@ -1,0 +1,122 @@
+//! The snapshots of programs as objects of an archive. Each part is one object, named by the snapshot's height and hash.
+
+use std::collections::BTreeSet;
+
+use hypernode_core::contract::snapshot::Snapshot;
+use hypernode_core::types::clock::Height;
+use hypernode_core::types::hash::Hash;
+
+use super::error::ArchiveError;
+use super::objects::{Upload, missing};
+use super::place::{Place, SNAPSHOTS};
+use super::snapshots::{self, Entry, Newest};
+use super::source::Source;
+use super::stream::{Kind, Reader, Writer};
+
+/// Uploads the snapshots that the archive lacks, and returns its new list. `old` is its list so far, and `first` the height of the
+/// first block of this push.
+pub(super) fn push(
+    upload: &mut Upload<'_>,
+    (source, newest): (&Source<'_>, Vec<Newest>),
+    (old, first): (&[Entry], Height),
+) -> Result<Vec<Entry>, ArchiveError> {
+    // A node that is still indexing its blocks may not know the newest snapshots yet. Their entries stay as they are.
+    let knows = |old: &Entry| {
+        newest
+            .iter()
+            .any(|it| it.agreed.topic == old.agreed.topic && it.agreed.height >= old.agreed.height)
+    };
+    let mut entries: Vec<Entry> = old.iter().filter(|it| !knows(it)).cloned().collect();
+    for mut it in newest {
+        if entries.iter().any(|entry| entry.agreed.topic == it.agreed.topic) {
+            continue;
+        }
+        let old = old.iter().find(|old| old.agreed.topic == it.agreed.topic);
+        // An archive without an entry may have missed any call that the node has pruned.
+        let lacks_calls = match old {
+            Some(old) => old.lacks_calls || it.calls_gone_below > first,
+            None => it.calls_gone_below > Height(0),
+        };
+        let was_held = old.and_then(|old| old.held.clone());
+        let mut absent = Vec::new();
+        for number in 0..snapshots::part_count(&it.agreed) {
+            if !upload.place.is_known(&name_of(&it.agreed, number))? {
+                absent.push(number);
+            }
+        }
+        let mut held = Some(it.agreed.clone());
+        if !absent.is_empty() {
+            match it.take_file(lacks_calls, (source.data_dir, source.fetch_part)) {
+                Some(file) => absent.into_iter().try_for_each(|number| {
+                    let mut part = Writer::new(Vec::new(), Kind::Part, source.network.id(), false);
+                    part.put(&snapshots::read_part(&file, number)?)?;
+                    upload.send(&name_of(&it.agreed, number), &part.finish()?.0)
+                })?,
+                // An error of the server must not make us forget a snapshot that is there.
+                None => held = still_held(upload.place, was_held)?,
+            }
+        }
+        entries.push(Entry { agreed: it.agreed, held, lacks_calls });
+    }
+    Ok(entries)
+}
+
+/// Deletes the snapshots that neither the new list nor the one before it names. A restore may still be reading by the older one.
+///
+/// Those above `older_height`, where the archive ended before this push, stay too: another node may be uploading them.
+pub(super) fn delete_old(
+    place: &Place,
+    lists: [&[Entry]; 2],
+    older_height: Height,
+) -> Result<(), ArchiveError> {
+    let held = lists.into_iter().flatten().filter_map(|it| it.held.as_ref());
+    let kept: BTreeSet<String> = held.map(stem_of).collect();
+    for name in place.list(SNAPSHOTS)? {
+        let is_old =
+            parse(&name).is_some_and(|(stem, at)| at <= older_height && !kept.contains(stem));
+        if is_old {
+            place.delete(&format!("{SNAPSHOTS}/{name}"))?;
+        }
+    }
+    Ok(())
+}
+
+/// Reads one part of a snapshot.
+pub(super) fn part(
+    place: &Place,
+    network: Hash,
+    (snapshot, number): (&Snapshot, u64),
+) -> Result<Vec<u8>, ArchiveError> {
+    let name = name_of(snapshot, number);
+    let bytes = place.get(&name)?.ok_or_else(|| missing(&name))?;
+    let read =
+        |mut stream: Reader<'_>| stream.required().and_then(|it| stream.finish().map(|_| it));
+    let part = Reader::open(&bytes[..], Kind::Part, network).and_then(read);
+    part.map_err(|_| ArchiveError::Damaged(format!("{name} is changed or cut off")))
+}
+
+fn still_held(place: &Place, held: Option<Snapshot>) -> Result<Option<Snapshot>, ArchiveError> {
+    let Some(snapshot) = held else { return Ok(None) };
+    for number in 0..snapshots::part_count(&snapshot) {
+        if !place.has(&name_of(&snapshot, number))? {
+            return Ok(None);
+        }
+    }
+    Ok(Some(snapshot))
+}
+
+fn name_of(snapshot: &Snapshot, number: u64) -> String {
+    format!("{SNAPSHOTS}/{}-{:04}.zst", stem_of(snapshot), number + 1)
+}
+
+fn stem_of(snapshot: &Snapshot) -> String {
+    format!("{:010}-{}", snapshot.height.0, &snapshot.root.to_string()[..32])
+}
+
+/// The stem and the height in the file name of a part; `None` for any other name.
+fn parse(name: &str) -> Option<(&str, Height)> {
+    let (stem, number) = name.strip_suffix(".zst")?.rsplit_once('-')?;
+    let (height, root) = stem.split_once('-')?;
+    let is_root = root.len() == 32 && root.bytes().all(|it| it.is_ascii_hexdigit());
+    (is_root && number.parse::<u64>().is_ok()).then_some((stem, Height(height.parse().ok()?)))
+}

@@ -1,0 +1,111 @@
+//! Reads the database of a running node for a receiver that may be slow.
+//!
+//! LMDB reuses no pages while a read transaction is open, and its file never shrinks. A transaction that waited for an upload would
+//! make each write of the node cost some hundred KB for good. So none is open while anything is sent.
+//!
+//! A small copy is read into memory in one transaction. A large one takes many, which must all show the same history. They do, since
+//! sealed blocks never change, and a node does not prune while another process has its database open. Each new transaction checks it.
+
+use std::cell::RefCell;
+use std::time::Duration;
+
+use hypernode_core::contract::tables::{Reader, Table};
+use hypernode_core::retention::export::ExportError;
+use hypernode_core::retention::extent::Extent;
+
+use super::error::ArchiveError;
+use crate::shell::disk::store::{Snapshot as Database, StoreReader};
+
+/// A copy of up to this size is read in one transaction.
+const SMALL_BYTES_MAX: usize = 2 * 1024 * 1024;
+/// Within this time a node notices that its database is read, and pauses pruning.
+const NOTICE_TIME: Duration = Duration::from_millis(5_500);
+/// A node whose old blocks change during this time is still fetching them.
+const STEADY_TIME: Duration = Duration::from_millis(1_500);
+
+/// Takes the next chunk of a copy.
+pub(super) type Emit<'a, C> = dyn FnMut(C) -> Result<(), ArchiveError> + 'a;
+
+/// Passes the chunks that `read` emits to `send`, and returns what `read` returns.
+///
+/// `read` may be stopped and run again from the start. Whatever it needs besides the sealed history, it must read before its first
+/// chunk, since later reads may see a newer state.
+pub(super) fn copy<C: AsRef<[u8]>, T>(
+    database: Database,
+    mut read: impl FnMut(&dyn Reader, &mut Emit<'_, C>) -> Result<T, ArchiveError>,
+    mut send: impl FnMut(C) -> Result<(), ArchiveError>,
+) -> Result<T, ArchiveError> {
+    let (reader, mut chunks, mut bytes) = (database.reader(), Vec::new(), 0);
+    let result = read(&reader, &mut |chunk| {
+        bytes += chunk.as_ref().len();
+        chunks.push(chunk);
+        (bytes <= SMALL_BYTES_MAX).then_some(()).ok_or(ArchiveError::Export(ExportError::Stopped))
+    });
+    reader.finish()?;
+    if bytes <= SMALL_BYTES_MAX {
+        drop(database);
+        let value = result?;
+        return chunks.into_iter().try_for_each(send).map(|()| value);
+    }
+    drop(chunks);
+    let before = extent_after(NOTICE_TIME, &database);
+    let extent = extent_after(STEADY_TIME, &database);
+    // While a node fetches old blocks, only one transaction shows a history that fits together.
+    let may_close = extent == before;
+    let reader = database.reader();
+    let view = View {
+        database: &database,
+        extent: Extent::of(&reader),
+        reader: RefCell::new(Some(reader)),
+    };
+    let result = read(&view, &mut |chunk| {
+        if may_close {
+            view.close()?;
+        }
+        send(chunk)
+    });
+    view.close()?;
+    result
+}
+
+#[allow(clippy::disallowed_methods, reason = "a command has nothing else to do meanwhile")]
+fn extent_after(time: Duration, database: &Database) -> Extent {
+    std::thread::sleep(time);
+    Extent::of(&database.reader())
+}
+
+/// A reader that begins a new transaction at the first read after it was closed.
+struct View<'a> {
+    database: &'a Database,
+    /// The extent in the first transaction.
+    extent: Extent,
+    reader: RefCell<Option<StoreReader<'a>>>,
+}
+
+impl View<'_> {
+    /// Ends the transaction. After an error, nothing that was read in it may be used.
+    fn close(&self) -> Result<(), ArchiveError> {
+        let Some(reader) = self.reader.take() else { return Ok(()) };
+        let is_same = Extent::of(&reader) == self.extent;
+        reader.finish()?;
+        is_same.then_some(()).ok_or(ArchiveError::HistoryChanged)
+    }
+
+    fn read<T>(&self, ask: impl FnOnce(&dyn Reader) -> T) -> T {
+        ask(self.reader.borrow_mut().get_or_insert_with(|| self.database.reader()))
+    }
+}
+
+impl Reader for View<'_> {
+    fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
+        self.read(|db| db.get(table, key))
+    }
+
+    fn next(&self, table: Table, from: &[u8]) -> Option<(Vec<u8>, Vec<u8>)> {
+        self.read(|db| db.next(table, from))
+    }
+
+    fn last(&self, table: Table) -> Option<(Vec<u8>, Vec<u8>)> {
+        self.read(|db| db.last(table))
+    }
+}
