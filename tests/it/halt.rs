@@ -125,12 +125,10 @@ fn halt_command_is_refused_while_node_runs_or_without_a_database() {
 
     leave(dir.path(), codec::encode(&record()));
     let runs = store(dir.path());
-    for arguments in [&["show"][..], &["clear"]] {
-        let output = run(dir.path(), arguments);
-        assert_eq!(output.status.code(), Some(1), "{output:?}");
-    }
+    let output = run(dir.path(), &["clear"]);
+    assert_eq!(output.status.code(), Some(75), "{output:?}");
+    assert!(good(dir.path(), &["show"]).contains("halted: "), "it only reads");
     drop(runs);
-    assert!(good(dir.path(), &["show"]).contains("halted: "));
 }
 
 #[test]

@@ -207,7 +207,7 @@ impl Mesh {
     }
 
     /// The only founder writes its call number `calls` of a program that is not there, and then holds these bytes as its snapshot.
-    /// Two rounds pass. Returns the file, relative to a node's directory.
+    /// Three rounds pass, and then it is agreed. Returns the file, relative to a node's directory.
     pub fn call_and_hold_snapshot(&mut self, calls: u64, bytes: &[u8]) -> PathBuf {
         self.write_into(0, PROGRAM_TOPIC, format!("call {calls}"));
         self.pass(1);
@@ -219,7 +219,7 @@ impl Mesh {
         let (topic, root) = (PROGRAM_TOPIC.to_owned(), Hash(Blake2b::<U32>::digest(bytes).into()));
         let held = Snapshot { topic, height, records: calls, bytes: bytes.len() as u64, root };
         self.write_into(0, snapshot::TOPIC, held.to_text());
-        self.pass(1);
+        self.pass(2);
         file
     }
 

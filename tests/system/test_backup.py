@@ -19,11 +19,12 @@ ETCD_PORT, EVM_PORT = 2379, 8545
 # The first account of every anvil, and the address of its first contract.
 OWNER, COUNTER = "0xf39Fd6e51aad88F6F4ce6aB8827279cffFb92266", "0x5FbDB2315678afecb367f032d93F642f64180aa3"
 # Signed by `cast mktx --chain 4242 --legacy`. The first creates a contract that counts its calls in slot 0, and the
-# others call it.
+# others call it. A snapshot is made when the calls are a quarter of the state, so the first is padded with zeros.
 TRANSACTIONS = [
-    "0xf87080843b9aca0083030d4080809e6012600c60003960126000f36000546001018060005560005260206000f3822147a0"
-    "466ab529b40de42dcc90442347457b3c46881c6283a79e2858aa69b2fe6d240aa03110115d4308b44d645c86ba766091d7f1"
-    "115acb88ba4f2b86b5e7c3fa94647a",
+    "0xf9045a80843b9aca0083030d408080b904066012600c60003960126000f36000546001018060005560005260206000f3"
+    + "00" * 1000
+    + "822148a0b63c9bc9d14524b9fe044a6ed2ce98f12a52d84410629e781b7b930ad30bcb28a002f3b0deb95a8459116a1c7281"
+    + "df43f5eafd8ede045f795e5536ad99a93ac9e5",
     "0xf86601843b9aca0083030d40945fbdb2315678afecb367f032d93f642f64180aa38080822148a071587911f919a9c6afa1"
     "8733056f5fc394177910e78f0cddb753f5c0b3461ff5a0369e67076305c153bbc1244995e3ab17e53ee8769339e02010373a"
     "c73a6a4753",

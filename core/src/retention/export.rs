@@ -2,14 +2,17 @@
 
 use std::fmt;
 
-use super::base;
 use super::item::{Item, PRIVATE, Piece, Position, is_private};
 use super::old_blocks::BlockReader;
+use super::{base, extent};
 use crate::blocks::history;
 use crate::contract::pruned::{self, Floor};
-use crate::contract::tables::{self, Extra, Reader, Table};
+use crate::contract::snapshot::Snapshot;
+use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
 use crate::finality::certificates::voters_after;
 use crate::finality::links;
+use crate::records::holders;
+use crate::records::index::RecordIndex;
 use crate::rules::sealed::Anchor;
 use crate::types::block::Block;
 use crate::types::checkpoint::Checkpoint;
@@ -67,6 +70,20 @@ impl<'a> Export<'a> {
     /// The newest adopted seal, with which the history ends.
     pub fn sealed(&self) -> &Checkpoint {
         &self.sealed
+    }
+
+    /// The newest agreed snapshot of each topic, as an import of this export finds them.
+    pub fn newest_snapshots(&self) -> Vec<Snapshot> {
+        // The node's index, which counts who holds a snapshot, may be behind the seal.
+        let (mut db, mut from) = (Overlay::new(self.db), RecordIndex::open(self.db).end().next());
+        while let Some(point) =
+            pruned::block_from(&db, from).filter(|it| it.height <= self.sealed.height)
+        {
+            let messages = tables::body(&db, &point).unwrap_or_default();
+            holders::count(&mut db, self.network, &point, &messages);
+            from = point.height.next();
+        }
+        extent::newest_snapshots(&db)
     }
 
     /// The history after a position. Returns where it ends.

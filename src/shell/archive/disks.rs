@@ -65,7 +65,7 @@ fn is_mounted(point: &Path) -> bool {
 
 fn noted(data_dir: &Path) -> Vec<PathBuf> {
     let text = fs::read(data_dir.join(NOTE)).unwrap_or_default();
-    let lines = text.split(|byte| *byte == b'\n').map(<[u8]>::trim_ascii);
+    let lines = text.split(|byte| b"\r\n".contains(byte)).map(<[u8]>::trim_ascii);
     lines.map(|it| PathBuf::from(OsStr::from_bytes(it))).filter(|it| it.is_absolute()).collect()
 }
 

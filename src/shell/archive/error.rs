@@ -56,6 +56,11 @@ pub enum ArchiveError {
     NoCurl(io::Error),
 }
 
+/// The error for an object that the archive should have.
+pub(super) fn missing(name: &str) -> ArchiveError {
+    ArchiveError::Damaged(format!("{name} is missing"))
+}
+
 impl From<StoreError> for ArchiveError {
     fn from(error: StoreError) -> ArchiveError {
         ArchiveError::Store(error)

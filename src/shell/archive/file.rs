@@ -69,7 +69,7 @@ fn write_database(
 ) -> Result<(Writer<Vec<u8>>, Checkpoint, Vec<Newest>), ArchiveError> {
     let network = source.network;
     let export = Export::new(db, network).map_err(ArchiveError::Export)?;
-    let (sealed, newest) = (*export.sealed(), Newest::list(db, source.data_dir));
+    let (sealed, newest) = (*export.sealed(), Newest::list(&export, db, source.data_dir));
     let mut head = source::head(&export)?;
     head.extend(export::private(db).take_while(|_| owner.is_some()));
     let mut stream = Writer::new(Vec::new(), Kind::Export, network.id(), !newest.is_empty());

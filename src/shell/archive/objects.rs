@@ -15,9 +15,9 @@ use hypernode_core::types::hash::Hash;
 use hypernode_core::types::network::Network;
 use serde::{Deserialize, Serialize};
 
-use super::error::ArchiveError;
+use super::error::{ArchiveError, missing};
 use super::loader::{Loaded, Loader, Progress, Target};
-use super::place::{Place, SEGMENTS};
+use super::place::{Place, SEGMENTS, Upload};
 use super::snapshots::{self, Entry, Newest};
 use super::source::{self, Contents, Source};
 use super::stored_snapshots;
@@ -87,13 +87,6 @@ struct Reading {
     floor: Floor,
 }
 
-/// Sends objects, and counts them.
-pub(super) struct Upload<'a> {
-    pub place: &'a Place,
-    objects: usize,
-    bytes: u64,
-}
-
 /// Adds what the archive lacks. A segment ends when it has `segment_bytes` before compression.
 pub fn push(
     (database, source): (Database, &Source<'_>),
@@ -156,7 +149,7 @@ fn read(
 ) -> Result<Reading, ArchiveError> {
     let export = Export::new(db, source.network).map_err(ArchiveError::Export)?;
     let (head, newest, floor) =
-        (source::head(&export)?, Newest::list(db, source.data_dir), Floor::of(db));
+        (source::head(&export)?, Newest::list(&export, db, source.data_dir), Floor::of(db));
     let mut close = |open: Option<Writer<Vec<u8>>>| match open.map(Writer::finish).transpose()? {
         Some((bytes, digest)) => emit(Segment { bytes, digest }),
         None => Ok(()),
@@ -169,14 +162,6 @@ fn read(
     })?;
     close(open)?;
     Ok(Reading { end, head, newest, floor })
-}
-
-impl Upload<'_> {
-    /// Stores an object.
-    pub fn send(&mut self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
-        (self.objects, self.bytes) = (self.objects + 1, self.bytes + bytes.len() as u64);
-        self.place.put(name, bytes)
-    }
 }
 
 impl AsRef<[u8]> for Segment {
@@ -290,10 +275,6 @@ fn segment(
         true => Ok(bytes),
         false => Err(ArchiveError::Damaged(format!("{name} is changed or cut off"))),
     }
-}
-
-pub(super) fn missing(name: &str) -> ArchiveError {
-    ArchiveError::Damaged(format!("{name} is missing"))
 }
 
 fn name_of(number: usize, digest: &Hash) -> String {

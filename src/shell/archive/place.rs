@@ -10,14 +10,30 @@ use crate::shell::disk::directory;
 
 /// The largest object. It is held in memory.
 pub const OBJECT_BYTES_MAX: u64 = 96 * 1024 * 1024;
-/// The folders in an archive.
+/// The folder of an archive that holds the chain.
 pub const SEGMENTS: &str = "segments";
+/// The folder of an archive that holds the snapshots of programs.
 pub const SNAPSHOTS: &str = "snapshots";
 
 /// A place for objects.
 pub enum Place {
     Directory(PathBuf),
     S3(Bucket),
+}
+
+/// Stores objects, and counts them and their bytes.
+pub(super) struct Upload<'a> {
+    pub place: &'a Place,
+    pub objects: usize,
+    pub bytes: u64,
+}
+
+impl Upload<'_> {
+    /// Stores an object.
+    pub fn send(&mut self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
+        (self.objects, self.bytes) = (self.objects + 1, self.bytes + bytes.len() as u64);
+        self.place.put(name, bytes)
+    }
 }
 
 impl Place {

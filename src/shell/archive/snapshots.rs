@@ -11,7 +11,7 @@ use blake2::digest::consts::U32;
 use blake2::{Blake2b, Digest};
 use hypernode_core::contract::snapshot::{self, Snapshot};
 use hypernode_core::contract::tables::Reader;
-use hypernode_core::retention::extent;
+use hypernode_core::retention::export::Export;
 use hypernode_core::types::clock::Height;
 use serde::{Deserialize, Serialize};
 
@@ -53,13 +53,13 @@ pub(super) fn missing(entries: &[Entry]) -> Vec<String> {
 
 impl Newest {
     /// One for each topic that has an agreed snapshot.
-    pub fn list(db: &dyn Reader, data_dir: &Path) -> Vec<Newest> {
+    pub fn list(export: &Export<'_>, db: &dyn Reader, data_dir: &Path) -> Vec<Newest> {
         let newest = |agreed: Snapshot| Newest {
             calls_gone_below: snapshot::calls_gone_below(db, &agreed.topic),
             file: open(data_dir, &agreed),
             agreed,
         };
-        extent::newest_snapshots(db).into_iter().map(newest).collect()
+        export.newest_snapshots().into_iter().map(newest).collect()
     }
 
     /// Its file, verified. If the node has none, and the copy `is_needed` to be whole, it is fetched into a file without a name.

@@ -6,9 +6,8 @@ use hypernode_core::contract::snapshot::Snapshot;
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
 
-use super::error::ArchiveError;
-use super::objects::{Upload, missing};
-use super::place::{Place, SNAPSHOTS};
+use super::error::{ArchiveError, missing};
+use super::place::{Place, SNAPSHOTS, Upload};
 use super::snapshots::{self, Entry, Newest};
 use super::source::Source;
 use super::stream::{Kind, Reader, Writer};
@@ -20,17 +19,8 @@ pub(super) fn push(
     (source, newest): (&Source<'_>, Vec<Newest>),
     (old, first): (&[Entry], Height),
 ) -> Result<Vec<Entry>, ArchiveError> {
-    // A node that is still indexing its blocks may not know the newest snapshots yet. Their entries stay as they are.
-    let knows = |old: &Entry| {
-        newest
-            .iter()
-            .any(|it| it.agreed.topic == old.agreed.topic && it.agreed.height >= old.agreed.height)
-    };
-    let mut entries: Vec<Entry> = old.iter().filter(|it| !knows(it)).cloned().collect();
+    let mut entries = Vec::new();
     for mut it in newest {
-        if entries.iter().any(|entry| entry.agreed.topic == it.agreed.topic) {
-            continue;
-        }
         let old = old.iter().find(|old| old.agreed.topic == it.agreed.topic);
         // An archive without an entry may have missed any call that the node has pruned.
         let lacks_calls = match old {

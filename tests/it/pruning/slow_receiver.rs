@@ -1,11 +1,11 @@
-//! Exports and pushes whose receiver is slow or refuses.
+//! Exports and pushes whose receiver is slow or refuses. `tests/interop/s3.rs` has a real S3 server.
 
 #![allow(clippy::disallowed_methods, reason = "a server runs beside the command")]
 
 use std::fs;
 use std::io::{BufRead, BufReader, Read, Write};
 use std::net::TcpListener;
-use std::process::Stdio;
+use std::process::{Child, Stdio};
 
 use hypernode_core::types::hash::hash;
 
@@ -56,11 +56,12 @@ fn server_that_refuses_to_tell_whether_a_segment_is_there_is_no_damage() {
     assert!(mesh.run(0, &["archive", "push", "archive"]).status.success());
     let head = fs::read(mesh.dir(0).join("archive/head.zst")).unwrap();
     let pushes = [(403, 77), (429, 69), (503, 69)].map(|(status, exit)| {
-        let endpoint = format!("http://{}", serve(head.clone(), status));
-        let words = ["archive", "push", "s3://bucket", "--endpoint", &endpoint, "--json"];
-        let mut push = mesh.command(0, &words);
-        push.envs([("AWS_ACCESS_KEY_ID", "dummy"), ("AWS_SECRET_ACCESS_KEY", "dummy")]);
-        (push.env("no_proxy", "*").stdout(Stdio::piped()).spawn().unwrap(), status, exit)
+        let head = head.clone();
+        let server = serve(move |request| match request.starts_with("GET /bucket/head.zst") {
+            true => (200, head.clone()),
+            false => (status, error("NotNow")),
+        });
+        (push_to(&mesh, &server), status, exit)
     });
     for (push, status, exit) in pushes {
         let output = push.wait_with_output().unwrap();
@@ -70,24 +71,49 @@ fn server_that_refuses_to_tell_whether_a_segment_is_there_is_no_damage() {
     }
 }
 
-/// Starts a server that has the head of an archive, and answers all else with a status. Returns its address.
-fn serve(head: Vec<u8>, status: u16) -> String {
+#[test]
+fn each_upload_has_the_checksum_that_amazon_wants_for_object_lock() {
+    let mut mesh = Mesh::new(1, (1_200, 2, 5));
+    mesh.pass(5);
+    let server = serve(|request| match request.starts_with("PUT") {
+        true if request.contains("Content-MD5: ") => (200, Vec::new()),
+        true => (400, error("InvalidRequest")),
+        false => (404, error("NoSuchKey")),
+    });
+    let output = push_to(&mesh, &server).wait_with_output().unwrap();
+    assert_eq!(json(&output)["objects_sent"], 2, "{output:?}");
+}
+
+fn push_to(mesh: &Mesh, server: &str) -> Child {
+    let mut push =
+        mesh.command(0, &["archive", "push", "s3://bucket", "--endpoint", server, "--json"]);
+    push.envs([("AWS_ACCESS_KEY_ID", "dummy"), ("AWS_SECRET_ACCESS_KEY", "dummy")]);
+    push.env("no_proxy", "*").stdout(Stdio::piped()).spawn().unwrap()
+}
+
+fn error(code: &str) -> Vec<u8> {
+    format!("<Error><Code>{code}</Code><Message>Come back later.</Message></Error>").into_bytes()
+}
+
+/// Starts a server, and returns its URL. `answer` gets the head of each request, and returns a status and a body.
+fn serve(answer: impl Fn(&str) -> (u16, Vec<u8>) + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
-    let address = listener.local_addr().unwrap().to_string();
-    let error = b"<Error><Code>NotNow</Code><Message>Come back later.</Message></Error>";
+    let url = format!("http://{}", listener.local_addr().unwrap());
     std::thread::spawn(move || {
         for mut stream in listener.incoming().flatten() {
             let lines = BufReader::new(&stream).lines().map_while(Result::ok);
             let request: String = lines.take_while(|it| !it.is_empty()).collect();
-            let is_head = request.starts_with("GET /bucket/head.zst");
-            let (status, body) = if is_head { (200, &head[..]) } else { (status, &error[..]) };
-            let start = format!(
-                "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {}\r\n\r\n",
-                body.len()
-            );
-            let body = if request.starts_with("HEAD") { &[][..] } else { body };
-            stream.write_all(&[start.as_bytes(), body].concat()).unwrap();
+            let (status, body) = answer(&request);
+            let length = body.len();
+            write!(
+                stream,
+                "HTTP/1.1 {status} X\r\nConnection: close\r\nContent-Length: {length}\r\n\r\n"
+            )
+            .unwrap();
+            stream.write_all(if request.starts_with("HEAD") { &[] } else { &body }).unwrap();
+            // Closing with unread bytes makes a reset, which would overtake the answer.
+            let _ = std::io::copy(&mut stream, &mut std::io::sink());
         }
     });
-    address
+    url
 }
