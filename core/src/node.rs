@@ -34,6 +34,7 @@ mod outages;
 mod reach;
 mod report;
 mod requests;
+mod reserve;
 mod retention;
 mod routing;
 mod setup;
@@ -99,6 +100,7 @@ use cold_keys::ColdKeyReader;
 use joining::JoinReports;
 pub use reach::{Reach, RelayedMember};
 use report::Progress;
+use reserve::Reserve;
 use retention::Past;
 pub use setup::{OpenError, Setup};
 use spaces::Spaces;
@@ -141,6 +143,7 @@ pub struct Node {
     record_index: RecordIndex,
     spaces: Spaces,
     past: Past,
+    reserve: Reserve,
     presence: Presence,
     outages: Outages,
     watchers: Watchers,
@@ -214,6 +217,7 @@ impl Node {
             own_records: OwnRecords::open(db),
             record_index: RecordIndex::open(db),
             spaces: Spaces::default(),
+            reserve: Reserve::default(),
             past: Past::open(&network, &verifier, db),
             membership: Membership::open(&network, chain.sealed().seal.index, &own, db),
             has_caught_up: false,
@@ -333,6 +337,7 @@ impl Node {
             self.peers.ban(ctx, peer, reason);
         }
         self.settle_jump(ctx);
+        self.settle_reserve(ctx);
         self.settle_certificates(ctx);
         self.read_certified_registry(&ctx.db);
         self.chain.readmit_early(ctx.now.wall, &ctx.db);
@@ -400,6 +405,7 @@ impl Node {
         due = test_at.map_or(due, |at| due.min(now.mono.plus(at.since(now.wall))));
         let has_work =
             self.chain.has_work() || self.sync.has_headers() || self.certificates.has_work();
+        let has_work = has_work || self.has_writers_to_count();
         if has_work || self.has_records_to_send(now) || self.has_cold_orders_to_read() {
             due = now.mono;
         }

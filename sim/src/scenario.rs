@@ -12,6 +12,8 @@ mod quick;
 #[cfg(test)]
 mod quiet;
 #[cfg(test)]
+mod reserve;
+#[cfg(test)]
 mod rules_2;
 mod runner;
 mod sealing;

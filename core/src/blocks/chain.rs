@@ -21,6 +21,7 @@
 mod adopt;
 mod advance;
 mod conflicts;
+mod declined;
 mod demand;
 mod early;
 mod finality;
@@ -56,6 +57,7 @@ use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
 
+use declined::Declined;
 use early::Early;
 pub use finality::Breach;
 use finality::Finality;
@@ -159,6 +161,7 @@ pub struct Chain {
     orphan_bodies: BTreeSet<Point>,
     /// Blocks that we hold although their slots have not begun. They are in the database only, and come back in time (`early.rs`).
     early: Option<Early>,
+    declined: Declined,
 }
 
 impl ChainTip {
@@ -417,9 +420,10 @@ impl Chain {
     /// The same for messages that need no check, because they were put together by the ids that the header names.
     pub fn store_body(&mut self, hash: &BlockHash, body: BlockBody, db: &mut Overlay) {
         let Some(entry) = self.tree.get(hash).filter(|entry| !entry.stored) else { return };
-        db.put_body(&entry.point, body);
-        self.orphan_bodies.remove(&entry.point);
-        let parent_is_full = self.parent_is_full(&entry.header.header, db);
+        let (point, parent_is_full) = (entry.point, self.parent_is_full(&entry.header.header, db));
+        self.screen(point, &body.messages);
+        db.put_body(&point, body);
+        self.orphan_bodies.remove(&point);
         self.revision += 1;
         for entry in self.tree.store(hash, parent_is_full) {
             // The header is written only now, because a header in the database promises that all blocks below it are there.

@@ -25,6 +25,7 @@ use crate::rules::validity::{BlockContext, FUTURE_MS, IdentifiedTx, Rules};
 use crate::types::block::BlockBody;
 use crate::types::clock::{Round, Timestamp};
 use crate::types::codec;
+use crate::types::extension::reserve::Refused;
 use crate::types::hash::TxId;
 use crate::types::tx::{Body, Tx, TxKey};
 use waiting_records::WaitingRecords;
@@ -275,6 +276,11 @@ impl Mempool {
             (count, bytes) = (count + records, bytes + record_bytes);
         }
         (count, bytes)
+    }
+
+    /// From now on the records of these writers do not count as waiting for a block.
+    pub(crate) fn refuse(&mut self, writers: BTreeSet<Refused>) {
+        self.records.refused = writers;
     }
 
     /// Whether a record waits for a block.

@@ -123,6 +123,41 @@ impl BallotKeeper {
         Ok(())
     }
 
+    /// The keys that our votes are about, and that this seal has taken out of the registry. Empty once `follow` has seen the seal.
+    pub(crate) fn departed(&self, sealed: &Anchor) -> Vec<Address> {
+        if self.compared == Some(sealed.seal.index) {
+            return Vec::new();
+        }
+        let shown = self.shown(&sealed.state);
+        let about = |vote: &OwnVote| match vote.decision {
+            Decision::Drop { member } => Some(member),
+            // An admission that is still open is meant for that very key.
+            Decision::Admit { member, .. } => {
+                let is_shown = shown.iter().any(|it| it.decision == vote.decision);
+                (vote.is_counted && !is_shown).then_some(member)
+            }
+            Decision::Set(_) | Decision::Void { .. } | Decision::Unvoid { .. } => None,
+        };
+        let keys = self.votes().iter().filter_map(about);
+        keys.filter(|it| sealed.state.registered(it).is_none()).collect()
+    }
+
+    /// Turns our vote about a member into the same vote about the key that has taken its seat. The vote keeps its age.
+    pub(crate) fn move_vote(&mut self, ctx: &mut EventContext, former: &Address, present: Address) {
+        let mut votes = self.votes().to_vec();
+        if votes.iter().any(|vote| vote.decision.member() == Some(&present)) {
+            return;
+        }
+        for vote in &mut votes {
+            if let Decision::Drop { member } | Decision::Admit { member, .. } = &mut vote.decision {
+                if member == former {
+                    (*member, vote.is_counted) = (present, false);
+                }
+            }
+        }
+        self.store(ctx, votes, None);
+    }
+
     /// Deletes the votes that the newest seal shows as decided or expired. If we were dropped, deletes all, so that they do not come
     /// back when we are admitted again.
     pub fn follow(

@@ -6,6 +6,7 @@ use std::collections::BTreeMap;
 
 use crate::rules::decisions::is_fresh;
 use crate::rules::sealed::SealedState;
+use crate::types::address::Address;
 use crate::types::checkpoint::Registered;
 use crate::types::clock::Round;
 use crate::types::cold_key::{ColdKey, ColdOrder, ColdRefusal, ORDERS_MAX, Role};
@@ -78,6 +79,21 @@ impl ColdKeys {
         } else {
             Ok(at)
         }
+    }
+
+    /// The member that now has the seat of a key that is no longer registered.
+    pub fn successor(
+        &self,
+        former: &Address,
+        state: &SealedState,
+        network: &Network,
+    ) -> Option<Address> {
+        let addresses = |seat: &Seat| -> Vec<Address> {
+            seat.boards.iter().map(|key| network.address_of(key)).collect()
+        };
+        let boards = self.seats.iter().map(addresses).find(|boards| boards.contains(former))?;
+        let present = boards.into_iter().rfind(|it| state.registered(it).is_some());
+        present.filter(|_| state.registered(former).is_none())
     }
 
     /// The cold keys of those who are members in this state, each with its member.

@@ -70,6 +70,25 @@ impl Node {
         reader.of_members = all.iter().map(|(cold, member)| (member.address, *cold)).collect();
     }
 
+    /// Lets our votes about a member follow its seat to a new key. Otherwise a member could shake off the first votes against it
+    /// with its cold key, again and again. Returns false while we cannot tell yet, because orders are still being read.
+    pub(super) fn follow_seats(&mut self, ctx: &mut EventContext) -> bool {
+        let sealed = self.chain.sealed();
+        let departed = self.ballot.departed(sealed);
+        if departed.is_empty() || self.network.source != Source::Members {
+            return true;
+        }
+        // Older records may never arrive, and our ballot cannot wait for that.
+        if self.cold_keys.seal != Some(sealed.seal.index) && !self.past.backfill.lacks_records() {
+            return false;
+        }
+        for former in departed {
+            let present = self.cold_keys.keys.successor(&former, &sealed.state, &self.network);
+            present.into_iter().for_each(|it| self.ballot.move_vote(ctx, &former, it));
+        }
+        true
+    }
+
     /// Whether none is left.
     fn apply_cold_orders(&mut self, ctx: &mut EventContext) -> bool {
         while ctx.budget.left_for(Consumer::Messages) >= 2 {

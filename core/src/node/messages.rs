@@ -173,6 +173,9 @@ impl Node {
     /// Sends our ballot as long as the sealed state does not show it.
     pub(super) fn send_ballot(&mut self, ctx: &mut EventContext) {
         let Some((round, _)) = self.network.clock.at(ctx.now.wall) else { return };
+        if !self.follow_seats(ctx) {
+            return;
+        }
         let sealed = self.chain.sealed().clone();
         self.ballot.follow(ctx, &sealed, round, &self.network);
         let may_sign = !self.is_signing_blocked() && self.timekeeper.distrust().is_none();

@@ -22,6 +22,7 @@ impl Node {
                 self.peers.relayed(ctx, peer, ticket, channel)
             }
             Input::Stopping => self.outages.stop(ctx),
+            Input::DiskReserve(level) => self.reserve.set_level(level),
         }
     }
 
@@ -30,6 +31,7 @@ impl Node {
             Extension::Relay(message) => self.peers.receive_relay(ctx, from, message),
             Extension::Outage(message) => self.receive_outage(ctx, from, message),
             Extension::Join(message) => self.receive_join(ctx, from, message),
+            Extension::Reserve(refused) => self.receive_refused(from, *refused),
         }
     }
 

@@ -6,6 +6,7 @@
 pub mod join;
 pub mod outage;
 pub mod relay;
+pub mod reserve;
 
 use super::codec::{self, CodecError};
 use super::message::{FRAME_HEAD, FrameError, body_max};
@@ -13,10 +14,12 @@ use super::message::{FRAME_HEAD, FrameError, body_max};
 use join::JoinMessage;
 use outage::OutageMessage;
 use relay::RelayMessage;
+use reserve::Refused;
 
 const RELAY: u8 = 104;
 const OUTAGE: u8 = 105;
 const JOIN: u8 = 106;
+const RESERVE: u8 = 107;
 
 /// What one peer says to another in a frame that release 0.2.0 does not know.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -28,12 +31,14 @@ pub enum Extension {
     Outage(OutageMessage),
     /// Says where a request to join stands.
     Join(JoinMessage),
+    /// Says whose new records the sender refuses, because its disk is nearly full.
+    Reserve(Refused),
 }
 
 impl Extension {
     /// Whether frames of this kind are extensions that this version knows.
     pub fn is_known(kind: u8) -> bool {
-        matches!(kind, RELAY | OUTAGE | JOIN)
+        matches!(kind, RELAY | OUTAGE | JOIN | RESERVE)
     }
 
     /// The number that stands for this kind of message in a frame.
@@ -42,6 +47,7 @@ impl Extension {
             Extension::Relay(_) => RELAY,
             Extension::Outage(_) => OUTAGE,
             Extension::Join(_) => JOIN,
+            Extension::Reserve(_) => RESERVE,
         }
     }
 
@@ -51,6 +57,7 @@ impl Extension {
             Extension::Relay(message) => codec::encode(message),
             Extension::Outage(message) => codec::encode(message),
             Extension::Join(message) => codec::encode(message),
+            Extension::Reserve(message) => codec::encode(message),
         };
         let length = u32::try_from(body.len()).expect("limits are far below 4 GiB");
         let mut frame = Vec::with_capacity(FRAME_HEAD + body.len());
@@ -67,6 +74,7 @@ impl Extension {
             RELAY => codec::decode(body, max).map(Extension::Relay),
             OUTAGE => codec::decode(body, max).map(Extension::Outage),
             JOIN => codec::decode(body, max).map(Extension::Join),
+            RESERVE => codec::decode(body, max).map(Extension::Reserve),
             _ => return Ok(None),
         };
         match decoded {
@@ -78,7 +86,7 @@ impl Extension {
 
     fn is_within_limits(&self) -> bool {
         match self {
-            Extension::Relay(_) => true,
+            Extension::Relay(_) | Extension::Reserve(_) => true,
             Extension::Outage(message) => message.is_within_limits(),
             Extension::Join(message) => message.is_within_limits(),
         }

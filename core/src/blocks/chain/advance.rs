@@ -236,7 +236,7 @@ impl Chain {
             Some(target) => self.tip_at(target, db).unwrap_or(self.tip),
             None => self.tip,
         };
-        if self.is_better(&candidate, &other, db) {
+        if self.is_better(&candidate, &other, db) && !self.is_behind_declined(candidate, db) {
             self.target = Some(point);
         }
     }

@@ -138,6 +138,7 @@ impl Chain {
             self.finality.record_breach(Breach::Refused { index: seal.index, why });
         }
         self.enforce(seal, db);
+        self.accept_sealed(db);
     }
 
     /// Which headers sync has to fetch next: from the block of the first checkpoint, which is here, up to that of the

@@ -73,6 +73,7 @@ impl Chain {
             first_headers: FirstHeaders::default(),
             orphan_bodies: BTreeSet::new(),
             early: None,
+            declined: super::Declined::default(),
             finality: Finality::new(genesis_seal),
         };
         let recent = chain.load(db)?;

@@ -1,9 +1,10 @@
 //! Records that wait for a block, by sender. Nobody may keep others waiting by writing much: blocks take one record of each sender in
 //! turn, and when there is no room, whoever has most here loses its last one.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::types::clock::Round;
+use crate::types::extension::reserve::Refused;
 use crate::types::hash::TxId;
 use crate::types::key::PublicKey;
 
@@ -11,6 +12,8 @@ use crate::types::key::PublicKey;
 #[derive(Debug, Default)]
 pub struct WaitingRecords {
     senders: BTreeMap<PublicKey, Queue>,
+    /// The records of these writers stay here, but are offered to no block of ours.
+    pub refused: BTreeSet<Refused>,
 }
 
 /// The waiting records of one sender, by their numbers.
@@ -37,8 +40,14 @@ impl WaitingRecords {
         }
     }
 
+    /// Whether none is offered to a block.
     pub fn is_empty(&self) -> bool {
-        self.senders.is_empty()
+        self.offered().next().is_none()
+    }
+
+    fn offered(&self) -> impl Iterator<Item = &Queue> {
+        let is_refused = |sender| self.refused.iter().any(|it| it.covers(sender));
+        self.senders.iter().filter(move |(sender, _)| !is_refused(sender)).map(|(_, queue)| queue)
     }
 
     /// Number and bytes of all of them.
@@ -63,10 +72,10 @@ impl WaitingRecords {
         most.records.last_key_value().map(|(_, (_, id))| *id)
     }
 
-    /// All of them in the order in which a block takes them: the first of each sender, then the second of each, and so on.
+    /// Those that are offered, in the order in which a block takes them: the first of each sender, then the second of each, and so on.
     pub fn in_turn(&self) -> Vec<TxId> {
-        let queues = self.senders.values();
-        let mut turns: Vec<(usize, TxId)> = queues
+        let mut turns: Vec<(usize, TxId)> = self
+            .offered()
             .flat_map(|queue| queue.records.values().map(|(_, id)| *id).enumerate())
             .collect();
         turns.sort_by_key(|(turn, _)| *turn);

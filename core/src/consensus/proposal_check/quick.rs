@@ -63,6 +63,7 @@ impl ProposalCheck {
             true => {
                 is_right
                     && point.height == chain.adopted().height.next()
+                    && !chain.is_declined(&point)
                     && self.is_valid(point, chain, db)
             }
             false => is_right && chain.is_paced() && chain.is_main(&point, db),

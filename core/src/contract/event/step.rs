@@ -32,6 +32,20 @@ pub enum Input {
     Relayed { peer: PeerId, ticket: Ticket, channel: Hash },
     /// The driver is about to end this node in order. A node that ends without this takes it for a power cut at its next start.
     Stopping,
+    /// The free space on the disk has passed a limit. A node that was just opened assumes [`DiskReserve::Untouched`].
+    DiskReserve(DiskReserve),
+}
+
+/// How much is used of the last free space on the disk, which is kept for ballots and seals.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum DiskReserve {
+    #[default]
+    Untouched,
+    /// The node refuses new records of the member that has stored most.
+    InUse,
+    /// The node refuses all new records.
+    HalfUsed,
 }
 
 /// What the driver is to do.

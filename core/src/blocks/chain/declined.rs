@@ -1,0 +1,66 @@
+//! Valid blocks that this node does not follow, because they have records that it refuses (`node/reserve.rs`).
+//!
+//! Such a block stays in the tree, but neither it nor a descendant becomes our tip. So we forge beside it, and do not prepare it.
+//! This is our own choice and no rule: once a seal covers the block, we follow it like any other.
+
+use std::collections::BTreeSet;
+
+use super::{Chain, ChainTip};
+use crate::contract::tables::Reader;
+use crate::rules::written::number_of;
+use crate::types::extension::reserve::Refused;
+use crate::types::point::Point;
+use crate::types::tx::Tx;
+
+/// Whose records are declined, and the blocks that have come with such records since.
+#[derive(Debug, Default)]
+pub(super) struct Declined {
+    writers: BTreeSet<Refused>,
+    /// All are above the newest certified seal.
+    blocks: BTreeSet<Point>,
+}
+
+impl Chain {
+    /// Declines the blocks that come with records of these writers from now on.
+    pub(crate) fn decline(&mut self, writers: BTreeSet<Refused>, db: &dyn Reader) {
+        let is_relaxed =
+            !writers.is_superset(&self.declined.writers) && !writers.contains(&Refused::Everybody);
+        self.declined.writers = writers;
+        if is_relaxed && !std::mem::take(&mut self.declined.blocks).is_empty() {
+            self.revision += 1;
+            self.consider_all(db);
+        }
+    }
+
+    /// Whether this block itself is declined.
+    pub(crate) fn is_declined(&self, point: &Point) -> bool {
+        self.declined.blocks.contains(point)
+    }
+
+    /// Looks at the messages of a block that is being stored.
+    pub(super) fn screen(&mut self, point: Point, messages: &[Tx]) {
+        let is_refused = |tx: &Tx| {
+            number_of(tx).is_some() && self.declined.writers.iter().any(|it| it.covers(&tx.sender))
+        };
+        if point.height > self.awaited_seal().height && messages.iter().any(is_refused) {
+            self.declined.blocks.insert(point);
+        }
+    }
+
+    /// Whether the way from the best chain to this block leads through a declined one.
+    pub(super) fn is_behind_declined(&self, tip: ChainTip, db: &dyn Reader) -> bool {
+        !self.declined.blocks.is_empty()
+            && std::iter::successors(Some(tip), |at| self.below(at, db))
+                .take_while(|at| !self.is_main(&at.point, db))
+                .any(|at| self.is_declined(&at.point))
+    }
+
+    /// A seal was certified. The blocks up to its height are now either final or gone.
+    pub(super) fn accept_sealed(&mut self, db: &dyn Reader) {
+        let (sealed, before) = (self.awaited_seal().height, self.declined.blocks.len());
+        self.declined.blocks.retain(|it| it.height > sealed);
+        if self.declined.blocks.len() < before && !self.is_rolling_back() {
+            self.consider_all(db);
+        }
+    }
+}

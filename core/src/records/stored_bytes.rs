@@ -1,0 +1,88 @@
+//! Counts how many bytes of records each member has stored lately.
+//!
+//! Only a node that is short of disk space needs this, so nothing is kept on disk. The count goes back from the final block in
+//! small steps, and also takes in each block that becomes final later.
+
+use std::collections::BTreeMap;
+
+use super::index::RecordIndex;
+use super::own_records;
+use crate::contract::pruned;
+use crate::contract::tables::{self, Reader};
+use crate::types::clock::Height;
+use crate::types::key::PublicKey;
+use crate::types::tx::Body;
+
+/// One step reads so many blocks at most.
+const STEP_BLOCKS: usize = 4;
+/// The count goes back until it has seen so many bytes of records, or so many blocks.
+const PAST_BYTES_MAX: u64 = 256 << 20;
+const PAST_BLOCKS_MAX: u32 = 20_000;
+
+/// The count so far.
+#[derive(Debug)]
+pub(crate) struct StoredBytes {
+    by_writer: BTreeMap<PublicKey, u64>,
+    /// The lowest height that is counted, or `None` when the count goes back no further.
+    lowest: Option<Height>,
+    /// The highest height that is counted.
+    highest: Height,
+    past_bytes: u64,
+    past_blocks: u32,
+}
+
+impl StoredBytes {
+    /// A count that begins at the final block.
+    pub fn new(final_height: Height) -> StoredBytes {
+        StoredBytes {
+            by_writer: BTreeMap::new(),
+            lowest: Some(final_height.next()),
+            highest: final_height,
+            past_bytes: 0,
+            past_blocks: 0,
+        }
+    }
+
+    /// The member that has stored most, as far as the count has come.
+    pub fn largest_writer(&self) -> Option<PublicKey> {
+        self.by_writer.iter().max_by_key(|(_, bytes)| **bytes).map(|(writer, _)| *writer)
+    }
+
+    /// Whether blocks are left to count.
+    pub fn has_work(&self, final_height: Height) -> bool {
+        self.lowest.is_some() || self.highest < final_height
+    }
+
+    /// Counts a few more blocks, new ones first.
+    pub fn step(&mut self, db: &dyn Reader, index: &RecordIndex, final_height: Height) {
+        for _ in 0..STEP_BLOCKS {
+            if self.highest < final_height {
+                let next = index.at_or_above(db, self.highest.next());
+                self.highest = next.min(final_height);
+                if next <= final_height {
+                    self.count_block(db, next);
+                }
+            } else if let Some(lowest) = self.lowest {
+                let below = index.below(db, lowest);
+                self.past_bytes += below.map_or(0, |height| self.count_block(db, height));
+                self.past_blocks += 1;
+                let goes_on =
+                    self.past_bytes < PAST_BYTES_MAX && self.past_blocks < PAST_BLOCKS_MAX;
+                self.lowest = below.filter(|_| goes_on);
+            }
+        }
+    }
+
+    /// Returns the bytes of the block's records.
+    fn count_block(&mut self, db: &dyn Reader, height: Height) -> u64 {
+        let block = pruned::block_from(db, height).filter(|it| it.height == height);
+        let mut total = 0;
+        for tx in block.and_then(|it| tables::body(db, &it)).unwrap_or_default() {
+            let Body::Record(record) = &tx.body else { continue };
+            let bytes = own_records::size(&record.topic, &record.content);
+            *self.by_writer.entry(tx.sender).or_default() += bytes;
+            total += bytes;
+        }
+        total
+    }
+}

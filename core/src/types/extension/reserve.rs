@@ -1,0 +1,22 @@
+//! What a member that is short of disk space tells the others (`docs/protocol/20-programs.md`).
+
+use serde::{Deserialize, Serialize};
+
+use crate::types::key::PublicKey;
+
+/// The members whose new records a node refuses.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Refused {
+    #[default]
+    Nobody,
+    Member(PublicKey),
+    Everybody,
+}
+
+impl Refused {
+    /// Whether the records of this writer are refused.
+    pub(crate) fn covers(self, writer: &PublicKey) -> bool {
+        self == Refused::Everybody || self == Refused::Member(*writer)
+    }
+}
