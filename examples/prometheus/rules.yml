@@ -61,6 +61,37 @@ groups:
           summary: "{{ $labels.instance }} has {{ $value | humanize1024 }}B of disk space left"
           description: The node stops working on a full disk. Free some space, or move the database as in docs/operate/storage.md.
 
+      - alert: HypernodeRecordsRefused
+        expr: hypernode_health_reason{code=~"disk_reserve|records_refused"} == 1
+        labels: {severity: critical}
+        annotations:
+          summary: "{{ $labels.instance }} refuses records, because a member's disk is down to its reserve"
+          description: Run `hypernode status` on it, which says whose records and whose disk. See docs/operate/storage.md.
+
+      - alert: HypernodeKeySpaceFails
+        # The node has waited already, so that a restart of a program is no alarm.
+        expr: hypernode_health_reason{code=~"space_down|space_stuck|space_differs|space_full"} == 1
+        for: 1m
+        labels: {severity: critical}
+        annotations:
+          summary: "A key space of the store or the EVM fails at {{ $labels.instance }}: {{ $labels.code }}"
+          description: Run `hypernode status` on it, which names the key space and says what to do.
+
+      - alert: HypernodeKeySpaceNearlyFull
+        expr: hypernode_health_reason{code="space_nearly_full"} == 1
+        for: 5m
+        labels: {severity: warning}
+        annotations:
+          summary: "A key space at {{ $labels.instance }} is nearly full"
+          description: Run `hypernode status` on it to see which. Delete what you no longer need, and compact the store's history.
+
+      - alert: HypernodeArchiveFailing
+        expr: hypernode_health_reason{code="archive_failing"} == 1
+        labels: {severity: warning}
+        annotations:
+          summary: "The last push of {{ $labels.instance }} to its archive has failed"
+          description: Its backup is getting old. Run `hypernode status` on it for the error.
+
       - alert: HypernodeClockWrong
         expr: hypernode_clock_trusted == 0 or abs(hypernode_clock_offset_seconds) > 2
         for: 5m

@@ -18,6 +18,7 @@ use hypernode_core::contract::limits::Limits;
 use hypernode_core::contract::note::Note;
 use hypernode_core::contract::status::Status;
 use hypernode_core::contract::tables::Reader;
+use hypernode_core::monitor::health::Reason;
 use hypernode_core::node::supervisor::Supervisor;
 use hypernode_core::node::{Node, OpenError, Setup};
 use hypernode_core::retention::policy::Keep;
@@ -85,6 +86,8 @@ pub struct Engine {
     room: RoomWatch,
     recorder: Option<Recorder>,
     trace: Trace,
+    /// What is wrong beside the core.
+    troubles: Vec<Reason>,
 }
 
 /// A valid block that came in or that we made, on whatever fork.
@@ -175,6 +178,7 @@ impl Engine {
             room: RoomWatch::default(),
             recorder,
             trace: Trace::default(),
+            troubles: Vec::new(),
         })
     }
 
@@ -196,6 +200,19 @@ impl Engine {
         input: Input,
         requests: Vec<(RequestId, Request)>,
     ) -> Outcome {
+        let Some(level) = self.room.take_reserve_change() else {
+            return self.give(now, input, requests);
+        };
+        let mut first = self.give(now, Input::DiskReserve(level), Vec::new());
+        if first.is_lost || first.stop.is_some() {
+            return first;
+        }
+        let second = self.give(now, input, requests);
+        first.outward.extend(second.outward);
+        if second.is_lost { Outcome::lost() } else { Outcome { stop: second.stop, ..first } }
+    }
+
+    fn give(&mut self, now: Now, input: Input, requests: Vec<(RequestId, Request)>) -> Outcome {
         let Some(node) = self.supervisor.node_mut() else {
             self.open_again(now);
             return Outcome::lost();
@@ -228,6 +245,16 @@ impl Engine {
             return Outcome::lost();
         }
         self.perform(now, effects)
+    }
+
+    /// Says what is wrong beside the core, for everything that shows the node's health.
+    pub(crate) fn set_troubles(&mut self, troubles: Vec<Reason>) {
+        self.troubles = troubles;
+    }
+
+    /// What is wrong beside the core.
+    pub(crate) fn troubles(&self) -> &[Reason] {
+        &self.troubles
     }
 
     /// If it was opened with one.
@@ -342,7 +369,7 @@ impl Engine {
 
     fn run(&mut self, node: Node) {
         self.supervisor.run(node);
-        self.room.look_soon();
+        self.room.start_over();
     }
 
     fn note(&mut self, now: Monotonic, note: &Note) {

@@ -24,6 +24,7 @@ mod quiet;
 mod records;
 mod seals;
 mod standing;
+mod troubles;
 mod village;
 
 /// Far longer than anything here takes, also on a busy machine.

@@ -2,13 +2,13 @@
 
 use std::convert::Infallible;
 use std::io;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::rc::{Rc, Weak};
 use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::body::Incoming;
-use hyper::header::{CONTENT_TYPE, ORIGIN, USER_AGENT};
+use hyper::header::CONTENT_TYPE;
 use hyper::http::request::Parts as Head;
 use hyper::rt::Executor;
 use hyper::server::conn::{http1, http2};
@@ -16,6 +16,7 @@ use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
 use hypernode_kv::Refusal;
 use hypernode_runner::Error;
+use hypernode_runner::access::Source;
 use smol::future::FutureExt;
 use smol::io::{AsyncRead, AsyncWrite};
 use smol::lock::Semaphore;
@@ -145,7 +146,7 @@ async fn respond(
     let admitted = match place {
         None => Err(Refusal::of_etcd((8, "too many requests"))),
         // Loopback needs no token, and any web site could have a browser ask there.
-        Some(_) if is_of_web_site(&head) => Err(Refusal {
+        Some(_) if Source::of(&head).is_foreign_site(&[]) => Err(Refusal {
             code: if is_plain { plain::FOREIGN_ORIGIN } else { 7 },
             message: "web sites may not use this port".to_owned(),
         }),
@@ -196,12 +197,9 @@ fn client(head: &Head, ends: Ends) -> Client<'_> {
     let text = |name: &str| head.headers.get(name)?.to_str().ok();
     let token =
         text("token").or_else(|| text("authorization")).map(|it| it.trim_start_matches("Bearer "));
+    // Guards trust loopback. So a client behind a proxy on this machine is shown to them without an address.
+    let is_proxied = |ip: IpAddr| ip.is_loopback() && !Source::of(head).is_local(ip);
+    let ends =
+        ends.map(|(ip, own)| (if is_proxied(ip) { Ipv4Addr::UNSPECIFIED.into() } else { ip }, own));
     Client { ends, token, key: text("idempotency-key") }
-}
-
-/// A browser names no origin in a GET to the site's own name, which its owner can point at us.
-fn is_of_web_site(head: &Head) -> bool {
-    let is_by_browser =
-        head.headers.get(USER_AGENT).is_some_and(|it| it.as_bytes().starts_with(b"Mozilla/"));
-    head.headers.contains_key(ORIGIN) || is_by_browser && head.method == Method::GET
 }

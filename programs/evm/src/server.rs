@@ -1,6 +1,7 @@
 //! The HTTP port for JSON-RPC, and which web sites may use it.
 
 use std::convert::Infallible;
+use std::net::IpAddr;
 use std::time::Duration;
 
 use http_body_util::{BodyExt, Full, Limited};
@@ -10,6 +11,7 @@ use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response, StatusCode};
 use hypernode_runner::Error;
+use hypernode_runner::access::Source;
 use smol::future::FutureExt;
 use smol::lock::Semaphore;
 use smol::net::TcpListener;
@@ -27,6 +29,7 @@ const PATIENCE: Duration = Duration::from_secs(20);
 /// Answers clients until the chain stops on this member, and returns why it has. `sites` are the origins that are let in.
 pub async fn serve(listener: &TcpListener, rpc: &Rpc, sites: &[String]) -> Error {
     let places = Semaphore::new(CONNECTIONS_MAX);
+    let loopback = listener.local_addr().ok().map(|it| it.ip()).filter(IpAddr::is_loopback);
     let executor = LocalExecutor::new();
     let accept = async {
         loop {
@@ -43,7 +46,7 @@ pub async fn serve(listener: &TcpListener, rpc: &Rpc, sites: &[String]) -> Error
                 // It only costs time.
                 let _ = stream.set_nodelay(true);
                 let answer = service_fn(|request| async {
-                    Ok::<_, Infallible>(respond(request, rpc, sites).await)
+                    Ok::<_, Infallible>(respond(request, rpc, sites, loopback).await)
                 });
                 let mut http = http1::Builder::new();
                 http.timer(SmolTimer::new()).header_read_timeout(PATIENCE);
@@ -58,21 +61,30 @@ pub async fn serve(listener: &TcpListener, rpc: &Rpc, sites: &[String]) -> Error
     executor.run(rpc.space.stopped().or(accept)).await
 }
 
-async fn respond(request: Request<Incoming>, rpc: &Rpc, sites: &[String]) -> Response<Full<Bytes>> {
+/// `loopback` is our address if we listen only there, and so are meant for this machine alone.
+async fn respond(
+    request: Request<Incoming>,
+    rpc: &Rpc,
+    sites: &[String],
+    loopback: Option<IpAddr>,
+) -> Response<Full<Bytes>> {
+    let (head, body) = request.into_parts();
+    let (source, origin) = (Source::of(&head), head.headers.get(header::ORIGIN).cloned());
     // A browser names the site in each POST, also where that site's name points at us.
-    let origin = request.headers().get(header::ORIGIN).cloned();
-    if let Some(origin) = origin
-        .as_ref()
-        .filter(|it| !sites.iter().any(|site| site.as_bytes().eq_ignore_ascii_case(it.as_bytes())))
-    {
+    if let Some(origin) = origin.as_ref().filter(|_| source.is_foreign_site(sites)) {
         return plain(
             StatusCode::FORBIDDEN,
             format!("the origin {origin:?} is not allowed; see --allow-origin\n"),
         );
     }
-    let mut response = match *request.method() {
+    if loopback.is_some_and(|ip| !source.is_local(ip)) && !source.is_for_one_of(sites) {
+        let text = "this port is for its own machine; to serve it through a proxy, name the proxy's site with --allow-origin, \
+                    and let the proxy pass on the header Host\n";
+        return plain(StatusCode::FORBIDDEN, text.to_owned());
+    }
+    let mut response = match head.method {
         Method::OPTIONS => plain(StatusCode::NO_CONTENT, String::new()),
-        Method::POST => post(request.into_body(), rpc).await,
+        Method::POST => post(body, rpc).await,
         _ => plain(
             StatusCode::METHOD_NOT_ALLOWED,
             "this port takes Ethereum's JSON-RPC by POST, and has no WebSocket\n".to_owned(),

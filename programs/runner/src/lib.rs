@@ -6,6 +6,7 @@
 //! Read `space.rs` first. `machine.rs` runs the calls on the thread of `executor.rs`, `follower.rs` brings them, `writer.rs` has them
 //! written, and `keeper.rs` compares the state with that of the other members.
 
+pub mod access;
 mod accounts;
 mod alone;
 mod batch;

@@ -5,9 +5,10 @@ use std::path::{Path, PathBuf};
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
+use super::status::beside;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
+use crate::cli::input::api::{self, Api};
 use crate::cli::input::config::Layers;
 use crate::cli::text::output::Output;
 use crate::cli::text::style::Style;
@@ -141,11 +142,13 @@ impl Check {
                 "name the file of a network that has founders",
             ),
         }];
-        let status = Api::choose(None, self.config.as_deref())
-            .and_then(|api| api.value::<StatusDocument>("/v1/status"));
+        let json = Api::choose(None, self.config.as_deref()).and_then(|api| api.text("/v1/status"));
+        let away = json.as_deref().map(beside::away).unwrap_or_default();
+        let status = json.and_then(|json| api::parse::<StatusDocument>(&json));
         findings.extend(machine::look(&config, &status));
         let is_ready = findings.iter().all(|finding| finding.level != Level::Critical);
         findings.extend(node::look(&status, is_ready));
+        findings.extend(node::missing_members(status.ok().and_then(|it| it.status), away));
         findings
     }
 }

@@ -74,7 +74,7 @@ impl Page {
         let number = |name: &str| name.strip_prefix(NAME)?.parse::<u32>().ok();
         let links: Vec<u32> = known.tokens.iter().filter_map(|token| number(&token.name)).collect();
         let next = links.iter().max().map_or(1, |last| u64::from(*last) + 1);
-        let made = keeper.add(&format!("{NAME}{next}"), !self.read_only)?;
+        let made = keeper.add(&format!("{NAME}{next}"), !self.read_only, false)?;
         if let Some(oldest) = links.first().filter(|_| links.len() >= LINKS_MAX) {
             keeper.revoke(&format!("{NAME}{oldest}"))?;
             note(format_args!("the oldest link, {NAME}{oldest}, no longer works"));

@@ -25,7 +25,7 @@ use crate::cli::text::rules;
 use crate::cli::text::style::Style;
 use crate::shell::http::document::StatusDocument;
 
-mod beside;
+pub mod beside;
 mod history;
 mod ledger;
 pub mod reach;

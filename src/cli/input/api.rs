@@ -16,6 +16,7 @@ use super::config::Layers;
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
 use crate::cli::text::output::Output;
+use crate::shell::disk::tokens::Tokens;
 use crate::shell::http::api::SOCKET_PATH_MAX;
 use crate::shell::http::client::{self, Answer, ClientError, Remote};
 use crate::shell::http::document::{HeadersDocument, StatusDocument};
@@ -249,7 +250,7 @@ pub(crate) fn remote(option: &str, url: &str, token: Option<String>) -> Result<R
         .action(format!("put the token into the environment variable {TOKEN}")));
     }
     let token = linked.map(str::to_owned).or(token);
-    let token = token.map(|it| it.trim().to_owned()).filter(|it| !it.is_empty());
+    let token = token.map(|it| Tokens::unquoted(&it).to_owned()).filter(|it| !it.is_empty());
     if token.as_ref().is_some_and(|it| !it.bytes().all(|byte| byte.is_ascii_graphic())) {
         return Err(Failure::usage(format!("{TOKEN} holds more than a token"))
             .action("it is the last line that `hypernode token new` prints"));

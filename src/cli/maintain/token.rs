@@ -49,7 +49,11 @@ pub struct New {
     #[argh(option)]
     pub api: Option<PathBuf>,
 
-    /// let it write records, vote and invite, too
+    /// let it write records and the key-value store, too
+    #[argh(switch)]
+    pub write_data: bool,
+
+    /// let it write those, and also vote and invite in this member's name
     #[argh(switch)]
     pub write: bool,
 
@@ -123,13 +127,20 @@ impl Token {
         | Action::Revoke(Revoke { api, config, json, .. })) = &self.action;
         let keeper = Keeper::choose(api.as_deref(), config.as_deref())?;
         match (&self.action, json) {
-            (Action::New(new), true) => out.json("token", &keeper.add(&new.name, new.write)?)?,
-            (Action::New(New { name, write, .. }), false) => {
-                let (has_port, made) = (keeper.list()?.http.is_some(), keeper.add(name, *write)?);
+            (Action::New(New { write: true, write_data: true, .. }), _) => {
+                return Err(Failure::usage("--write and --write-data exclude each other")
+                    .action("give --write-data, unless the token is to vote"));
+            }
+            (Action::New(new), true) => {
+                out.json("token", &keeper.add(&new.name, new.write, new.write_data)?)?;
+            }
+            (Action::New(New { name, write, write_data, .. }), false) => {
+                let has_port = keeper.list()?.http.is_some();
+                let made = keeper.add(name, *write, *write_data)?;
                 if !has_port {
                     note(format_args!("this node has no HTTP port yet: {NO_PORT}"));
                 }
-                let may = if *write { "read and write" } else { "read" };
+                let may = rights(&made.known);
                 note(format_args!(
                     "the token {name} may {may}. Keep it secret; it is shown only now:"
                 ));
@@ -173,14 +184,19 @@ impl Keeper {
     }
 
     /// Makes one.
-    pub fn add(&self, name: &str, write: bool) -> Result<NewToken, Failure> {
+    pub fn add(&self, name: &str, write: bool, write_data: bool) -> Result<NewToken, Failure> {
         let name = name.to_owned();
         match self {
             Keeper::Node(api) => {
-                api::parse(&api.post("/v1/tokens", &TokenOrder::New { name, write })?)
+                api::parse(&api.post("/v1/tokens", &TokenOrder::New { name, write, write_data })?)
             }
             Keeper::File(tokens, _) => {
-                let known = tokens::Token { name, write, created: SystemClock::start().now().wall };
+                let known = tokens::Token {
+                    name,
+                    write,
+                    write_data,
+                    created: SystemClock::start().now().wall,
+                };
                 Ok(NewToken { token: tokens.add(known.clone()).map_err(|it| failure(&it))?, known })
             }
         }
@@ -197,6 +213,14 @@ impl Keeper {
     }
 }
 
+fn rights(token: &tokens::Token) -> &'static str {
+    match (token.write, token.write_data) {
+        (true, _) => "read and write, vote and invite",
+        (false, true) => "read and write data",
+        (false, false) => "read",
+    }
+}
+
 fn print(tokens: &[tokens::Token], out: &mut Output) -> Result<(), Failure> {
     if tokens.is_empty() {
         note("there are no tokens: `hypernode token new NAME` makes one");
@@ -204,7 +228,7 @@ fn print(tokens: &[tokens::Token], out: &mut Output) -> Result<(), Failure> {
     }
     let mut table = Table::new(&["name", "may", "made"]);
     for token in tokens {
-        let may = if token.write { "read and write" } else { "read" };
+        let may = rights(token);
         table.row(vec![token.name.clone(), may.to_owned(), date::to_second(token.created)]);
     }
     out.line(table.text())

@@ -23,7 +23,7 @@ const CLIENT_TOKEN: &str = "HYPERNODE_GATEWAY_TOKEN";
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "gateway")]
 pub struct Gateway {
-    /// HTTP ports of members: http://HOST:PORT, separated by commas. HYPERNODE_TOKEN holds a token of each that may write, in the same order
+    /// HTTP ports of members: http://HOST:PORT, separated by commas. HYPERNODE_TOKEN holds a token of each that may write data, in the same order
     #[argh(option)]
     nodes: String,
 
@@ -50,7 +50,7 @@ impl Gateway {
         let at = value::etcd(&self.listen).ok().flatten();
         let at =
             at.ok_or_else(|| Failure::usage("--listen: write IP:PORT, such as 127.0.0.1:2379"))?;
-        let secret = api::variable(CLIENT_TOKEN).map(|it| Tokens::digest(it.trim()));
+        let secret = api::variable(CLIENT_TOKEN).map(|it| Tokens::digest(&it));
         if secret.is_none() && !at.ip.is_loopback() {
             return Err(Failure::usage(format!(
                 "clients on other machines need a token, and {CLIENT_TOKEN} is not set"
@@ -80,7 +80,7 @@ impl Gateway {
         match smol::block_on(gateway.check()) {
             Err(Error::Stopped(message)) => {
                 return Err(Failure::new(Exit::Permission, "refused", format!("each node refuses: {message}")).action(format!(
-                    "name their HTTP ports, and set {TOKEN} to what `hypernode token new NAME --write` prints on each, separated by commas"
+                    "name their HTTP ports, and set {TOKEN} to what `hypernode token new NAME --write-data` prints on each, separated by commas"
                 )));
             }
             Err(Error::Unavailable(why)) => {

@@ -32,8 +32,11 @@ pub struct Tokens {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
     pub name: String,
-    /// Whether it may change something.
+    /// Whether it may do all in the member's name: write, vote and invite.
     pub write: bool,
+    /// Whether it may write records and the store, although `write` is false. Release 0.2.0 ignores this, so there the token only reads.
+    #[serde(default)]
+    pub write_data: bool,
     pub created: Timestamp,
 }
 
@@ -63,7 +66,12 @@ impl Tokens {
 
     /// What stands for a token in the file. A token is random, so a quick hash is enough.
     pub fn digest(secret: &str) -> Hash {
-        hash("token", &[secret.as_bytes()])
+        hash("token", &[Tokens::unquoted(secret).as_bytes()])
+    }
+
+    /// A token without the blanks and quotes that get around it when it is copied, or read from a file of variables.
+    pub fn unquoted(secret: &str) -> &str {
+        secret.trim_matches(|it: char| it.is_whitespace() || "\"'“”„‘’".contains(it))
     }
 
     /// All of them, the oldest first.

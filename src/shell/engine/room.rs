@@ -1,5 +1,6 @@
 //! Watches the room that the database has left, and tells the core.
 
+use hypernode_core::contract::event::step::DiskReserve;
 use hypernode_core::contract::status::DiskStatus;
 use hypernode_core::node::Node;
 use hypernode_core::retention::policy::{Keep, Retention};
@@ -17,7 +18,12 @@ const FORECAST_DAYS_MAX: u64 = 100 * 365;
 pub struct RoomWatch {
     keep: Keep,
     usage: Option<Usage>,
+    /// The growth of the database, which fills its map, and the growth with the files of programs, which fills the disk.
     growth: Growth,
+    total_growth: Growth,
+    reserve: DiskReserve,
+    /// What the core knows of the reserve.
+    told_reserve: DiskReserve,
     next_look: Monotonic,
 }
 
@@ -25,12 +31,19 @@ impl RoomWatch {
     /// Takes the owner's setting.
     pub fn set_keep(&mut self, keep: Keep) {
         self.keep = keep;
-        self.look_soon();
+        self.next_look = Monotonic(0);
     }
 
     /// A new core knows nothing of the room yet.
-    pub fn look_soon(&mut self) {
+    pub fn start_over(&mut self) {
         self.next_look = Monotonic(0);
+        self.told_reserve = DiskReserve::Untouched;
+    }
+
+    /// The state of the reserve, if the core does not know it yet.
+    pub fn take_reserve_change(&mut self) -> Option<DiskReserve> {
+        let told = std::mem::replace(&mut self.told_reserve, self.reserve);
+        (told != self.reserve).then_some(self.reserve)
     }
 
     /// Measures, if it is time. Returns what it has then told the core.
@@ -47,6 +60,7 @@ impl RoomWatch {
         self.next_look = now.mono.plus(LOOK_MS);
         // A disk that fails shows in the next read or write.
         self.usage = store.usage().ok();
+        self.reserve = self.usage.map_or(self.reserve, |it| it.reserve(self.reserve));
         let retention = self.retention();
         store.allow_headroom(retention.keep_ms().is_some());
         let is_paused = store.has_snapshot();
@@ -55,11 +69,13 @@ impl RoomWatch {
             return Some((retention, is_paused));
         };
         if node.is_fetching_past() {
-            self.growth = Growth::default();
+            (self.growth, self.total_growth) = Default::default();
         }
         let sample =
             Sample { at: now.mono, bytes: usage.used_bytes, sealed: node.sealed_state().round };
         self.growth.add(sample, round_ms);
+        self.total_growth
+            .add(Sample { bytes: sample.bytes + usage.program_bytes, ..sample }, round_ms);
         Some((retention, is_paused))
     }
 
@@ -67,12 +83,15 @@ impl RoomWatch {
     pub fn status(&self, now: Now, round_ms: u64) -> Option<DiskStatus> {
         let (usage, retention) = (self.usage?, self.retention());
         let (room_bytes, limit) = usage.room_bytes();
-        let growth = self.growth.per_day(round_ms, retention.pass_ms(round_ms));
-        let hours = growth.and_then(|growth| room_bytes.saturating_mul(24).checked_div(growth));
+        let [own, growth] = [&self.growth, &self.total_growth]
+            .map(|it| it.per_day(round_ms, retention.pass_ms(round_ms)));
+        let hours = |room: u64, growth: Option<u64>| room.saturating_mul(24).checked_div(growth?);
+        let hours = [hours(usage.map_room(), own), hours(usage.disk_room(), growth)];
+        let hours = hours.into_iter().flatten().min();
         let hours = hours.filter(|hours| hours / 24 <= FORECAST_DAYS_MAX);
         Some(DiskStatus {
-            used_bytes: usage.used_bytes,
-            file_bytes: usage.file_bytes,
+            used_bytes: usage.used_bytes + usage.program_bytes,
+            file_bytes: usage.file_bytes + usage.program_bytes,
             room_bytes,
             limit,
             growth_bytes_per_day: growth,

@@ -49,6 +49,7 @@ mod spaces;
 mod store;
 mod stream;
 mod tokens;
+mod troubles;
 mod watch;
 mod writing;
 
@@ -218,6 +219,7 @@ impl Api {
         }
         self.looked = now;
         store::look_for_calls(&self.service);
+        troubles::look(&self.service);
         let was_there = std::mem::replace(&mut self.is_there, self.path.exists());
         if self.is_there {
             return;

@@ -220,13 +220,18 @@ pub fn verdict(status: Result<&Status, &Failure>) -> Verdict {
     }
 }
 
-/// The same with what a [`Status`] has no field for: where the admission of a newcomer stands, and which ports are open.
+/// The same with what a [`Status`] has no field for: a newcomer's admission, open ports, the disk's reserve, and all that runs beside the core.
 pub(crate) fn health_of(engine: &Engine, status: &Result<Status, &Failure>) -> Verdict {
     match (status, engine.node()) {
         (Ok(status), Ok(node)) => {
             let mut verdict =
                 health::judge(status).with_admission(status, node.own_admission().as_ref());
             node.explain_reach(&mut verdict);
+            node.explain_reserve(&mut verdict);
+            verdict.reasons.extend_from_slice(engine.troubles());
+            verdict.reasons.sort_by_key(|reason| std::cmp::Reverse(reason.health));
+            verdict.health =
+                verdict.reasons.iter().map(|it| it.health).fold(verdict.health, Ord::max);
             verdict
         }
         _ => verdict(status.as_ref().map_err(|failure| *failure)),

@@ -138,25 +138,32 @@ fn each_route_answers_only_those_who_may_ask() {
     let (reader, revoked) =
         (bearer(&port.net, &["reader"]), bearer(&port.net, &["old", "--write"]));
     text(&port.net.on("anna", &["token", "revoke", "old"]));
+    let (data, quoted) = (
+        bearer(&port.net, &["data", "--write-data"]),
+        reader.replace("hnt_", "\"hnt_").replace('\r', "\"\r"),
+    );
     let with = |header: &str| format!("{}{header}\r\n", port.writer);
     let (host, origin) = (with("Host: evil.example"), with("Origin: http://evil.example"));
     let (null, own) = (with("Origin: null"), with(&format!("Origin: http://{}", port.at)));
     let proxied = with("Host: node.example.org\r\nOrigin: https://node.example.org");
-    // For open routes, those that read, those that write, and those for tokens. 0 stands for being let in.
+    // For open routes, those that read, those that write data, those that act in the member's name, and those for tokens. 0 stands for being let in.
     let table = [
-        ("", [0, 401, 401, 401]),
-        (&revoked, [0, 401, 401, 401]),
-        (&reader, [0, 0, 403, 403]),
-        (&port.writer, [0, 0, 0, 403]),
-        (&own, [0, 0, 0, 403]),
-        (&proxied, [0, 0, 0, 403]),
-        (&host, [403; 4]),
-        (&origin, [403; 4]),
-        (&null, [403; 4]),
+        ("", [0, 401, 401, 401, 401]),
+        (&revoked, [0, 401, 401, 401, 401]),
+        (&reader, [0, 0, 403, 403, 403]),
+        (&quoted, [0, 0, 403, 403, 403]),
+        (&data, [0, 0, 0, 403, 403]),
+        (&port.writer, [0, 0, 0, 0, 403]),
+        (&own, [0, 0, 0, 0, 403]),
+        (&proxied, [0, 0, 0, 0, 403]),
+        (&host, [403; 5]),
+        (&origin, [403; 5]),
+        (&null, [403; 5]),
     ];
     let reads = READS.map(|(path, is_open)| (format!("GET {path}"), usize::from(!is_open)));
-    let others =
-        WRITES.map(|it| (it, 2)).into_iter().chain([("GET /v1/tokens", 3), ("POST /v1/tokens", 3)]);
+    let others = WRITES.map(|it| (it, 2 + usize::from(it != "POST /v1/records"))).into_iter();
+    let of_owner = ["GET /v1/tokens", "POST /v1/tokens", "POST /v1/spaces", "POST /v1/snapshots"];
+    let others = others.chain(of_owner.map(|it| (it, 4)));
     for (request, kind) in reads.into_iter().chain(others.map(|(it, kind)| (it.to_owned(), kind))) {
         for (headers, answers) in &table {
             let (status, head, _) = port.open(&request, headers, "");

@@ -12,7 +12,7 @@ use super::village::Village;
 use super::*;
 
 /// Running, and idle under rules 2. The next beat is half an hour away.
-fn friends(names: &[&str]) -> Village {
+pub(super) fn friends(names: &[&str]) -> Village {
     let mut net = Village::of(names);
     for name in names {
         let file = net.path(&format!("{name}/network.toml"));

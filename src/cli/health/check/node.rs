@@ -2,6 +2,7 @@
 
 use hypernode_core::contract::status::Status;
 use hypernode_core::monitor::health::Health;
+use hypernode_core::types::name::title;
 use hypernode_core::types::peer_record::PortState;
 
 use super::super::status::{reach, storage};
@@ -38,6 +39,20 @@ pub fn look(status: &Result<StatusDocument, Failure>, is_ready: bool) -> Vec<Fin
         findings.extend(alerts::facts(status).into_iter().map(alert));
     }
     findings
+}
+
+/// The members that are away, or else those that this node has failed to reach. These are notes, since nothing is wrong here.
+pub fn missing_members(status: Option<Status>, mut messages: Vec<String>) -> Vec<Finding> {
+    for member in status.iter().flat_map(|it| &it.unreached) {
+        let name = title(member.name, &member.address);
+        if !messages.iter().any(|it| it.starts_with(&format!("{name} "))) {
+            messages.push(format!("{name} is not reached: {}", reach::reasons(member).join("; ")));
+        }
+    }
+    let action = || Some("tell its owner; `hypernode members` shows all".to_owned());
+    let note =
+        |message| Finding { subject: "members", level: Level::Note, message, action: action() };
+    messages.into_iter().map(note).collect()
 }
 
 /// The reasons that the node gives for its health, one finding each.

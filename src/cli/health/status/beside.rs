@@ -9,12 +9,13 @@ use super::wrapped;
 use crate::cli::failure::Failure;
 use crate::cli::health::system_support::{ACTION, Support};
 use crate::cli::input::api;
+use crate::cli::text::date;
 use crate::cli::text::number::bytes;
 use crate::cli::text::rules::switch_sentence;
 use crate::cli::text::style::Style;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::tasks::TaskReport;
-use crate::shell::http::document::SpaceDocument;
+use crate::shell::http::document::{AwayDocument, SpaceDocument};
 
 /// The parts of a status that older nodes do not have.
 #[derive(Default, Deserialize)]
@@ -23,11 +24,17 @@ struct Beside {
     spaces: Vec<SpaceDocument>,
     tasks: Vec<TaskReport>,
     switch: Option<SwitchStatus>,
+    away: Vec<AwayDocument>,
+}
+
+/// A sentence about each member that the JSON of a status calls away.
+pub fn away(json: &str) -> Vec<String> {
+    api::parse::<Beside>(json).unwrap_or_default().away.iter().map(away_sentence).collect()
 }
 
 /// The lines for the JSON of a status, each after a line end.
 pub fn lines(json: &str, style: Style) -> Result<String, Failure> {
-    let (Beside { spaces, tasks, switch }, mut lines) = (api::parse(json)?, String::new());
+    let (Beside { spaces, tasks, switch, away }, mut lines) = (api::parse(json)?, String::new());
     let mut add = |mut name: &str, (text, is_well): (String, bool)| {
         for line in wrapped(&plain(&text)) {
             let line = if is_well { line } else { style.warn(line) };
@@ -35,6 +42,7 @@ pub fn lines(json: &str, style: Style) -> Result<String, Failure> {
         }
     };
     switch.iter().filter_map(switch_sentence).for_each(|it| add("upgrade", (it, true)));
+    away.iter().for_each(|member| add("away", (away_sentence(member), false)));
     spaces.iter().for_each(|space| add("space", sentence(space)));
     for task in tasks {
         task.sentence().into_iter().for_each(|it| add("task", (it, task.down.is_none())));
@@ -44,6 +52,11 @@ pub fn lines(json: &str, style: Style) -> Result<String, Failure> {
         add("system", (format!("{}: {ACTION}", support.sentence()), false));
     }
     Ok(lines)
+}
+
+fn away_sentence(AwayDocument { member, since, switched_off }: &AwayDocument) -> String {
+    let what = if *switched_off { "switched off" } else { "offline" };
+    format!("{member} has been {what} since {}", date::in_words(*since))
 }
 
 /// A sentence about a key space, and whether all is well with it.

@@ -17,7 +17,19 @@ use crate::shell::http::document::{
 };
 
 /// Reasons that leave the node healthy, and that the owner is told all the same.
-const TOLD_HINTS: [&str; 3] = ["voters_leaving", "disk_fills", "upgrade_ready"];
+const TOLD_HINTS: [&str; 11] = [
+    "voters_leaving",
+    "disk_fills",
+    "upgrade_ready",
+    "disk_reserve",
+    "records_refused",
+    "space_down",
+    "space_stuck",
+    "space_differs",
+    "space_nearly_full",
+    "space_full",
+    "archive_failing",
+];
 
 /// What a message is about. Programs find the name in `HN_EVENT`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -219,7 +231,7 @@ fn away_text(member: &str, since: Timestamp, switched_off: bool) -> String {
 fn event_of(reason: &Reason) -> Event {
     match reason.code.as_str() {
         "clock" => Event::Clock,
-        "storage" | "disk_fills" => Event::Disk,
+        "storage" | "disk_fills" | "disk_reserve" | "records_refused" => Event::Disk,
         "update_needed" => Event::Update,
         "upgrade_ready" => Event::DecisionOpen,
         "no_seal" | "first_seal" | "votes_missing" | "no_blocks" | "sealed_ahead"
@@ -233,7 +245,11 @@ fn trouble(reason: &Reason, is_cut_off: bool) -> Option<Condition> {
     let event = event_of(reason);
     // These do not pass by themselves, and do not come of a missing line, as the others may.
     let is_certain = ["dropped", "still_needed", "halted"].contains(&reason.code.as_str());
-    let follows = is_cut_off && !is_certain && matches!(event, Event::SealLate | Event::Trouble);
+    let is_beside_core = reason.code.starts_with("space_") || reason.code == "archive_failing";
+    let follows = is_cut_off
+        && !is_certain
+        && !is_beside_core
+        && matches!(event, Event::SealLate | Event::Trouble);
     let condition = Condition::new(event, Some(reason.code.clone()), sentence(&reason.text));
     (!follows).then_some(Condition { is_certain, ..condition })
 }

@@ -112,7 +112,7 @@ pub fn listen(at: Endpoint) -> Result<smol::net::TcpListener, Failure> {
 fn access(tokens: &Tokens, client: IpAddr, token: Option<&str>) -> Access {
     match token.map(|secret| tokens.find(Tokens::digest(secret))) {
         None if client.is_loopback() => Access::Write,
-        Some(Ok(Some(token))) if token.write => Access::Write,
+        Some(Ok(Some(token))) if token.write || token.write_data => Access::Write,
         Some(Ok(Some(_))) => Access::Read,
         None | Some(Ok(None) | Err(_)) => Access::None,
     }

@@ -1,5 +1,10 @@
 //! How large the database is, and how much larger it can get.
 
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::Path;
+
+use hypernode_core::contract::event::step::DiskReserve;
 use hypernode_core::contract::status::DiskLimit;
 use hypernode_core::retention::policy::Room;
 
@@ -9,6 +14,8 @@ use super::{Store, StoreError};
 const PLENTY_BYTES: u64 = 8 << 30;
 /// Room counts as exhausted below this, unless the database is smaller than what is left.
 const EXHAUSTED_BYTES: u64 = 128 << 20;
+/// The reserve is an eighth of the disk or of the map, and at most this.
+const RESERVE_BYTES_MAX: u64 = 512 << 20;
 
 /// The sizes at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -16,6 +23,8 @@ pub struct Usage {
     /// Of the pages that hold rows.
     pub used_bytes: u64,
     pub file_bytes: u64,
+    /// Of the states and snapshots that programs keep beside the database.
+    pub program_bytes: u64,
     pub map_max_bytes: u64,
     pub disk_bytes: u64,
     pub disk_free_bytes: u64,
@@ -33,6 +42,7 @@ impl Store {
         Ok(Usage {
             used_bytes: pages as u64 * open.page_bytes,
             file_bytes: open.file.metadata().map_err(failed)?.len(),
+            program_bytes: program_bytes(&self.dir.with_file_name("programs")),
             map_max_bytes: self.map_max_bytes,
             disk_bytes: disk.f_blocks.saturating_mul(disk.f_frsize),
             disk_free_bytes: disk.f_bavail.saturating_mul(disk.f_frsize),
@@ -63,15 +73,35 @@ impl Usage {
         }
     }
 
-    fn map_room(&self) -> u64 {
+    /// How much of the reserve is used. To get back from the state `before` takes an eighth more room, so that it does not flap.
+    pub fn reserve(&self, before: DiskReserve) -> DiskReserve {
+        let is_below = |level: DiskReserve, eighths: u64| {
+            let eighths = eighths + u64::from(before >= level);
+            let limit = |size: u64| (size / 8).min(RESERVE_BYTES_MAX) / 8 * eighths;
+            self.map_room() < limit(self.map_max_bytes) || self.disk_room() < limit(self.disk_bytes)
+        };
+        let levels = [(DiskReserve::HalfUsed, 4), (DiskReserve::InUse, 8)];
+        let found = levels.into_iter().find(|(level, eighths)| is_below(*level, *eighths));
+        found.map_or(DiskReserve::Untouched, |(level, _)| level)
+    }
+
+    /// How much more the map can take.
+    pub fn map_room(&self) -> u64 {
         self.map_max_bytes.saturating_sub(self.used_bytes)
     }
 
     /// Free pages of the file count. Some file systems tell no size at all.
-    fn disk_room(&self) -> u64 {
+    pub fn disk_room(&self) -> u64 {
         let free = if self.disk_bytes == 0 { u64::MAX } else { self.disk_free_bytes };
         free.saturating_add(self.file_bytes.saturating_sub(self.used_bytes))
     }
+}
+
+/// What the files in the directories of all key spaces take. Files that cannot be read are left out.
+fn program_bytes(programs: &Path) -> u64 {
+    let entries = |dir: &Path| fs::read_dir(dir).into_iter().flatten().flatten();
+    let files = entries(programs).flat_map(|space| entries(&space.path()));
+    files.filter_map(|file| file.metadata().ok()).map(|it| it.blocks() * 512).sum()
 }
 
 #[cfg(test)]
@@ -79,11 +109,40 @@ mod tests {
     use super::*;
 
     #[test]
+    fn reserve_is_entered_by_disk_or_map_and_left_a_little_later() {
+        use DiskReserve::{HalfUsed, InUse, Untouched};
+        let reserve = |used: u64, free: u64, before| {
+            let (used_bytes, disk_free_bytes) = (used << 20, free << 20);
+            let (file_bytes, map_max_bytes, disk_bytes) = (used_bytes, 1 << 30, 32 << 30);
+            let program_bytes = 0;
+            Usage {
+                used_bytes,
+                file_bytes,
+                program_bytes,
+                map_max_bytes,
+                disk_bytes,
+                disk_free_bytes,
+            }
+            .reserve(before)
+        };
+        assert_eq!(
+            [520, 500, 250].map(|it| reserve(1, it, Untouched)),
+            [Untouched, InUse, HalfUsed]
+        );
+        assert_eq!(
+            [600, 520, 300].map(|it| reserve(1, it, HalfUsed)),
+            [Untouched, InUse, HalfUsed]
+        );
+        assert_eq!([890, 900].map(|it| reserve(it, 9_000, Untouched)), [Untouched, InUse]);
+    }
+
+    #[test]
     fn room_follows_the_map_and_the_disk() {
         let room = |used: u64, (disk, free): (u64, u64)| {
             let usage = Usage {
                 used_bytes: used << 20,
                 file_bytes: used << 20,
+                program_bytes: 0,
                 map_max_bytes: 1 << 30,
                 disk_bytes: disk << 20,
                 disk_free_bytes: free << 20,

@@ -2,10 +2,13 @@
 
 use std::rc::Rc;
 
-use hyper::header::{AUTHORIZATION, HOST, HeaderName, ORIGIN};
+use hyper::header::AUTHORIZATION;
 use hyper::http::request::Parts;
 use hyper::{Method, StatusCode};
+use hypernode_core::contract::snapshot;
+use hypernode_core::types::cold_key;
 use hypernode_core::types::hash::Hash;
+use hypernode_runner::access::{Source, speaks_for_member};
 use serde::Serialize;
 
 use super::error::ApiError;
@@ -13,6 +16,7 @@ use super::port::HttpPort;
 use super::service::Service;
 use super::store;
 use crate::shell::disk::tokens::Tokens;
+use crate::shell::http::document::NewRecord;
 
 /// Where a client has come in.
 pub enum Door {
@@ -31,6 +35,10 @@ pub enum Access {
     /// Health, names and rounds.
     None,
     Read,
+    /// Also records and the store. The page offers such a client no buttons.
+    #[serde(rename = "read")]
+    WriteData,
+    /// Also all that is done in the member's name, such as votes and invitations.
     Write,
     /// Also tokens: whoever has one must not be able to outlive its revocation.
     #[serde(rename = "write")]
@@ -51,23 +59,15 @@ impl Door {
         let Door::Port { port, is_welcome } = self else {
             return Ok(Client { access: Access::Owner, token: None });
         };
-        let header =
-            |name: HeaderName| request.headers.get(name).map(|it| it.to_str().unwrap_or("?"));
+        let source = Source::of(request);
         if !is_welcome {
-            return Err(forbidden(
-                "foreign_client",
-                "this node answers its home network only",
-                "connect to the same wifi or router as the node",
-            ));
+            return Err(foreign_client());
         }
-        // Browsers always send `Host`; the health checks of some proxies do not.
-        let host = header(HOST);
-        if !host.is_none_or(|host| port.is_own_host(host)) {
+        if !source.has_own_host(&port.names) {
             let action = "use its IP address, or add the name to http_names in its configuration";
             return Err(forbidden("foreign_host", "this node does not know that name", action));
         }
-        if !header(ORIGIN).is_none_or(|origin| port.is_own_origin(origin, host.unwrap_or_default()))
-        {
+        if !source.has_own_origin(&port.names) {
             let action = "open the node's own page; behind a proxy, add its name to http_names";
             return Err(forbidden(
                 "foreign_origin",
@@ -76,14 +76,20 @@ impl Door {
             ));
         }
         let path = request.uri.path();
-        let secret = header(AUTHORIZATION).and_then(|it| it.split_once(' '));
+        let secret =
+            request.headers.get(AUTHORIZATION).and_then(|it| it.to_str().ok()?.split_once(' '));
         let secret = secret.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-        let token = secret.map(|(_, secret)| Tokens::digest(secret.trim()));
+        let token = secret.map(|(_, secret)| Tokens::digest(secret));
         let access = token.map_or(Ok(Access::None), |token| access_of(service, token));
         let needed = needed(&request.method, path);
         // The page learns from its overview that it is logged out. Nothing else that is open looks at a token.
         let is_open = needed == Access::None && (token.is_none() || path != "/overview");
         let access = if is_open { access.unwrap_or(Access::None) } else { access? };
+        // A proxy in the home network would let the whole world in. Its name in `http_names` says that the owner wants that.
+        let is_from_outside = source.forwarded_for().is_some_and(|ip| !port.serves(ip, port.at.ip));
+        if is_from_outside && access == Access::None && port.names.is_empty() {
+            return Err(foreign_client());
+        }
         match access {
             _ if is_open || access >= needed.max(Access::Read) => Ok(Client { access, token }),
             Access::None => Err(unauthorized(token.is_some())),
@@ -91,11 +97,30 @@ impl Door {
                 let action = "give the command on the node's own machine";
                 Err(forbidden("socket_only", "this is answered on the node's socket only", action))
             }
+            Access::WriteData => Err(data_only()),
             Access::Read | Access::Write | Access::Owner => {
-                let action = "make one with `hypernode token new NAME --write`";
-                Err(forbidden("read_only", "this needs a token that may write", action))
+                let flag = if needed == Access::WriteData { "--write-data" } else { "--write" };
+                let action = format!("make one with `hypernode token new NAME {flag}`");
+                Err(forbidden("read_only", "this needs a token that may write", &action))
             }
         }
+    }
+}
+
+impl Access {
+    /// Refuses a record that the other members would take for this member's word, unless the client may give that.
+    pub fn check_record(
+        self,
+        NewRecord { topic, content, .. }: &NewRecord,
+    ) -> Result<(), ApiError> {
+        let is_about_state = topic == snapshot::TOPIC
+            || snapshot::is_topic_of_calls(topic) && speaks_for_member(content);
+        if is_about_state && self < Access::Owner {
+            let message = "no token may write snapshots, marks or roots of programs";
+            return Err(forbidden("socket_only", message, "run the program on the node's machine"));
+        }
+        // An order of a cold key makes the members vote.
+        if topic == cold_key::TOPIC && self < Access::Write { Err(data_only()) } else { Ok(()) }
     }
 }
 
@@ -104,7 +129,12 @@ pub fn access_of(service: &Service, token: Hash) -> Result<Access, ApiError> {
     let found = service.tokens()?.find(token).map_err(|_| {
         ApiError::storage("the node cannot read its tokens", "`hypernode token list` says why")
     })?;
-    Ok(found.map_or(Access::None, |it| if it.write { Access::Write } else { Access::Read }))
+    Ok(match found {
+        None => Access::None,
+        Some(token) if token.write => Access::Write,
+        Some(token) if token.write_data => Access::WriteData,
+        Some(_) => Access::Read,
+    })
 }
 
 fn needed(method: &Method, path: &str) -> Access {
@@ -118,9 +148,21 @@ fn needed(method: &Method, path: &str) -> Access {
     // This one signs an invitation.
     } else if is_read && !path.starts_with("/v1/invitations/") {
         Access::Read
+    } else if path == "/v1/records" || store::has(path) {
+        Access::WriteData
     } else {
         Access::Write
     }
+}
+
+fn data_only() -> ApiError {
+    let action = "to act in the member's name, make one with `hypernode token new NAME --write`";
+    forbidden("data_only", "this token may write only records and the key-value store", action)
+}
+
+fn foreign_client() -> ApiError {
+    let action = "connect to the same wifi or router as the node; behind a proxy, add its name to http_names";
+    forbidden("foreign_client", "this node answers its home network only", action)
 }
 
 fn forbidden(code: &'static str, message: &str, action: &str) -> ApiError {

@@ -23,7 +23,7 @@ use super::answer::Answered;
 use super::error::ApiError;
 use super::service::Service;
 use super::stream::{self, RecordStream};
-use super::{history, metrics, overview, query, route, spaces, store, tokens, writing};
+use super::{history, metrics, overview, query, route, spaces, store, tokens, troubles, writing};
 use crate::shell::http::page;
 
 /// Bytes of a request before its body.
@@ -179,14 +179,20 @@ async fn answer(
             ))
         }
         Method::POST if path == "/v1/records" => {
-            write(service, place, (query, header("idempotency-key")), incoming).await.map(json)
+            write(service, (client, place), (query, header("idempotency-key")), incoming)
+                .await
+                .map(json)
         }
         Method::POST if is_allowed => {
             let bytes = body(incoming, BODY_BYTES_MAX).await?;
             query::no_query(query)?;
             match path {
                 "/v1/tokens" => tokens::change(service, &bytes).map(json),
-                "/v1/spaces" => spaces::report(service, &bytes).map(json),
+                "/v1/spaces" => {
+                    let answer = spaces::report(service, &bytes);
+                    troubles::watch_spaces(service);
+                    answer.map(json)
+                }
                 "/v1/snapshots" => spaces::hold(service, &bytes).await.map(json),
                 _ => route::post(&service.context, path, &bytes).await.map(json),
             }
@@ -240,7 +246,7 @@ fn get(service: &Service, client: Client, path: &str, query: &str) -> Result<Rep
 /// Has records written. The body is dropped before the wait for their seal.
 async fn write(
     service: &Service,
-    place: &Place,
+    (client, place): (Client, &Place),
     (query, key): (&str, Option<&[u8]>),
     incoming: Incoming,
 ) -> Answered {
@@ -254,7 +260,9 @@ async fn write(
         place.make_long(service)?;
         place.keep_for(service, wait_ms + CONNECTION_MS);
     }
-    let ordered = writing::order(&service.context, key, &bytes).await?;
+    let ordered =
+        writing::order(&service.context, |new| client.access.check_record(new), key, &bytes)
+            .await?;
     drop((bytes, turn));
     match wait_ms {
         Some(wait_ms) => ordered.answer_when_sealed(service, wait_ms).await,

@@ -54,6 +54,12 @@ pub fn text(service: &Service) -> String {
         (label("topic", &it.topic), u8::from(it.phase == hypernode_runner::Phase::Running))
     });
     metrics.family("space_running", "Whether a key space runs, and has caught up.", running);
+    let sizes = spaces.iter().map(|it| (label("topic", &it.topic), it.bytes));
+    metrics.family("space_bytes", "Size of a key space's state.", sizes);
+    let archive = super::troubles::archive_state(service);
+    let pushed = archive.map(|it| it.last_success.unwrap_or(0));
+    let help = "When a push last left a whole archive; 0 if none has.";
+    metrics.some("archive_last_success_timestamp_seconds", help, pushed);
     let tasks = service.tasks.reports();
     let up = tasks.iter().map(|it| (label("task", &it.name), u8::from(it.down.is_none())));
     metrics.family("task_up", "Whether a task beside the core works.", up);
@@ -158,7 +164,7 @@ impl Metrics {
         let (disk, kept) = (status.disk, status.kept.as_ref());
         self.some(
             "database_used_bytes",
-            "What the rows of the database take.",
+            "What the rows of the database and the files of programs take.",
             disk.map(|it| it.used_bytes),
         );
         self.some(

@@ -6,8 +6,6 @@ use hypernode_core::types::endpoint::Endpoint;
 
 /// The port where only an address is configured.
 pub const PORT: u16 = 8080;
-/// Endings of names that nobody on the internet can point at a board.
-const HOME_DOMAINS: [&str; 4] = [".local", ".localhost", ".home.arpa", ".internal"];
 
 /// What the owner has configured.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -36,33 +34,6 @@ impl HttpPort {
         };
         is_home || !self.is_home_only
     }
-
-    /// Whether the header `Host` can mean this node. A foreign site can point its own name at a board, and its scripts could then read
-    /// the answers. It cannot do so with an IP address or a name of the home network.
-    pub fn is_own_host(&self, host: &str) -> bool {
-        let name = name_of(host);
-        let is_home = !name.contains('.') || HOME_DOMAINS.iter().any(|end| name.ends_with(end));
-        let is_plain =
-            name.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
-        name.parse::<IpAddr>().is_ok()
-            || is_plain && !name.is_empty() && (is_home || self.names.contains(&name))
-    }
-
-    /// Whether a request with these headers `Origin` and `Host` comes from our own page.
-    pub fn is_own_origin(&self, origin: &str, host: &str) -> bool {
-        let site = origin.strip_prefix("http://").or_else(|| origin.strip_prefix("https://"));
-        // A reverse proxy may put its own `Host` in.
-        site.is_some_and(|site| {
-            site.eq_ignore_ascii_case(host) || self.names.contains(&name_of(site))
-        })
-    }
-}
-
-/// A host without its port, brackets and last dot.
-fn name_of(host: &str) -> String {
-    let is_port = |(_, port): &(&str, &str)| port.bytes().all(|byte| byte.is_ascii_digit());
-    let name = host.rsplit_once(':').filter(is_port).map_or(host, |(name, _)| name);
-    name.trim_matches(['[', ']']).trim_end_matches('.').to_ascii_lowercase()
 }
 
 #[cfg(test)]
@@ -89,30 +60,6 @@ mod tests {
         }
         for client in ["203.0.113.1", "::ffff:8.8.8.8", "100.64.0.1", "2001:db8:1:3::9"] {
             assert!(!serves(client), "{client}");
-        }
-    }
-
-    #[test]
-    fn host_is_ours_unless_a_stranger_could_own_its_name() {
-        for host in [
-            "anna.local",
-            "Anna.Local.:80",
-            "anna",
-            "10.0.0.2:80",
-            "[::1]:80",
-            "[::1]",
-            "node.example.org",
-        ] {
-            assert!(port().is_own_host(host), "{host}");
-        }
-        for host in [
-            "",
-            "evil.example",
-            "anna.local.evil.example",
-            "10.0.0.2.evil.example",
-            "evil.example/.local",
-        ] {
-            assert!(!port().is_own_host(host), "{host}");
         }
     }
 }

@@ -16,10 +16,10 @@ use hypernode_core::types::tx::Tx;
 use serde::Serialize;
 
 use super::super::document::{
-    AccountDocument, BlockDocument, BlocksDocument, Document, FoundDocument, HaltDocument,
-    HeaderDocument, HeadersDocument, JudgedRound, ListingDocument, MempoolDocument, PeersDocument,
-    ProofDocument, RecentDocument, SealDocument, SpacesDocument, StatusDocument, TxIdDocument,
-    WithReach, called, health_of,
+    AccountDocument, AwayDocument, BlockDocument, BlocksDocument, Document, FoundDocument,
+    HaltDocument, HeaderDocument, HeadersDocument, JudgedRound, ListingDocument, MempoolDocument,
+    PeersDocument, ProofDocument, RecentDocument, SealDocument, SpacesDocument, StatusDocument,
+    TxIdDocument, WatchDocument, WithReach, called, health_of,
 };
 use super::answer::{Answered, ask, failed, no_storage, ok, status_code, unreadable};
 use super::query::{count, no_query, number, numbers};
@@ -172,16 +172,18 @@ pub fn status(context: &ApiContext, spaces: SpacesDocument, tasks: Vec<TaskRepor
         #[serde(flatten)]
         spaces: SpacesDocument,
         tasks: Vec<TaskReport>,
+        away: Vec<AwayDocument>,
     }
     let engine = context.engine.borrow();
     let now = context.clock.now();
     let status = engine.status(now);
     let verdict = health_of(&engine, &status);
     let admission = engine.node().ok().and_then(|node| node.own_admission());
+    let away = engine.node().map_or(Vec::new(), |it| WatchDocument::new(it, now.wall, &[]).away);
     let node = StatusDocument::new(status, &context.refused.counts(), now.mono.0);
     let node = StatusDocument { verdict, ..node };
     let switch = engine.node().ok().and_then(|node| node.switch_status(now));
-    ok("hypernode.status/1", Status { node, admission, switch, spaces, tasks })
+    ok("hypernode.status/1", Status { node, admission, switch, spaces, tasks, away })
 }
 
 fn halt(context: &ApiContext) -> Answered {

@@ -22,10 +22,12 @@ use super::port::HttpPort;
 use crate::shell::disk::tokens::Tokens;
 use crate::shell::host::tasks::Tasks;
 use block_cache::BlockCache;
+use space_watch::SpaceWatch;
 use store_link::StoreLink;
 use traffic::Traffic;
 
 pub mod block_cache;
+pub mod space_watch;
 pub mod store_link;
 mod traffic;
 
@@ -47,6 +49,7 @@ pub struct Service {
     pub data_dir: Option<PathBuf>,
     /// The last report of each key space, and when it came.
     pub spaces: RefCell<BTreeMap<String, (Report, Monotonic)>>,
+    pub space_watch: RefCell<SpaceWatch>,
     pub store: StoreLink,
     pub tasks: Tasks,
     tokens: Option<Tokens>,
@@ -71,6 +74,7 @@ impl Service {
             long_bodies: Semaphore::new(LONG_BODIES_MAX),
             data_dir: data_dir.map(Path::to_owned),
             spaces: RefCell::default(),
+            space_watch: RefCell::default(),
             store: StoreLink::default(),
             tasks: Tasks::default(),
             tokens: data_dir.map(Tokens::of),

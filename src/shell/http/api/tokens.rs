@@ -16,6 +16,9 @@ pub enum TokenOrder {
         name: String,
         #[serde(default)]
         write: bool,
+        /// Left out if false, since a node of release 0.2.0 refuses the key.
+        #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+        write_data: bool,
     },
     Revoke {
         name: String,
@@ -49,8 +52,12 @@ pub fn list(service: &Service) -> Answered {
 /// Does what the body says.
 pub fn change(service: &Service, body: &[u8]) -> Answered {
     match parse(body, "bad_token_order")? {
-        TokenOrder::New { name, write } => {
-            let known = Token { name, write, created: service.context.clock.now().wall };
+        TokenOrder::New { write: true, write_data: true, .. } => {
+            Err(ApiError::bad("bad_token_order", "write and write_data exclude each other"))
+        }
+        TokenOrder::New { name, write, write_data } => {
+            let known =
+                Token { name, write, write_data, created: service.context.clock.now().wall };
             let token = service.tokens()?.add(known.clone()).map_err(|error| refused(&error))?;
             ok("hypernode.token/1", NewToken { known, token })
         }

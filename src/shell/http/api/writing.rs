@@ -5,6 +5,7 @@ use std::time::Duration;
 use hyper::StatusCode;
 use hypernode_core::contract::event::{Answer, Request, WriteOrder, WriteRefusal};
 use hypernode_core::monitor::health::{self, Health};
+use hypernode_core::node::Node;
 use hypernode_core::records::own_records;
 use hypernode_core::types::clock::Slot;
 use hypernode_core::types::clock::words;
@@ -49,6 +50,7 @@ pub fn seal_wait_ms(context: &ApiContext) -> u64 {
 /// Has the records of a body written, all or none. `key` is the header `Idempotency-Key`.
 pub async fn order(
     context: &ApiContext,
+    may_write: impl Fn(&NewRecord) -> Result<(), ApiError>,
     key: Option<&[u8]>,
     body: &[u8],
 ) -> Result<Ordered, ApiError> {
@@ -58,6 +60,7 @@ pub async fn order(
         true => records_of(parse(body, "bad_record")?)?,
         false => vec![parse(body, "bad_record")?],
     };
+    list.iter().try_for_each(may_write)?;
     check(context, &list, is_list)?;
     let order = |(at, NewRecord { topic, content, number }): (u32, NewRecord)| {
         let key = key.map(|key| match at {
@@ -208,6 +211,11 @@ fn refusal(context: &ApiContext, why: WriteRefusal) -> ApiError {
         }
         (WriteRefusal::NotReady | WriteRefusal::NoMember, _, Some(reason)) => {
             error.message = format!("this node cannot write at present: {}", reason.text);
+        }
+        (WriteRefusal::Share, ..) if engine.node().is_ok_and(Node::are_own_records_refused) => {
+            "the members take no records of this node, because disk space is short"
+                .clone_into(&mut error.message);
+            "`hypernode status` says where".clone_into(&mut error.action);
         }
         (WriteRefusal::Share, Some(why), _) => {
             error.message = format!("too many texts of this node wait for a seal: {why}");

@@ -24,6 +24,20 @@ const JOINING = {
   join_declined: ["warn", "Your request to join was declined"],
   join_expired: ["warn", "Your invitation has expired"],
 };
+/**
+ * The titles for warnings that leave the node healthy, by the code of their reason.
+ * @type {Record<string, string>}
+ */
+const WARNINGS = {
+  disk_reserve: "The disk of this node is nearly full",
+  records_refused: "Some records are refused",
+  space_down: "A key space is down",
+  space_stuck: "A key space is stuck",
+  space_differs: "A key space differs from other members'",
+  space_full: "A key space is full",
+  space_nearly_full: "A key space is nearly full",
+  archive_failing: "The backup of this node fails",
+};
 const SIGNS = { good: "M7 12.5l3.5 3.5L17 9", warn: "M12 7v6M12 17v.01", bad: "M8 8l8 8M16 8l-8 8", idle: "M7 12h.01M12 12h.01M17 12h.01" };
 
 /** @param {import("./live.js").Live} live @returns {Summary} */
@@ -48,6 +62,8 @@ function summary({ overview, receivedAt, isFresh, error }) {
     const [tone, title] = UNWELL[overview.health] ?? UNWELL.degraded;
     return { tone, title, lines };
   }
+  const warning = overview.reasons.map((reason) => WARNINGS[reason.code]).find(Boolean);
+  if (warning) return { tone: "warn", title: warning, lines };
   if (overview.tasks.some((task) => task.down !== null)) return { tone: "warn", title: "A part of this node is down", lines };
   const unknown = overview.members.filter((member) => member.unknown).map((member) => member.name);
   if (unknown.length > 0) return { tone: "warn", title: `This node gets no answer from ${list(unknown)}`, lines };

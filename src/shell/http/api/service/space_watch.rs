@@ -1,0 +1,338 @@
+//! Judges the key spaces beside the node by their reports over time.
+//!
+//! Only the node's own store makes the node degraded, and only by being down. All else is a warning that leaves it healthy. The
+//! updater takes a release back if the node is not healthy with it, and no release is to blame for a full store, for the members
+//! that hold no snapshot, or for a program that is installed separately.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use hypernode_core::monitor::health::{Health, Reason};
+use hypernode_core::types::clock::{Monotonic, words};
+use hypernode_core::types::text::plain;
+use hypernode_runner::{Phase, Report};
+
+use crate::shell::host::tasks::TaskReport;
+
+/// The topic of the key space that the node runs itself.
+pub const OWN_TOPIC: &str = "kv1:default";
+/// What a key space reports when its program ends in order.
+const CLOSED: &str = "it was closed";
+/// A program reports every five seconds.
+const SILENT_MS: u64 = 15_000;
+/// A program that has failed gets this long to start again. The first start of the store may take longer on a slow card.
+const RESTART_MS: u64 = 10_000;
+const FIRST_START_MS: u64 = 60_000;
+/// A program keeps crashing if it has done so this often, each time sooner than `STEADY_MS` after the last.
+const CRASHES_MAX: usize = 3;
+const STEADY_MS: u64 = 180_000;
+/// A key space that is starting is stuck if nothing in its report changes for the first time, or its height for the second.
+const STUCK_MS: [u64; 2] = [120_000, 1_800_000];
+/// The store takes no more puts at this size. The EVM's state has the same limit, and its report also counts its history.
+const FULL_BYTES: u64 = 256 << 20;
+const EVM_HISTORY_BYTES: u64 = 128 << 20;
+/// No more of a program's reason is shown.
+const REASON_CHARS_MAX: usize = 300;
+
+/// The last report of each key space, and when it came.
+pub type Reports = BTreeMap<String, (Report, Monotonic)>;
+
+/// What the node knows beside the reports.
+pub struct Circumstances {
+    pub now: Monotonic,
+    /// The task that runs the node's own store, once that is needed.
+    pub store: Option<TaskReport>,
+    /// False before rules 2 and while the node itself is not well. A key space then waits by right.
+    pub may_run: bool,
+}
+
+/// The recent past of each key space. It has no more entries than there are reports, and one for the node's own store.
+#[derive(Default)]
+pub struct SpaceWatch(BTreeMap<String, Past>);
+
+#[derive(Default)]
+struct Past {
+    last: Option<Report>,
+    /// Since when the report has said the same, and since when it has had the same height.
+    unchanged_since: [Monotonic; 2],
+    down_since: Option<Monotonic>,
+    /// The times of the latest crashes in a row.
+    crashes: VecDeque<Monotonic>,
+    /// How often the node had restarted its store at the last look.
+    restarts: u64,
+}
+
+impl SpaceWatch {
+    /// Takes in the present reports, and returns what is wrong.
+    pub fn look(&mut self, reports: &Reports, at: &Circumstances) -> Vec<Reason> {
+        let own = at.store.as_ref().map(|_| OWN_TOPIC);
+        self.0.retain(|topic, _| reports.contains_key(topic) || own == Some(topic));
+        let others = reports.keys().map(String::as_str).filter(|topic| own != Some(topic));
+        let mut reasons = Vec::new();
+        for topic in own.into_iter().chain(others) {
+            let task = at.store.as_ref().filter(|_| topic == OWN_TOPIC);
+            let (past, heard) = (self.0.entry(topic.to_owned()).or_default(), reports.get(topic));
+            past.note(heard.map(|it| &it.0), task, at);
+            let is_silent = heard.is_none_or(|it| at.now.since(it.1) > SILENT_MS);
+            match (past.outage(topic, is_silent, task, at.now), heard) {
+                (Some(outage), _) => reasons.push(down(topic, &outage, task.is_some())),
+                (None, Some((report, _))) if !is_silent && report.phase != Phase::Stopped => {
+                    let found = [past.stuck(report, at.now), differs(report), full(report)];
+                    reasons.extend(found.into_iter().flatten());
+                }
+                (None, _) => {}
+            }
+        }
+        reasons
+    }
+}
+
+impl Past {
+    fn note(&mut self, report: Option<&Report>, task: Option<&TaskReport>, at: &Circumstances) {
+        let (last, now) = (std::mem::replace(&mut self.last, report.cloned()), at.now);
+        let pair = last.as_ref().zip(report);
+        let has_crashed = match task {
+            Some(task) => std::mem::replace(&mut self.restarts, task.restarts) < task.restarts,
+            // Only a new process starts without a reason.
+            None => pair.is_some_and(|(last, new)| {
+                let is_new = new.phase == Phase::Starting && new.reason.is_none();
+                is_new && last.phase != Phase::Starting && !is_closed(last)
+            }),
+        };
+        if self.crashes.back().is_some_and(|it| now.since(*it) > STEADY_MS) {
+            self.crashes.clear();
+        }
+        self.crashes.extend(has_crashed.then_some(now));
+        if self.crashes.len() > CRASHES_MAX {
+            self.crashes.pop_front();
+        }
+        let waits = |(last, new): &(&Report, &Report)| {
+            at.may_run && last.phase == Phase::Starting && last.height == new.height
+        };
+        match pair.filter(waits) {
+            None => self.unchanged_since = [now; 2],
+            Some((last, new)) if last.reason != new.reason => self.unchanged_since[0] = now,
+            Some(_) => {}
+        }
+    }
+
+    /// Says what has happened, if the key space is down and that is not just a restart or its owner's wish.
+    fn outage(
+        &mut self,
+        topic: &str,
+        is_silent: bool,
+        task: Option<&TaskReport>,
+        now: Monotonic,
+    ) -> Option<String> {
+        let stopped = self.last.as_ref().filter(|it| it.phase == Phase::Stopped);
+        // Our own programs report that they were closed. Others may simply end when they are told to.
+        let is_ours = topic.starts_with("kv1:") || topic.starts_with("evm1:");
+        if task.is_none() && stopped.map_or(is_silent && !is_ours, is_closed) {
+            self.down_since = None;
+            return None;
+        }
+        let is_down = is_silent || stopped.is_some();
+        self.down_since = is_down.then(|| self.down_since.unwrap_or(now));
+        let has_failed = task.is_none_or(|it| it.restarts > 0 || it.down.is_some());
+        let patience_ms =
+            if has_failed || self.last.is_some() { RESTART_MS } else { FIRST_START_MS };
+        let has_lasted = self.down_since.is_some_and(|it| now.since(it) >= patience_ms);
+        let keeps_crashing = self.crashes.len() == CRASHES_MAX;
+        (has_lasted || keeps_crashing).then(|| match stopped.and_then(reason_of) {
+            Some(reason) => format!("has stopped: {reason}"),
+            None if self.last.is_none() => "does not start".to_owned(),
+            None if keeps_crashing => "keeps crashing, perhaps for lack of memory".to_owned(),
+            None => "is down: its program has crashed or hangs".to_owned(),
+        })
+    }
+
+    fn stuck(&self, report: &Report, now: Monotonic) -> Option<Reason> {
+        let [same_ms, same_height_ms] = self.unchanged_since.map(|it| now.since(it));
+        let is_stuck = same_ms >= STUCK_MS[0] || same_height_ms >= STUCK_MS[1];
+        (report.phase == Phase::Starting && is_stuck).then(|| {
+            let why =
+                reason_of(report).unwrap_or_else(|| format!("it is at block {}", report.height));
+            let (name, time) = (name(&report.topic), words(same_height_ms));
+            warning(
+                "space_stuck",
+                format!("{name} has been starting for {time}, and answers nothing: {why}"),
+            )
+        })
+    }
+}
+
+fn down(topic: &str, outage: &str, is_own: bool) -> Reason {
+    let log = match topic.starts_with("evm1:") {
+        true => "see `journalctl -u hypernode-evm`",
+        false if is_own => "see the node's log, `journalctl -u hypernode`",
+        false => "see its program's log, and start it again",
+    };
+    let health = if is_own { Health::Degraded } else { Health::Healthy };
+    Reason { health, ..warning("space_down", format!("{} {outage}; {log}", name(topic))) }
+}
+
+/// A member whose root is outvoted is told so by its own node. It must not be able to alarm all others.
+fn differs(report: &Report) -> Option<Reason> {
+    let roots = report.agreement.as_ref().filter(|it| it.other.len() >= it.same.len().max(1))?;
+    let text = format!(
+        "{} has another state at block {} than half of the members that have compared theirs, or more; `hypernode status` says who. \
+         Do not trust its answers until that is settled",
+        name(&report.topic),
+        roots.height
+    );
+    Some(warning("space_differs", text))
+}
+
+fn full(report: &Report) -> Option<Reason> {
+    let (name, mib) = (name(&report.topic), report.bytes >> 20);
+    let (most, history) = (FULL_BYTES >> 20, EVM_HISTORY_BYTES >> 20);
+    let is_near = report.bytes >= FULL_BYTES / 10 * 9;
+    let (is_full, advice) = match report.topic.split_once(':')?.0 {
+        "kv1" => (
+            report.bytes >= FULL_BYTES,
+            format!("it takes no puts from {most} MiB on; delete keys, and compact its history"),
+        ),
+        "evm1" => (
+            report.bytes >= FULL_BYTES + EVM_HISTORY_BYTES,
+            format!(
+                "its accounts and contracts cannot grow beyond {most} MiB, and up to {history} MiB are history; free storage, \
+                 or begin another chain"
+            ),
+        ),
+        _ => return None,
+    };
+    let (code, state) = match is_full {
+        true => ("space_full", "is full"),
+        false => ("space_nearly_full", "is nearly full"),
+    };
+    is_near.then(|| warning(code, format!("{name} {state}, with {mib} MiB: {advice}")))
+}
+
+/// A reason that leaves the node healthy.
+pub fn warning(code: &str, text: String) -> Reason {
+    Reason { code: code.to_owned(), health: Health::Healthy, text }
+}
+
+/// Without the colon of the topic, which would be hidden from clients without a token like an address.
+fn name(topic: &str) -> String {
+    match topic.split_once(':').unwrap_or((topic, "")) {
+        ("kv1", name) => format!("the store's key space {name}"),
+        ("evm1", name) => format!("the EVM's key space {name}"),
+        (program, name) => format!("the key space {name} of {program}"),
+    }
+}
+
+fn reason_of(report: &Report) -> Option<String> {
+    Some(plain(report.reason.as_ref()?).chars().take(REASON_CHARS_MAX).collect())
+}
+
+fn is_closed(report: &Report) -> bool {
+    report.phase == Phase::Stopped && report.reason.as_deref() == Some(CLOSED)
+}
+
+#[cfg(test)]
+mod tests {
+    use hypernode_runner::Agreement;
+
+    use super::*;
+
+    /// A node whose time passes in steps of a second.
+    #[derive(Default)]
+    struct Scene {
+        watch: SpaceWatch,
+        reports: Reports,
+        now: Monotonic,
+        store: Option<TaskReport>,
+        has_rules_1: bool,
+    }
+
+    impl Scene {
+        /// Lets a program report this for some seconds, or nothing. Returns the codes at the end, with `!` if degraded.
+        fn run(&mut self, seconds: u64, report: Option<Report>) -> String {
+            let mut found = Vec::new();
+            for _ in 0..seconds {
+                self.now = self.now.plus(1_000);
+                self.reports.extend(report.clone().map(|it| (it.topic.clone(), (it, self.now))));
+                let (now, store, may_run) = (self.now, self.store.clone(), !self.has_rules_1);
+                found = self.watch.look(&self.reports, &Circumstances { now, store, may_run });
+            }
+            let mark = |it: &Reason| if it.health == Health::Degraded { "!" } else { "" };
+            found.iter().map(|it| format!("{}{}", it.code, mark(it))).collect::<Vec<_>>().join(" ")
+        }
+
+        fn with_store(restarts: u64) -> Scene {
+            let store = Some(TaskReport { name: "store".to_owned(), restarts, down: None });
+            Scene { store, ..Scene::default() }
+        }
+    }
+
+    fn says(topic: &str, phase: Phase, reason: Option<&str>) -> Option<Report> {
+        let (topic, reason) = (topic.to_owned(), reason.map(str::to_owned));
+        Some(Report { topic, phase, reason, ..Report::default() })
+    }
+
+    #[test]
+    fn store_that_never_reports_is_down_after_a_slow_start_or_a_failure() {
+        let mut scene = Scene::with_store(0);
+        assert_eq!([scene.run(59, None), scene.run(3, None)], ["", "space_down!"]);
+        assert_eq!(scene.run(1, says(OWN_TOPIC, Phase::Running, None)), "");
+        assert_eq!(Scene::with_store(1).run(11, None), "space_down!");
+    }
+
+    #[test]
+    fn one_crash_is_no_alarm_and_three_are() {
+        let (mut own, mut other) = (Scene::with_store(0), Scene::default());
+        let evm = |phase| says("evm1:a", phase, None);
+        other.run(1, evm(Phase::Running));
+        for (restarts, expected) in
+            [(1, ["", ""]), (2, ["", ""]), (3, ["space_down!", "space_down"])]
+        {
+            own.store.as_mut().unwrap().restarts = restarts;
+            other.run(10, None);
+            other.run(1, evm(Phase::Starting));
+            let own = own.run(20, says(OWN_TOPIC, Phase::Running, None));
+            assert_eq!([own, other.run(5, evm(Phase::Running))], expected);
+        }
+        assert_eq!(other.run(180, evm(Phase::Running)), "");
+    }
+
+    #[test]
+    fn program_that_was_stopped_on_purpose_is_no_alarm() {
+        for (last, expected) in [
+            (says("kv1:extra", Phase::Stopped, Some(CLOSED)), ""),
+            (says("bank1:default", Phase::Running, None), ""),
+            (says("kv1:extra", Phase::Running, None), "space_down"),
+            (says("bank1:default", Phase::Stopped, Some("its disk is full")), "space_down"),
+        ] {
+            let mut scene = Scene::default();
+            scene.run(1, last);
+            assert_eq!(scene.run(30, None), expected);
+        }
+    }
+
+    #[test]
+    fn long_wait_is_an_alarm_unless_the_node_is_the_cause_or_calls_are_run() {
+        let waiting = says(OWN_TOPIC, Phase::Starting, Some("no snapshot"));
+        let mut scene = Scene { has_rules_1: true, ..Scene::with_store(0) };
+        assert_eq!(scene.run(300, waiting.clone()), "");
+        scene.has_rules_1 = false;
+        assert_eq!(scene.run(100, waiting.clone()), "");
+        assert_eq!(scene.run(30, waiting.clone()), "space_stuck");
+        assert_eq!(scene.run(100, waiting.map(|it| Report { height: 5, ..it })), "");
+    }
+
+    #[test]
+    fn size_and_other_roots_are_warnings() {
+        let judged = |topic, mib: u64, (same, other): (usize, usize)| {
+            let [same, other] = [same, other].map(|it| vec![String::new(); it]);
+            let agreement = Some(Agreement { height: 1, root: String::new(), same, other });
+            let report = says(topic, Phase::Running, None);
+            Scene::default().run(1, report.map(|it| Report { bytes: mib << 20, agreement, ..it }))
+        };
+        let by_size = |topic| [200, 240, 256, 384].map(|mib| judged(topic, mib, (1, 0)));
+        let (near, full) = ("space_nearly_full", "space_full");
+        assert_eq!(by_size("kv1:a"), ["", near, full, full]);
+        assert_eq!(by_size("evm1:a"), ["", near, near, full]);
+        let by_roots = [(0, 0), (3, 1), (1, 1)].map(|roots| judged("kv1:a", 0, roots));
+        assert_eq!(by_roots, ["", "", "space_differs"]);
+    }
+}

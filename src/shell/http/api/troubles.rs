@@ -1,0 +1,64 @@
+//! Finds what is wrong beside the core: with key spaces, and with pushes to an archive. The findings become reasons of the node's
+//! health, so that `/health`, `status`, `check`, `watch`, the page, the metrics and the log all show the same.
+
+use std::path::Path;
+
+use hypernode_core::monitor::health::{self, Health, Reason};
+use hypernode_core::types::clock::{Now, Timestamp, words};
+use hypernode_core::types::text::plain;
+
+use super::service::Service;
+use super::service::space_watch::{Circumstances, warning};
+use crate::shell::archive::state::ArchiveState;
+
+/// Exists if the owner wants the EVM to run.
+const EVM_ENABLED: &str = "/etc/systemd/system/multi-user.target.wants/hypernode-evm.service";
+/// The EVM's service has reported by this time after the node's start.
+const EVM_START_MS: u64 = 180_000;
+
+/// Looks at everything, and tells the engine.
+pub fn look(service: &Service) {
+    let now = service.context.clock.now();
+    let mut reasons = watch_spaces(service);
+    let has_evm = service.spaces.borrow().keys().any(|topic| topic.starts_with("evm1:"));
+    if !has_evm && now.mono.0 > EVM_START_MS && Path::new(EVM_ENABLED).exists() {
+        let text = "the EVM's service is enabled, but runs no key space; see `journalctl -u hypernode-evm`";
+        reasons.push(warning("space_down", text.to_owned()));
+    }
+    reasons.extend(archive_state(service).and_then(|state| failed_push(&state, now)));
+    service.context.engine.borrow_mut().set_troubles(reasons);
+}
+
+/// Judges the key spaces. This also runs at each report, since the start of a program can be over between two looks.
+pub fn watch_spaces(service: &Service) -> Vec<Reason> {
+    let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
+    let reports = service.spaces.borrow();
+    let may_run = !reports.is_empty()
+        && engine.node().is_ok_and(|node| {
+            node.sealed_state().has_rules_2()
+                && health::judge(&node.status(now)).health == Health::Healthy
+        });
+    let store = service.tasks.reports().into_iter().find(|task| task.name == "store");
+    let at = Circumstances { now: now.mono, store, may_run };
+    service.space_watch.borrow_mut().look(&reports, &at)
+}
+
+/// How the last push went, if this node has ever pushed.
+pub fn archive_state(service: &Service) -> Option<ArchiveState> {
+    ArchiveState::read(service.data_dir.as_deref()?)
+}
+
+fn failed_push(state: &ArchiveState, now: Now) -> Option<Reason> {
+    let error = plain(state.error.as_ref()?);
+    let backup = match state.last_success {
+        Some(at) => {
+            let age_ms = now.wall.since(Timestamp(at.saturating_mul(1_000)));
+            format!("the backup is {} old", words(age_ms))
+        }
+        None => "there is no backup".to_owned(),
+    };
+    let text = format!(
+        "the last push to the archive has failed, so {backup}: {error}. This warning ends with the next push that works"
+    );
+    Some(warning("archive_failing", text))
+}

@@ -1,0 +1,55 @@
+"""A member that writes without pause fills no disk, and the others can still vote it out (`docs/operate/storage.md`)."""
+
+import shutil
+import time
+
+from lib import internet
+from lib.waiting import wait
+
+MIB = 1 << 20
+DISK_MIB, RESERVE_MIB = 64, 8
+# Runs `hypernode write` again and again, with a text of 60,000 bytes.
+FLOOD = 'text=$(head -c 45000 /dev/urandom | base64 -w0); while :; do "$0" write --config "$1" "$text" || sleep 1; done'
+
+
+def free_bytes(board):
+    return shutil.disk_usage(board.directory).free
+
+
+def codes(board):
+    return {reason["code"] for reason in board.ask("status")["reasons"]}
+
+
+def test_member_that_writes_without_pause_fills_no_disk(network, request):
+    anna, ben, cleo, hog = boards = [network.add_home(name) for name in ("anna", "ben", "cleo", "hog")]
+    small = [anna, ben]
+    for board in small:
+        board.directory.mkdir()
+        internet.sh(f"mount -t tmpfs -o size={DISK_MIB}m,mode=700 small {board.directory}")
+        request.addfinalizer(lambda path=board.directory: internet.sh(f"umount --lazy {path}"))
+    anna.forward_port()
+    anna.found()
+    for board in boards[1:]:
+        board.join(anna.invite("--address", anna.public_address))
+    anna.admit(ben, cleo, hog)
+    wait("four voters", 120 + network.rounds(12), lambda: [it["votes"] for it in hog.members().values()] == [True] * 4)
+    for board in small:
+        (board.directory / "photos").write_bytes(bytes(free_bytes(board) - (RESERVE_MIB + 2) * MIB))
+
+    network.spawn(hog.machine, "flood", "sh", "-c", FLOOD, hog.program, hog.directory)
+    wait("the refusal", network.rounds(10), lambda: "records_refused" in codes(hog) & codes(cleo))
+    assert "refuses new records of hog" in anna.say("status")
+    before, until = [free_bytes(it) for it in small], time.time() + 4 * network.round_seconds
+    while time.time() < until:
+        cleo.ask("write", "--wait", "the others still write")
+    after = [free_bytes(it) for it in small]
+    print(f"free bytes: {before}, and four rounds later {after}")
+    # The hog may write a MiB in each round.
+    assert all(old - new < MIB and new > RESERVE_MIB * MIB / 2 for old, new in zip(before, after, strict=True))
+    assert "disk space is short" in (network.directory / "flood.log").read_text()
+
+    for board in (anna, ben, cleo):
+        board.ask("members", "drop", "hog")
+    wait("the drop", network.rounds(6), lambda: "dropped" in codes(hog))
+    # `watch` tells of a condition when it has lasted for two minutes.
+    wait("a message", 180, lambda: any(it.owner == "anna" and "reserve" in it.text for it in network.ntfy.messages))
