@@ -61,7 +61,10 @@ class LimitedStore:
         resource.prlimit(self.pid, resource.RLIMIT_DATA, (limit_bytes, limit_bytes))
 
     def measure(self, step, *arguments):
-        """Does a step, and returns its seconds, and the store's seconds of CPU and the peak of its heap in bytes."""
+        """Does a step, and returns its seconds, and the store's seconds of CPU and the peak of its heap in bytes.
+
+        Afterwards `timed_out` says how many of its requests have timed out.
+        """
         sizes, is_over, self.timed_out = [0], threading.Event(), 0
         sampler = threading.Thread(target=self._sample_memory, args=(sizes, is_over))
         sampler.start()
@@ -96,14 +99,31 @@ class LimitedStore:
 
     def delete_all(self):
         deleted = self.board.run("kv", "delete", "--prefix", "small/", seconds=STEP_SECONDS)
-        assert deleted.returncode == 0, deleted.stderr
-        assert (self.etcd.count("small/"), self.etcd.count("large/")) == (0, LARGE_KEYS)
+        self._allow_timeout(deleted.stderr if deleted.returncode else None)
+        wait("the delete", STEP_SECONDS, lambda: self.etcd.count("small/") == 0)
+        assert self.etcd.count("large/") == LARGE_KEYS
 
     def compact(self):
-        self.etcd.ask("kv/compaction", {"revision": self.etcd.put("last", "")})
+        revision = self.etcd.put("last", "")
+        try:
+            self.etcd.ask("kv/compaction", {"revision": revision})
+        except AssertionError as error:
+            self._allow_timeout(str(error))
+        wait("the compaction", STEP_SECONDS, lambda: self.etcd.count("last", revision=revision) == 1)
+        try:
+            self.etcd.count("last", revision=revision - 1)
+        except AssertionError as error:
+            assert "compacted" in str(error)
+        else:
+            raise AssertionError("a compacted revision can still be read")
+
+    def _allow_timeout(self, error):
+        """On a slow machine a request may time out. A write still happens then."""
+        if error is not None:
+            assert "timed" in error, error
+            self.timed_out += 1
 
     def _read_at_once(self, path, options, body):
-        """On a slow machine, reads that wait for their turn may time out. `timed_out` says how many have."""
         with tempfile.TemporaryDirectory() as directory:
             request, answers = Path(directory, "request"), [Path(directory, str(it)) for it in range(READERS)]
             request.write_bytes(body)
@@ -112,8 +132,9 @@ class LimitedStore:
             readers = [subprocess.Popen([*words, it], env=self.board.network.environment) for it in answers]
             assert [it.wait() for it in readers] == [0] * READERS
             errors = [it.read_bytes() for it in answers if it.stat().st_size < LARGE_KEYS * LARGE_VALUE_BYTES]
-        assert len(errors) < READERS and all(b"timed" in it for it in errors), errors[0][:500]
-        self.timed_out = len(errors)
+        for error in errors:
+            self._allow_timeout(error[:500].decode(errors="replace"))
+        assert len(errors) < READERS
 
     def _sample_memory(self, sizes, is_over):
         # The mapped database does not count, since the kernel can drop its pages.
