@@ -1,4 +1,4 @@
-"""A member that writes without pause fills no disk, and the others can still vote it out (`docs/operate/storage.md`)."""
+"""A member that writes without pause fills no disk, and can be voted out (`docs/operate/storage.md`)."""
 
 import shutil
 import time
