@@ -4,8 +4,8 @@
 //! But a client cannot renew while the network cannot seal. So:
 //!
 //! 1. All timers begin anew after a start, after a time without a quorum, and after this process was held up.
-//! 2. Before an end, the server writes a barrier. When that has run, so have the renewals that were waiting for a seal. If it was slow,
-//!    the renewals that were queued behind those get as much time again.
+//! 2. Shortly before an end, the server writes a barrier. When that has run, so have the renewals that were waiting for a seal. Others
+//!    may have been queued behind those, so the lease lasts a little longer from then on, and much longer if the barrier was slow.
 //!
 //! This file has no clock and no IO. `expiry.rs` in the server does what it orders.
 
@@ -26,8 +26,10 @@ const LOOK_MS: u64 = 250;
 const LEASES_PER_MS: u64 = 100;
 /// A process that has not looked for so much longer was held up.
 const HELD_UP_MS: u64 = 3_000;
-/// The barrier is written up to so long before the first end. Servers draw different times, so that mostly one of them writes.
-const LEAD_MS: u64 = 500;
+/// The barrier is written a quarter of a lease's time before its end, but at most so long before.
+const LEAD_MS_MAX: u64 = 2_000;
+/// Each server ends leases up to so much later, by lot. So mostly one of them writes the end.
+const LOT_MS: u64 = 500;
 /// A barrier that takes longer than the first figure is slow. The wait after it is bounded by the second.
 const SLOW_MS: u64 = 2_000;
 const GRACE_MS_MAX: u64 = 30_000;
@@ -39,10 +41,11 @@ const PROBE_MS_MIN: u64 = 1_000;
 pub struct Timers {
     /// By the lease's id, in the order of the rows.
     timers: BTreeMap<[u8; 8], Timer>,
-    /// Invariant: it has exactly the end and the id of each timer.
-    by_end: BTreeSet<(u64, [u8; 8])>,
+    /// When each timer needs a barrier, and when its end is written. Invariant: each timer is in one of the two, under its `due_at`.
+    to_confirm: BTreeSet<(u64, [u8; 8])>,
+    to_end: BTreeSet<(u64, [u8; 8])>,
     phase: Phase,
-    lead_ms: u64,
+    lot_ms: u64,
     /// The look under way: where it goes on, and how many leases it has seen.
     next_page: Option<[u8; 8]>,
     seen: u64,
@@ -54,6 +57,7 @@ pub struct Timers {
 struct Timer {
     lease: Lease,
     ends_at: u64,
+    due_at: u64,
 }
 
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
@@ -64,11 +68,6 @@ enum Phase {
     /// A barrier was ordered at this time.
     Confirming {
         since: u64,
-    },
-    /// That barrier has run. At `until` the leases that it was for end.
-    Confirmed {
-        since: u64,
-        until: u64,
     },
 }
 
@@ -84,7 +83,7 @@ pub enum Order {
 impl Timers {
     /// `lot` is any random number.
     pub fn new(lot: u64) -> Timers {
-        Timers { lead_ms: lot % LEAD_MS, ..Timers::default() }
+        Timers { lot_ms: lot % LOT_MS, ..Timers::default() }
     }
 
     /// Reads the next page of leases. After the last one it returns how long to pause, and [`Timers::order`] is due.
@@ -115,31 +114,24 @@ impl Timers {
 
     /// What to write now.
     pub fn order(&mut self, now: u64) -> Option<Order> {
-        match self.phase {
-            Phase::Counting if self.by_end.first()?.0 <= now + self.lead_ms => {
-                self.phase = Phase::Confirming { since: now };
-                Some(Order::Barrier(now))
-            }
-            Phase::Confirmed { since, until } if now >= until => {
-                let due = self.by_end.iter().take_while(|it| it.0 <= since + self.lead_ms);
-                let due: Vec<_> =
-                    due.take(ENDS_MAX).map(|(_, id)| (*id, self.timers[id].lease)).collect();
-                if due.len() < ENDS_MAX {
-                    self.phase = Phase::Counting;
-                }
-                // An end can get lost. Then it is written again when the timer has run out once more.
-                due.iter().for_each(|(id, lease)| self.start(*id, *lease, now));
-                let end = |(id, lease): &([u8; 8], Lease)| Expiry {
-                    id: i64::from_be_bytes(*id),
-                    at_ms: lease.ends_ms,
-                };
-                (!due.is_empty()).then(|| Order::End(due.iter().map(end).collect()))
-            }
-            Phase::Counting
-            | Phase::NoQuorum
-            | Phase::Confirming { .. }
-            | Phase::Confirmed { .. } => None,
+        if self.phase == Phase::NoQuorum {
+            return None;
         }
+        let due = self.to_end.iter().take_while(|(at, _)| *at <= now).take(ENDS_MAX);
+        let due: Vec<_> = due.map(|(_, id)| (*id, self.timers[id].lease)).collect();
+        if !due.is_empty() {
+            // An end can get lost. Then it is written again when the timer has run out once more.
+            due.iter().for_each(|(id, lease)| self.start(*id, *lease, now));
+            let end = |(id, lease): ([u8; 8], Lease)| Expiry {
+                id: i64::from_be_bytes(id),
+                at_ms: lease.ends_ms,
+            };
+            return Some(Order::End(due.into_iter().map(end).collect()));
+        }
+        (self.phase == Phase::Counting && self.to_confirm.first()?.0 <= now).then(|| {
+            self.phase = Phase::Confirming { since: now };
+            Order::Barrier(now)
+        })
     }
 
     /// Whether the barrier of an order still matters.
@@ -149,9 +141,16 @@ impl Timers {
 
     /// The barrier of an order has run.
     pub fn barrier_has_run(&mut self, since: u64, now: u64) {
-        if self.awaits_barrier(since) {
-            let grace = (now - since).saturating_sub(SLOW_MS).min(GRACE_MS_MAX);
-            self.phase = Phase::Confirmed { since, until: (now + grace).max(since + self.lead_ms) };
+        if !self.awaits_barrier(since) {
+            return;
+        }
+        self.phase = Phase::Counting;
+        let grace = (now - since).saturating_sub(SLOW_MS).min(GRACE_MS_MAX) + self.lot_ms;
+        let later = self.to_confirm.split_off(&(since + 1, [0; 8]));
+        for (_, id) in std::mem::replace(&mut self.to_confirm, later) {
+            let timer = self.timers.get_mut(&id).expect("the sets name only timers that run");
+            timer.due_at = now + lead_ms(timer.lease) + grace;
+            self.to_end.insert((timer.due_at, id));
         }
     }
 
@@ -167,10 +166,10 @@ impl Timers {
 
     /// Whether to ask for a quorum, if that was last done at this time. It is asked four times in the life of the next lease to end.
     pub fn wants_quorum(&self, asked_at: u64, now: u64) -> bool {
-        let pause = match (self.phase, self.by_end.first()) {
-            (Phase::Counting, None) => return false,
-            (Phase::Counting, Some((_, id))) => self.timers[id].lease.ttl_ms() / 4,
-            (Phase::NoQuorum | Phase::Confirming { .. } | Phase::Confirmed { .. }, _) => 0,
+        let pause = match self.to_confirm.first() {
+            _ if self.phase != Phase::Counting || !self.to_end.is_empty() => 0,
+            Some((_, id)) => self.timers[id].lease.ttl_ms() / 4,
+            None => return false,
         };
         now >= asked_at + pause.max(PROBE_MS_MIN)
     }
@@ -202,16 +201,23 @@ impl Timers {
     fn start(&mut self, id: [u8; 8], lease: Lease, now: u64) {
         self.stop(id);
         let ends_at = now.saturating_add(lease.ttl_ms());
-        self.timers.insert(id, Timer { lease, ends_at });
-        self.by_end.insert((ends_at, id));
-        if let Some(&(_, last)) = self.by_end.last().filter(|_| self.timers.len() > TIMERS_MAX) {
+        let due_at = ends_at - lead_ms(lease);
+        self.timers.insert(id, Timer { lease, ends_at, due_at });
+        self.to_confirm.insert((due_at, id));
+        if let Some(&(_, last)) = self.to_confirm.last().filter(|_| self.timers.len() > TIMERS_MAX)
+        {
             self.stop(last);
         }
     }
 
     fn stop(&mut self, id: [u8; 8]) {
         if let Some(timer) = self.timers.remove(&id) {
-            self.by_end.remove(&(timer.ends_at, id));
+            self.to_confirm.remove(&(timer.due_at, id));
+            self.to_end.remove(&(timer.due_at, id));
         }
     }
+}
+
+fn lead_ms(lease: Lease) -> u64 {
+    (lease.ttl_ms() / 4).min(LEAD_MS_MAX)
 }

@@ -3,10 +3,10 @@
 #![allow(clippy::unwrap_used, reason = "what fails here fails the test")]
 
 use hypernode_kv::messages::{
-    Command, DeleteRangeRequest, Found, PutRequest, Query, RangeRequest, RangeResponse, RequestOp,
-    TxnRequest, TxnResponse, WatchCreateRequest,
+    Command, DeleteRangeRequest, Found, LeaseGrantRequest, PutRequest, Query, RangeRequest,
+    RangeResponse, RequestOp, TxnRequest, TxnResponse, WatchCreateRequest,
 };
-use hypernode_kv::{ANSWER_BYTES_MAX, Reader, Refusal, Store};
+use hypernode_kv::{ANSWER_BYTES_MAX, Order, Reader, Refusal, Store, Timers};
 use hypernode_runner::ranges::{self, Numbered, Ran};
 use hypernode_runner::simulation::{Entry, Replica, Reply, record_text};
 use hypernode_runner::{Call, Delivery, Error, Fault, News, Program, Sealed, State};
@@ -282,4 +282,31 @@ fn member_that_fills_a_space_leaves_room_for_the_others_and_is_relieved_by_their
     assert_eq!(done("dora", 0..20), 20);
     assert_eq!(done("dora", 40..70), 15);
     assert_eq!(done("ben", 70..80), 1, "it is left with a fifth of its 2,000 bytes");
+}
+
+#[test]
+fn lease_lasts_on_after_a_barrier_that_ends_a_stall() {
+    let mut member = Member::new(Store);
+    let grant = Some(LeaseGrantRequest { ttl: 10, id: 7 });
+    member
+        .write("anna", vec![Entry::Call(Command { grant, ..Command::default() }.encode_to_vec())]);
+    // When the end is ordered, if the barrier runs at this time.
+    let end_at = |sealed_at: u64| {
+        let (mut timers, mut barrier) = (Timers::new(0), None);
+        (0..60_000).step_by(250).find(|&now| {
+            member.replica.read(|state| timers.look(state, now)).unwrap().unwrap();
+            barrier
+                .take_if(|_| now >= sealed_at)
+                .into_iter()
+                .for_each(|it| timers.barrier_has_run(it, now));
+            match timers.order(now) {
+                Some(Order::Barrier(since)) => barrier.replace(since).is_some(),
+                order => order.is_some(),
+            }
+        })
+    };
+    assert_eq!(
+        [0, 10_000, 20_000, 70_000].map(end_at),
+        [Some(10_250), Some(12_000), Some(32_000), None]
+    );
 }

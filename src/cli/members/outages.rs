@@ -61,6 +61,10 @@ impl Outages {
         if self.csv && self.json {
             return Err(Failure::usage("--csv and --json exclude each other"));
         }
+        let now = SystemClock::start().now().wall.0 / 1000;
+        if matches!(self.since, Some(Since::UnixTime(since)) if since > now) {
+            return Err(Failure::usage("--since names a time in the future; it is read as UTC"));
+        }
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let path = path(self.member.as_deref(), self.since);
         if self.json {
