@@ -63,8 +63,10 @@ impl Node {
     pub(super) fn look_at_versions(&mut self, now: Now, round: Round) {
         let sealed = self.chain.sealed();
         let (upgrade, state) = (&mut self.ballot.upgrade, &sealed.state);
-        upgrade.has_seen_founding |=
-            self.network.profile.is_some() && sealed.seal.index < FOUNDING_SEALS;
+        // A node that catches up with an old network sees its first seals, too, but long after their rounds.
+        let is_founding =
+            sealed.seal.index < FOUNDING_SEALS && round.0 <= state.round.0 + FOUNDING_SEALS;
+        upgrade.has_seen_founding |= is_founding && self.network.profile.is_some();
         let has_looked = upgrade.readiness.is_some_and(|(looked, _)| looked == round);
         if has_looked || !state.has_rules_2() || state.switch_height().is_some() {
             return;

@@ -60,7 +60,8 @@ pub trait Backend {
 }
 
 impl Share {
-    pub(crate) fn of(place: SemaphoreGuardArc) -> Share {
+    /// One that is a place of a semaphore.
+    pub fn of(place: SemaphoreGuardArc) -> Share {
         Share(Some(place))
     }
 

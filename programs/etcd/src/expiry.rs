@@ -11,6 +11,8 @@ use prost::Message;
 use smol::future::FutureExt;
 use smol::{LocalExecutor, Timer};
 
+/// The pause between two looks at the leases.
+const LOOK_PAUSE: Duration = Duration::from_millis(250);
 /// The pause after a failure, and between two looks at whether to ask for a quorum.
 const PAUSE: Duration = Duration::from_millis(500);
 /// Voters that take longer to answer are no quorum.
@@ -66,7 +68,7 @@ impl Expirer<'_> {
         }
         let look =
             self.space.read(move |state| reader.with_timers(|it| it.look(state, clock.now())));
-        let Some(pause_ms) = look.await? else { return Ok(()) };
+        look.await?;
         match self.reader.with_timers(|timers| timers.order(clock.now())) {
             Some(Order::Barrier(since)) => writes.spawn(self.confirm(since)).detach(),
             Some(Order::End(ends)) => {
@@ -77,7 +79,7 @@ impl Expirer<'_> {
             }
             Some(_) | None => {}
         }
-        Timer::after(Duration::from_millis(pause_ms)).await;
+        Timer::after(LOOK_PAUSE).await;
         Ok(())
     }
 

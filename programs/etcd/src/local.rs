@@ -19,6 +19,8 @@ use crate::expiry::{self, Clock};
 /// The room that every read has, and that of a medium place.
 const SMALL_BYTES: usize = 32 * 1024;
 const MEDIUM_BYTES: usize = 1024 * 1024;
+/// So many writes that may return many keys are under way. From the switch on their fuel lasts for only a few large answers at once.
+const WRITES_MAX: usize = 8;
 
 /// A key space of [`hypernode_kv::Store`] on this member.
 pub struct LocalStore {
@@ -27,6 +29,8 @@ pub struct LocalStore {
     clock: Clock,
     medium: Arc<Semaphore>,
     large: Arc<Semaphore>,
+    /// For writes that may return many keys. Each is held until its seal, and mostly for a short answer, so reads do not wait for these.
+    writes: Arc<Semaphore>,
 }
 
 impl LocalStore {
@@ -34,7 +38,8 @@ impl LocalStore {
     pub fn new(space: Space, answer_bytes: usize) -> LocalStore {
         let places = |bytes: usize| Arc::new(Semaphore::new((answer_bytes / 2 / bytes).max(1)));
         let (medium, large) = (places(MEDIUM_BYTES), places(ANSWER_BYTES_MAX));
-        LocalStore { space, reader: expiry::reader(), clock: Clock::start(), medium, large }
+        let writes = Arc::new(Semaphore::new(WRITES_MAX));
+        LocalStore { space, reader: expiry::reader(), clock: Clock::start(), medium, large, writes }
     }
 
     async fn read(&self, query: &Arc<Query>, room: usize) -> Result<Found, Refusal> {
@@ -71,7 +76,7 @@ impl Backend for LocalStore {
     }
 
     fn large_share(&self) -> Later<'_, Share> {
-        Box::pin(async { Ok(Share::of(self.large.acquire_arc().await)) })
+        Box::pin(async { Ok(Share::of(self.writes.acquire_arc().await)) })
     }
 
     fn epoch(&self) -> Later<'_, Epoch> {

@@ -23,8 +23,6 @@ use crate::{keep_alive, watch};
 const VERSION: &str = "3.4.16";
 /// A call may wait for the slots of a dead member.
 const TIMEOUT: Duration = Duration::from_secs(30);
-/// So many keys make no large answer.
-const FEW_KEYS: i64 = 16;
 
 /// What a client may do.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -232,7 +230,8 @@ impl Service {
                 .unwrap_or_default(),
             false => {
                 require_write(access)?;
-                if may_answer_much(&txn) {
+                // It cannot be tried with little room first, as a read is.
+                if kv::may_answer_much(&txn) {
                     access.share.replace(in_time(self.space.large_share()).await?);
                 }
                 self.call(access, Command { txn: Some(txn), ..Command::default() }).await?
@@ -363,16 +362,6 @@ impl Service {
             ..of_store.unwrap_or_default()
         })
     }
-}
-
-/// Whether a transaction that writes returns many keys, if there are many. It cannot be tried with little room first, as a read is.
-fn may_answer_much(txn: &TxnRequest) -> bool {
-    let is_long = |end: &[u8], limit: i64| !end.is_empty() && !(1..=FEW_KEYS).contains(&limit);
-    txn.success.iter().chain(&txn.failure).any(|step| {
-        step.request_range.iter().any(|it| !it.count_only && is_long(&it.range_end, it.limit))
-            || step.request_delete_range.iter().any(|it| it.prev_kv && is_long(&it.range_end, 0))
-            || step.request_txn.iter().any(may_answer_much)
-    })
 }
 
 pub(crate) fn require_write(right: Right<'_>) -> Result<(), Refusal> {

@@ -27,6 +27,8 @@ const PREFIX_BYTES: usize = 5;
 /// A large answer is handed to the connection in pieces. A client that takes none for so long loses it, since others wait for its memory.
 const PIECE_BYTES: usize = 64 * 1024;
 const STALL: Duration = Duration::from_secs(10);
+/// The same if it takes so long for all of them.
+const ANSWER_TIME: Duration = Duration::from_secs(120);
 
 /// A message of the API.
 pub trait Wired: Message + Json + Default {}
@@ -184,9 +186,10 @@ impl Responses {
         if !self.share.borrow().is_scarce() {
             return send(bytes.into()).await;
         }
+        let mut deadline = Timer::after(ANSWER_TIME);
         for piece in bytes.chunks(PIECE_BYTES) {
             let stalled = async {
-                Timer::after(STALL).await;
+                Timer::after(STALL).or(&mut deadline).await;
                 Err(Refusal { code: 14, message: "the client does not read its answer".to_owned() })
             };
             // A slice would keep all of the answer in memory.

@@ -123,6 +123,19 @@ pub fn block(state: &State<'_>, number: u64) -> Result<Option<Block>, Fault> {
     rows::get(state, &key(BLOCKS, &number.to_be_bytes()))
 }
 
+/// The hash of that block. Its logs are not decoded: they can have a megabyte, and a contract gets a hash for 20 gas.
+pub fn hash(state: &State<'_>, number: u64) -> Result<Option<B256>, Fault> {
+    let second_field = |mut row: &[u8]| {
+        alloy_rlp::Header::decode(&mut row)?;
+        <u64 as alloy_rlp::Decodable>::decode(&mut row)?;
+        alloy_rlp::Decodable::decode(&mut row)
+    };
+    let row = state.get(&key(BLOCKS, &number.to_be_bytes()))?;
+    row.map(second_field)
+        .transpose()
+        .map_err(|error| Fault::Broken(format!("a block is damaged: {error}")))
+}
+
 /// The newest block.
 pub fn newest(state: &State<'_>) -> Result<Block, Fault> {
     block(state, head(state)?.newest)?

@@ -8,6 +8,8 @@ mod shapes;
 mod trials;
 
 use std::cell::RefCell;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use alloy_primitives::{Bytes, keccak256};
@@ -15,7 +17,7 @@ use hypernode_runner::http::within;
 use hypernode_runner::{Error, Fault, Space, State};
 use serde_json::{Value, json};
 use smol::LocalExecutor;
-use smol::lock::OnceCell;
+use smol::lock::{OnceCell, Semaphore};
 
 use crate::chain::Chain;
 use filters::Filters;
@@ -26,6 +28,11 @@ use shapes::hex;
 /// Requests in a batch, and the bytes of their answers. Further ones get an error.
 const BATCH_MAX: usize = 1_000;
 const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
+/// The answers that all clients together have not taken yet. Beyond that only short ones are given.
+const UNSENT_BYTES_MAX: usize = 64 * 1024 * 1024;
+const SHORT_BYTES: usize = 1024;
+/// So many reads of one batch wait for the chain's thread at a time. Transactions of other members queue behind them.
+const BATCH_READS_MAX: usize = 2;
 /// A request may wait for the slot of a dead member.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
@@ -35,6 +42,7 @@ pub struct Rpc {
     chain: Chain,
     nonces: RefCell<Nonces>,
     filters: RefCell<Filters>,
+    unsent_bytes: Arc<AtomicUsize>,
 }
 
 /// Why a request has no result.
@@ -47,10 +55,44 @@ pub struct Failure {
 }
 
 /// The requests of one batch share the wait for what is final elsewhere, and the room for their answers.
-#[derive(Default)]
 struct Batch {
     caught_up: OnceCell<Result<(), Error>>,
-    bytes: std::cell::Cell<usize>,
+    reads: Semaphore,
+    unsent: RefCell<Unsent>,
+}
+
+/// The text of an answer. Its long parts count among the unsent bytes until it is dropped.
+pub struct Unsent {
+    text: String,
+    bytes: usize,
+    all: Arc<AtomicUsize>,
+}
+
+impl Unsent {
+    /// Counts a part. Returns what is wrong if there is no room for it.
+    fn add(&mut self, bytes: usize) -> Result<(), &'static str> {
+        if self.bytes > ANSWER_BYTES_MAX {
+            return Err("the answers are too long: send a shorter batch");
+        }
+        if self.all.load(Ordering::Relaxed) > UNSENT_BYTES_MAX {
+            return Err("too many long answers are under way: try again");
+        }
+        self.bytes += bytes;
+        self.all.fetch_add(bytes, Ordering::Relaxed);
+        Ok(())
+    }
+}
+
+impl AsRef<[u8]> for Unsent {
+    fn as_ref(&self) -> &[u8] {
+        self.text.as_bytes()
+    }
+}
+
+impl Drop for Unsent {
+    fn drop(&mut self) {
+        self.all.fetch_sub(self.bytes, Ordering::Relaxed);
+    }
 }
 
 type Answer = Result<Value, Failure>;
@@ -58,12 +100,31 @@ type Answer = Result<Value, Failure>;
 impl Rpc {
     /// `chain` is a copy of the program that the space runs.
     pub fn new(space: Space, chain: Chain) -> Rpc {
-        Rpc { space, chain, nonces: RefCell::default(), filters: RefCell::default() }
+        Rpc {
+            space,
+            chain,
+            nonces: RefCell::default(),
+            filters: RefCell::default(),
+            unsent_bytes: Arc::default(),
+        }
     }
 
     /// The JSON that answers a body. It is empty if that has only notifications.
-    pub async fn answer(&self, body: &[u8]) -> String {
-        let (batch, executor) = (Batch::default(), LocalExecutor::new());
+    pub async fn answer(&self, body: &[u8]) -> Unsent {
+        let unsent = Unsent { text: String::new(), bytes: 0, all: Arc::clone(&self.unsent_bytes) };
+        let batch = Batch {
+            caught_up: OnceCell::new(),
+            reads: Semaphore::new(BATCH_READS_MAX),
+            unsent: RefCell::new(unsent),
+        };
+        let text = self.answer_text(body, &batch).await;
+        let mut unsent = batch.unsent.into_inner();
+        unsent.text = text;
+        unsent
+    }
+
+    async fn answer_text(&self, body: &[u8], batch: &Batch) -> String {
+        let executor = LocalExecutor::new();
         let requests = match serde_json::from_slice(
             body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body),
         ) {
@@ -83,11 +144,11 @@ impl Rpc {
                     )),
                 );
             }
-            Ok(request) => return self.one(request, &batch).await.unwrap_or_default(),
+            Ok(request) => return self.one(request, batch).await.unwrap_or_default(),
         };
         // Side by side, so that transactions share a seal.
         let tasks: Vec<_> =
-            requests.into_iter().map(|request| executor.spawn(self.one(request, &batch))).collect();
+            requests.into_iter().map(|request| executor.spawn(self.one(request, batch))).collect();
         let mut answers = Vec::new();
         for task in tasks {
             answers.extend(executor.run(task).await);
@@ -102,21 +163,20 @@ impl Rpc {
                 Err(Failure::new(-32600, "invalid request: it names no method")),
             ));
         };
+        let _turn = match method.as_str() {
+            "eth_sendRawTransaction" => None,
+            _ => Some(batch.reads.acquire().await),
+        };
         let answer = match request["params"].take() {
             Value::Null => self.method(method, Params(Vec::new()), batch).await,
             Value::Array(list) => self.method(method, Params(list), batch).await,
             _ => Err(params::invalid("expected a list")),
         };
         let text = response(request.get("id")?, answer);
-        if text.len() > 1024
-            && batch.bytes.replace(batch.bytes.get() + text.len()) > ANSWER_BYTES_MAX
-        {
-            return Some(response(
-                &request["id"],
-                Err(Failure::new(-32005, "the answers are too long: send a shorter batch")),
-            ));
+        match (text.len() > SHORT_BYTES).then(|| batch.unsent.borrow_mut().add(text.len())) {
+            Some(Err(why)) => Some(response(&request["id"], Err(Failure::new(-32005, why)))),
+            Some(Ok(())) | None => Some(text),
         }
-        Some(text)
     }
 
     async fn method(&self, method: String, params: Params, batch: &Batch) -> Answer {

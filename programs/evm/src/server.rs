@@ -50,6 +50,8 @@ pub async fn serve(listener: &TcpListener, rpc: &Rpc, sites: &[String]) -> Error
                 });
                 let mut http = http1::Builder::new();
                 http.timer(SmolTimer::new()).header_read_timeout(PATIENCE);
+                // Otherwise hyper copies an answer, and it would count as sent.
+                http.writev(true);
                 if let Err(error) = http.serve_connection(FuturesIo::new(stream), answer).await {
                     log::debug!("a connection is lost: {error}");
                 }
@@ -113,7 +115,8 @@ async fn post(body: Incoming, rpc: &Rpc) -> Response<Full<Bytes>> {
             "a request has 1 MiB at most, and must come within 20 s\n".to_owned(),
         );
     };
-    let mut response = plain(StatusCode::OK, rpc.answer(&body.to_bytes()).await);
+    let mut response =
+        Response::new(Full::from(Bytes::from_owner(rpc.answer(&body.to_bytes()).await)));
     response
         .headers_mut()
         .insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));

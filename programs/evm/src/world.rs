@@ -96,7 +96,7 @@ impl revm::Database for World<'_, '_> {
     }
 
     fn block_hash(&mut self, number: u64) -> Result<B256, Unreadable> {
-        Ok(blocks::block(self.state, number).map_err(Unreadable)?.map_or(B256::ZERO, |it| it.hash))
+        Ok(blocks::hash(self.state, number).map_err(Unreadable)?.unwrap_or_default())
     }
 }
 

@@ -6,7 +6,7 @@ use std::sync::{Arc, Mutex, OnceLock, PoisonError};
 use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
-use hypernode_etcd::{Backend, Later};
+use hypernode_etcd::{Backend, Later, Share};
 use hypernode_kv::Refusal;
 use hypernode_kv::messages::{Command, Found, PutRequest, Query, RangeRequest, RequestOp};
 use hypernode_runner::http::Server;
@@ -15,6 +15,7 @@ use hypernode_runner::{CALL_BYTES_MAX, Error};
 use prost::Message;
 use smol::channel::{self, Receiver, Sender};
 use smol::future::FutureExt;
+use smol::lock::Semaphore;
 
 use crate::journal::Journal;
 use crate::sender::{Order, Work};
@@ -22,6 +23,8 @@ use crate::servers::Servers;
 
 /// Calls that wait for the disk. Whoever brings more waits.
 const ORDERS_MAX: usize = 1_024;
+/// So many reads that may return many keys are under way, or wait for their clients to take the answer.
+const LONG_READS_MAX: usize = 8;
 /// A member has so long to answer a read, and a wait for changes, before the next is asked.
 const READ_TIME: Duration = Duration::from_secs(6);
 const WATCH_TIME: Duration = Duration::from_secs(12);
@@ -46,6 +49,7 @@ pub struct Options {
 pub struct Gateway {
     nodes: Arc<Nodes>,
     orders: Sender<Order>,
+    long_reads: Arc<Semaphore>,
     stopped: Arc<OnceLock<Error>>,
     /// Nothing is sent. It ends with the thread.
     running: Receiver<()>,
@@ -101,7 +105,8 @@ impl Gateway {
             drop((work, alive));
         });
         let thread = Some(thread.map_err(|error| Error::Stopped(format!("no thread: {error}")))?);
-        Ok(Gateway { nodes, orders, stopped, running, thread })
+        let long_reads = Arc::new(Semaphore::new(LONG_READS_MAX));
+        Ok(Gateway { nodes, orders, long_reads, stopped, running, thread })
     }
 
     /// Returns when a command is on disk. Commands run in the order of that. With the `key` of one of the last 65,536, nothing new
@@ -236,6 +241,16 @@ impl Backend for Gateway {
                 }
                 found => found,
             }
+        })
+    }
+
+    fn query_with_share(&self, query: Query) -> Later<'_, (Found, Share)> {
+        Box::pin(async move {
+            let share = match query.txn.as_ref().is_some_and(hypernode_kv::may_answer_much) {
+                true => Share::of(self.long_reads.acquire_arc().await),
+                false => Share::default(),
+            };
+            Ok((self.query(query).await?, share))
         })
     }
 

@@ -2,12 +2,15 @@
 
 use hypernode_runner::Fault;
 
+use crate::messages::TxnRequest;
 use crate::refusal::{self, require};
 
 /// The keys and values that the steps of one call may return, or hold to sort them.
 pub const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
 /// What a key takes in memory beside its encoding.
 pub(crate) const ITEM_BYTES: usize = 160;
+/// So many keys make no large answer.
+const FEW_KEYS: i64 = 16;
 
 /// What an answer may still hold.
 pub(crate) struct Room {
@@ -35,4 +38,14 @@ impl Room {
     pub fn free(&mut self, bytes: usize) {
         self.left += bytes + self.item_bytes;
     }
+}
+
+/// Whether a transaction returns many keys, if there are many.
+pub fn may_answer_much(txn: &TxnRequest) -> bool {
+    let is_long = |end: &[u8], limit: i64| !end.is_empty() && !(1..=FEW_KEYS).contains(&limit);
+    txn.success.iter().chain(&txn.failure).any(|step| {
+        step.request_range.iter().any(|it| !it.count_only && is_long(&it.range_end, it.limit))
+            || step.request_delete_range.iter().any(|it| it.prev_kv && is_long(&it.range_end, 0))
+            || step.request_txn.iter().any(may_answer_much)
+    })
 }

@@ -19,7 +19,7 @@ mod txn;
 mod versions;
 mod watch;
 
-pub use answer::ANSWER_BYTES_MAX;
+pub use answer::{ANSWER_BYTES_MAX, may_answer_much};
 pub use check::{check, check_put, is_read_only};
 pub use json::Json;
 pub use lease::next_expiries;

@@ -3,7 +3,7 @@
 //! A timer begins when the server sees the grant or a renewal. The end that it writes names that renewal, so a later one makes it void.
 //! But a client cannot renew while the network cannot seal. So:
 //!
-//! 1. All timers begin anew after a start, after a time without a quorum, and after this process was held up.
+//! 1. All timers begin anew after a start, and after a time without a quorum. They stand still while this process is held up.
 //! 2. Shortly before an end, the server writes a barrier. When that has run, so have the renewals that were waiting for a seal. Others
 //!    may have been queued behind those, so the lease lasts a little longer from then on, and much longer if the barrier was slow.
 //!
@@ -19,12 +19,9 @@ use crate::messages::Expiry;
 /// With more leases than this, those that end last get their timers when there is room.
 const TIMERS_MAX: usize = 100_000;
 /// So many leases are read, and ended, at a time.
-const PAGE_LEASES: usize = 4_096;
+const PAGE_LEASES: usize = 2_048;
 const ENDS_MAX: usize = 256;
-/// The pause between two looks at the leases. It grows by a millisecond for so many of them.
-const LOOK_MS: u64 = 250;
-const LEASES_PER_MS: u64 = 100;
-/// A process that has not looked for so much longer was held up.
+/// A process that has not looked at the leases for so long was held up.
 const HELD_UP_MS: u64 = 3_000;
 /// The barrier is written a quarter of a lease's time before its end, but at most so long before.
 const LEAD_MS_MAX: u64 = 2_000;
@@ -46,11 +43,9 @@ pub struct Timers {
     to_end: BTreeSet<(u64, [u8; 8])>,
     phase: Phase,
     lot_ms: u64,
-    /// The look under way: where it goes on, and how many leases it has seen.
+    /// The id at which the next look goes on, and the time of the last one.
     next_page: Option<[u8; 8]>,
-    seen: u64,
-    /// When the next page is expected.
-    expected_at: Option<u64>,
+    looked_at: Option<u64>,
 }
 
 #[derive(Clone, Copy)]
@@ -86,10 +81,12 @@ impl Timers {
         Timers { lot_ms: lot % LOT_MS, ..Timers::default() }
     }
 
-    /// Reads the next page of leases. After the last one it returns how long to pause, and [`Timers::order`] is due.
-    pub fn look(&mut self, state: &State<'_>, now: u64) -> Result<Option<u64>, Fault> {
-        if self.expected_at.is_some_and(|at| now > at + HELD_UP_MS) {
-            self.begin_anew(now);
+    /// Reads the next page of leases. Call it a few times a second, and then [`Timers::order`].
+    pub fn look(&mut self, state: &State<'_>, now: u64) -> Result<(), Fault> {
+        let pause_ms = self.looked_at.replace(now).map_or(0, |at| now - at);
+        if pause_ms > HELD_UP_MS {
+            // A full restart would let an hourly compaction keep a lease of a day for ever.
+            self.extend_all(now, |timer| (timer.ends_at + pause_ms).max(now + GRACE_MS_MAX));
         }
         let from = self.next_page.take().unwrap_or_default();
         let mut page = lease::page(state, from, PAGE_LEASES + 1)?;
@@ -100,16 +97,18 @@ impl Timers {
         for ended in known.filter(|id| !page.contains_key(id)).collect::<Vec<_>>() {
             self.stop(ended);
         }
-        self.seen += page.len() as u64;
-        for (id, lease) in page {
-            if self.timers.get(&id).is_none_or(|timer| timer.lease != lease) {
-                self.start(id, lease, now);
+        // However many leases there are, those that end soon are seen at each look.
+        if self.next_page.is_some() || from != [0; 8] {
+            for Expiry { id, .. } in lease::next_expiries(state, PAGE_LEASES)? {
+                page.extend(lease::find(state, id)?.map(|lease| (id.to_be_bytes(), lease)));
             }
         }
-        let is_last = self.next_page.is_none();
-        let pause = is_last.then(|| LOOK_MS + std::mem::take(&mut self.seen) / LEASES_PER_MS);
-        self.expected_at = Some(now + pause.unwrap_or(0));
-        Ok(pause)
+        for (id, lease) in page {
+            if self.timers.get(&id).is_none_or(|timer| timer.lease != lease) {
+                self.start(id, lease, now + lease.ttl_ms());
+            }
+        }
+        Ok(())
     }
 
     /// What to write now.
@@ -121,7 +120,7 @@ impl Timers {
         let due: Vec<_> = due.map(|(_, id)| (*id, self.timers[id].lease)).collect();
         if !due.is_empty() {
             // An end can get lost. Then it is written again when the timer has run out once more.
-            due.iter().for_each(|(id, lease)| self.start(*id, *lease, now));
+            due.iter().for_each(|(id, lease)| self.start(*id, *lease, now + lease.ttl_ms()));
             let end = |(id, lease): ([u8; 8], Lease)| Expiry {
                 id: i64::from_be_bytes(id),
                 at_ms: lease.ends_ms,
@@ -160,7 +159,7 @@ impl Timers {
             self.phase = Phase::NoQuorum;
         } else if self.phase == Phase::NoQuorum {
             self.phase = Phase::Counting;
-            self.begin_anew(now);
+            self.extend_all(now, |_| u64::MAX);
         }
     }
 
@@ -189,18 +188,18 @@ impl Timers {
             .min(lease.ttl_ms().saturating_sub(1))
     }
 
-    fn begin_anew(&mut self, now: u64) {
+    /// Gives each timer a later end, but no more than the whole time of its lease.
+    fn extend_all(&mut self, now: u64, ends_at: impl Fn(&Timer) -> u64) {
         for (id, timer) in self.timers.clone() {
-            self.start(id, timer.lease, now);
+            self.start(id, timer.lease, ends_at(&timer).min(now + timer.lease.ttl_ms()));
         }
         if self.phase != Phase::NoQuorum {
             self.phase = Phase::Counting;
         }
     }
 
-    fn start(&mut self, id: [u8; 8], lease: Lease, now: u64) {
+    fn start(&mut self, id: [u8; 8], lease: Lease, ends_at: u64) {
         self.stop(id);
-        let ends_at = now.saturating_add(lease.ttl_ms());
         let due_at = ends_at - lead_ms(lease);
         self.timers.insert(id, Timer { lease, ends_at, due_at });
         self.to_confirm.insert((due_at, id));

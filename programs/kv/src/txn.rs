@@ -38,7 +38,12 @@ pub(crate) fn run(
     path.visit(&mut |step| {
         step.request_range.iter().try_for_each(|it| check_revision(state, it.revision))
     })?;
-    let response = path.run(state, &mut writer, room, &mut counts)?;
+    let cannot_fail = |(step, _): &&(&RequestOp, _)| {
+        step.request_put.is_some()
+            || step.request_delete_range.as_ref().is_some_and(|it| !it.prev_kv)
+    };
+    let prepaid_from = path.steps.len() - path.steps.iter().rev().take_while(cannot_fail).count();
+    let response = path.run(state, &mut writer, room, &mut counts, prepaid_from)?;
     Ok(TxnResponse { header: ResponseHeader::at(writer.revision()), ..response })
 }
 
@@ -71,15 +76,17 @@ impl<'a> Path<'a> {
         })
     }
 
+    /// Deletes from the step `prepaid_from` on are free, however many keys they have. No step from there on may be able to fail.
     fn run(
         &self,
         state: &mut State<'_>,
         writer: &mut Writer,
         room: &mut Room,
         counts: &mut Option<&mut Counts>,
+        prepaid_from: usize,
     ) -> Result<TxnResponse, Fault> {
         let mut responses = Vec::new();
-        for (step, inner) in &self.steps {
+        for (at, (step, inner)) in self.steps.iter().enumerate() {
             responses.push(ResponseOp {
                 response_range: step
                     .request_range
@@ -94,11 +101,14 @@ impl<'a> Path<'a> {
                 response_delete_range: step
                     .request_delete_range
                     .as_ref()
-                    .map(|it| state.prepaid(|state| delete(state, writer, it, room)))
+                    .map(|it| match at >= prepaid_from {
+                        true => state.prepaid(|state| delete(state, writer, it, room)),
+                        false => delete(state, writer, it, room),
+                    })
                     .transpose()?,
                 response_txn: inner
                     .as_ref()
-                    .map(|it| it.run(state, writer, room, counts))
+                    .map(|it| it.run(state, writer, room, counts, usize::MAX))
                     .transpose()?,
             });
         }

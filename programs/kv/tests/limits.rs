@@ -7,7 +7,7 @@ use hypernode_kv::messages::{
     RangeResponse, RequestOp, TxnRequest, TxnResponse, WatchCreateRequest,
 };
 use hypernode_kv::{ANSWER_BYTES_MAX, Order, Reader, Refusal, Store, Timers};
-use hypernode_runner::ranges::{self, Numbered, Ran};
+use hypernode_runner::ranges::{self, Numbered, Ran, RangeKey};
 use hypernode_runner::simulation::{Entry, Replica, Reply, record_text};
 use hypernode_runner::{Call, Delivery, Error, Fault, News, Program, Sealed, State};
 use prost::Message;
@@ -156,14 +156,13 @@ fn delete_beyond_the_limit_of_a_call_is_one_revision_and_costs_nothing() {
 }
 
 #[test]
-fn large_delete_that_is_refused_changes_nothing_and_is_paid_for() {
+fn large_delete_that_could_fail_afterwards_has_the_limit_of_any_call() {
     let mut member = Member::with_keys(30_000, 7, 1);
     member.switch();
-    let old = read(RangeRequest { count_only: true, revision: 30_001, ..all() });
-    let steps = [vec![delete_all()], vec![old; 20]].concat();
+    let steps = vec![delete_all(), read(all())];
     assert!(refusal(member.txn("ben", steps)).message.contains("too many keys"));
     assert_eq!(member.range(RangeRequest { count_only: true, ..all() }, 0).0.count, 30_000);
-    assert!(member.txn("ben", vec![put_one()]).is_err());
+    assert!(matches!(member.txn("cleo", vec![delete_all(), put_one()]), Ok(Ok(_))));
 }
 
 #[test]
@@ -249,6 +248,31 @@ fn one_member_cannot_take_all_ranges() {
     };
     assert_eq!((0..600).position(|range| begin("ben", range) == Ran::Full), Some(512));
     assert!(matches!(begin("cleo", 600), Ran::All(_)));
+}
+
+#[test]
+fn first_signature_takes_back_the_numbers_that_a_member_has_used() {
+    let (mut member, key) = (Member::new(Store), RangeKey::from_seed([1; 32]));
+    member.switch();
+    let group = |first, call: &str| Numbered {
+        range: 1,
+        owner: key.owner(),
+        first,
+        calls: vec![call.into()],
+    };
+    let signed = |group: Numbered| Entry::Signed(group.clone(), key.sign("kv1:default", &group));
+    let entries = vec![
+        Entry::Numbered(group(0, "without its signature")),
+        Entry::Numbered(group(1, "forged")),
+        signed(group(1, "the gateway's")),
+        Entry::Numbered(group(2, "forged")),
+        signed(group(1, "of a copy")),
+    ];
+    let ran = member
+        .write("ben", entries)
+        .into_iter()
+        .map(|it| ranges::decode(&it.unwrap().unwrap()).unwrap());
+    assert!(matches!(ran.collect::<Vec<_>>()[2..], [Ran::All(_), Ran::Taken, Ran::Used]));
 }
 
 /// Stores 100 bytes under each call while it has room, and deletes them at the same call.

@@ -4,7 +4,7 @@
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::batch::{CALL_BYTES_MAX, Part};
+use crate::batch::{CALL_BYTES_MAX, PART_BYTES, Part};
 use crate::database::Table;
 use crate::fuel::Budget;
 use crate::program::Fault;
@@ -95,7 +95,8 @@ impl Account {
 
 /// Adds a part to a member's unfinished entry, and returns the bytes of the entry if this is the last one.
 ///
-/// A member has one such entry at most. A part that does not continue it drops it.
+/// A member has one such entry at most. A part that does not continue it drops it. So does a short one that is not the last,
+/// since each part rewrites the row.
 pub(crate) fn add_part(
     state: &mut State<'_>,
     member: &str,
@@ -107,6 +108,7 @@ pub(crate) fn add_part(
         0 => Some(Unfinished { id: part.id, ..Unfinished::default() }),
         number => stored.filter(|it| (it.id, it.next) == (part.id, number)),
     };
+    let begun = begun.filter(|_| part.is_last || part.bytes.len() == PART_BYTES);
     let Some(mut entry) = begun.filter(|it| it.bytes.len() + part.bytes.len() <= WHOLE_BYTES_MAX)
     else {
         return Ok(None);

@@ -12,7 +12,7 @@ use crate::snapshot::Root;
 pub const CALL_BYTES_MAX: usize = 45 * 1024 - 64;
 /// What a part takes beside its bytes, and how many of those fit a record.
 const PART_HEAD_BYTES: usize = 20;
-const PART_BYTES: usize = CALL_BYTES_MAX - PART_HEAD_BYTES;
+pub(crate) const PART_BYTES: usize = CALL_BYTES_MAX - PART_HEAD_BYTES;
 
 /// Tells a batch from all others of its sender.
 pub(crate) type Nonce = [u8; 16];

@@ -22,8 +22,8 @@ const MAP_FACTOR: u64 = 4;
 /// What a 32-bit process can spare.
 const MAP_BYTES_MAX: u64 = if cfg!(target_pointer_width = "32") { 1 << 30 } else { 1 << 40 };
 const HEAD: &[u8] = b"head";
-/// The cursor alone, which is all that release 0.2.0 reads and writes. It is missing while a transaction is unfinished, so that
-/// release would build the state anew. It is empty after the switch, so that release refuses the state.
+/// The cursor alone, which is all that release 0.2.0 reads and writes. It is empty after the switch, so that release refuses
+/// the state. Before, it is missing while a transaction is unfinished, so that release builds the state anew.
 const CURSOR: &[u8] = b"cursor";
 /// Files with the height at which the state was found to differ: before it is dropped, and afterwards.
 const DIFFERS: &str = "differs";
@@ -155,8 +155,9 @@ impl Database {
             }
         };
         if meta.get(&txn, CURSOR)?.is_some_and(|cursor| !cursor.is_empty()) {
-            // Release 0.2.0 may have built the state anew, and has left this table as it was.
+            // Release 0.2.0 may have built the state anew, and has left these tables as they were.
             undo.clear(&mut txn)?;
+            database.table(Table::Accounts).clear(&mut txn)?;
         }
         meta.put(&mut txn, HEAD, &encode(&head))?;
         database.commit(txn)?;
@@ -197,7 +198,9 @@ impl Database {
 
     /// Stores changes that the head does not cover yet. Their old values must be in `undo`.
     pub fn commit_unfinished(&self, mut txn: RwTxn<'_>) -> Result<(), Fault> {
-        self.meta.delete(&mut txn, CURSOR)?;
+        if self.meta.get(&txn, CURSOR)?.is_some_and(|cursor| !cursor.is_empty()) {
+            self.meta.delete(&mut txn, CURSOR)?;
+        }
         self.commit(txn)
     }
 

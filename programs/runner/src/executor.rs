@@ -36,6 +36,8 @@ pub(crate) enum Input {
     Delivery(Delivery),
     /// The node is lower than the state. Reads wait until it has caught up.
     NodeIsLower,
+    /// The follower connects with the node anew.
+    NewStream,
     /// A batch of ours is about to be written.
     Expect(Nonce, Vec<Answer>),
     /// Runs now, and after each record until it is done.
@@ -136,6 +138,7 @@ impl<P: Program> Executor<P> {
                 unseen = self.readers.len();
                 self.readers.push(reader);
             }
+            Input::NewStream => self.machine.begin_stream(),
             Input::NodeIsLower => (self.has_caught_up, self.at_end_of) = (false, None),
             Input::Delivery(Delivery::Switch(height)) => self.take_switch(height)?,
             Input::Delivery(Delivery::Block { height, hash }) => {
@@ -148,6 +151,7 @@ impl<P: Program> Executor<P> {
             Input::Delivery(Delivery::News(News::Through(height))) => {
                 (self.has_caught_up, self.at_end_of) = (true, Some(height));
                 self.shared.with(|it| {
+                    it.is_switched = self.machine.knows_switch();
                     (it.through, it.report.phase, it.report.reason) =
                         (Some(height), Phase::Running, None)
                 });

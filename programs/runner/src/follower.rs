@@ -70,6 +70,8 @@ impl<L: Log> Follower<'_, L> {
     }
 
     async fn follow(&mut self, topic: &str, mut has_waited: bool) -> Error {
+        // When the executor has ended, so does this task.
+        let _ = self.inputs.send(Input::NewStream).await;
         let (from, mut named) = (self.after.clone(), Position::default());
         let take = async |delivery: Delivery| {
             match &delivery {
@@ -86,7 +88,6 @@ impl<L: Log> Follower<'_, L> {
             if std::mem::take(&mut has_waited) {
                 log::info!("{topic} goes on");
             }
-            // When the executor has ended, so does this task.
             let _ = self.inputs.send(Input::Delivery(delivery)).await;
         };
         self.log.follow_chain(topic, from.as_deref(), take).await

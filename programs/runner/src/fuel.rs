@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::program::Fault;
 
-/// The most that one call may use. A board with 512 MB does that in about a second.
+/// The most that one call may use, beside prepaid work. A board with 512 MB does that in about a second.
 pub const CALL_FUEL_MAX: u64 = 250_000;
 /// The same for a read, which holds up only this member.
 pub(crate) const READ_FUEL_MAX: u64 = 20_000_000;

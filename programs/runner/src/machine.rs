@@ -73,6 +73,16 @@ impl<P: Program> Machine<P> {
         !P::HAS_PRICES || self.head.is_switched || self.head.cursor.height <= height
     }
 
+    /// Forgets what the log has said. It may have been restored to before the switch.
+    pub fn begin_stream(&mut self) {
+        (self.switch, self.block) = (None, None);
+    }
+
+    /// Whether records that are written now will run by the rules of the switch.
+    pub fn knows_switch(&self) -> bool {
+        self.switch.is_some()
+    }
+
     /// Takes the hash of the block whose records come next.
     pub fn take_block(&mut self, height: u64, hash: String) {
         self.block = Some((height, hash));
@@ -166,7 +176,7 @@ impl<P: Program> Calls<'_, P> {
             Entry::Part(part) => {
                 let whole = accounts::add_part(state, &self.record.sender, part)?;
                 state.keep();
-                self.pay(fuel::of_change(2 * crate::CALL_BYTES_MAX));
+                self.pay(fuel::of_change(2 * part.bytes.len()));
                 match whole.and_then(|bytes| postcard::from_bytes(&bytes).ok()) {
                     Some(entry @ Entry::Signed(..)) => self.run_entry(state, head, &entry),
                     // An earlier part was refused for lack of fuel, so the writer must begin again.
@@ -185,7 +195,15 @@ impl<P: Program> Calls<'_, P> {
         signature: Option<&Signature>,
     ) -> Result<Reply, Fault> {
         let record = self.record;
-        self.pay(ranges::GROUP_FUEL + signature.map_or(0, |_| fuel::SIGNATURE_FUEL));
+        self.pay(signature.map_or(0, |_| fuel::SIGNATURE_FUEL));
+        if let Some(Account { budget, .. }) = &mut self.account {
+            // A short group can rewrite a long row.
+            let (price, allowance) = (group.price(state)?, fuel::allowance(group.bytes(), 2));
+            if let Some(wait) = budget.check_extra().err().filter(|_| price > allowance) {
+                return Ok(Err(wait));
+            }
+            budget.pay(price, allowance);
+        }
         let ran = if signature.is_some_and(|it| !it.is_for(&head.cursor.topic, group)) {
             Ok(Ran::Taken)
         } else {
@@ -232,7 +250,7 @@ impl<P: Program> Calls<'_, P> {
         })
     }
 
-    /// Pays for work of the runner, which is always in proportion to the record.
+    /// Pays for work of the runner, that is in proportion to the record.
     fn pay(&mut self, fuel: u64) {
         self.account.iter_mut().for_each(|it| it.budget.pay(fuel, fuel));
     }

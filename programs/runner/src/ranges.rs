@@ -15,7 +15,7 @@ use serde::{Deserialize, Serialize};
 use crate::accounts::{self, CLAIM, RANGE_BYTES};
 use crate::database::Table;
 use crate::error::Error;
-use crate::fuel::NoFuel;
+use crate::fuel::{self, NoFuel};
 use crate::program::Fault;
 use crate::snapshot::Hasher;
 use crate::state::State;
@@ -31,8 +31,8 @@ const ANSWERED_BYTES_MAX: usize = 3 * 1024 * 1024;
 /// begins no more, and their results are not remembered.
 const MEMBER_BYTES_MAX: u64 = 8 * 1024 * 1024;
 const RANGE_BYTES_MIN: u64 = 16 * 1024;
-/// What it costs to read and write the row of a range.
-pub(crate) const GROUP_FUEL: u64 = 200;
+/// What a group costs beside its calls and the bytes of its range's row.
+const GROUP_FUEL: u64 = 40;
 
 /// A group of calls with the numbers from `first` on.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -169,7 +169,14 @@ impl Numbered {
         call.len() + 3
     }
 
-    /// Runs those of its calls that are next. `bytes` are those of all ranges. If the fuel runs out, the calls up to there have run.
+    /// The fuel for reading and writing the row of its range.
+    pub(crate) fn price(&self, state: &State<'_>) -> Result<u64, Fault> {
+        let row = state.get_in(Table::Ranges, &self.range.to_be_bytes())?;
+        Ok(GROUP_FUEL + fuel::of_change(2 * row.map_or(0, <[u8]>::len)))
+    }
+
+    /// Runs those of its calls that are next. `bytes` are those of all ranges. If the fuel runs out after some calls, there are
+    /// fewer outcomes than calls.
     pub(crate) fn run(
         &self,
         state: &mut State<'_>,
@@ -211,17 +218,21 @@ impl Numbered {
             range.next += 1;
             outcomes.push(outcome.unless(results > ANSWERED_BYTES_MAX));
         }
-        if range.next > first_new {
+        let has_run = range.next > first_new;
+        let mut new_bytes = old_bytes;
+        if has_run {
             let row = encode(&range);
             state.change_in(Table::Ranges, &key, Some(&row))?;
-            *bytes = (*bytes + row.len() as u64).saturating_sub(old_bytes);
-            if let Some((Claim { payer, bytes: before, .. }, paid)) = claim {
-                let bytes = RANGE_BYTES_MIN.max(row.len() as u64);
-                accounts::put(state, RANGE_BYTES, payer.as_bytes(), &(paid + bytes - before))?;
-                accounts::put(state, CLAIM, &key, &Claim { payer, bytes, key: keys.1 })?;
-            }
+            new_bytes = row.len() as u64;
+            *bytes = (*bytes + new_bytes).saturating_sub(old_bytes);
         }
-        Ok(wait.map_or(Ok(Ran::All(outcomes)), Err))
+        let has_changed = has_run || old_bytes > 0 && keys.0 != keys.1;
+        if let Some((Claim { payer, bytes: before, .. }, paid)) = claim.filter(|_| has_changed) {
+            let bytes = RANGE_BYTES_MIN.max(new_bytes);
+            accounts::put(state, RANGE_BYTES, payer.as_bytes(), &(paid + bytes - before))?;
+            accounts::put(state, CLAIM, &key, &Claim { payer, bytes, key: keys.1 })?;
+        }
+        Ok(wait.filter(|_| !has_run).map_or(Ok(Ran::All(outcomes)), Err))
     }
 
     /// Checks that it continues a range, which then remembers only the calls of this group. The keys are that of the range, and that
@@ -234,15 +245,17 @@ impl Numbered {
         if range.owner != self.owner || keys.0.is_some() && keys.0 != keys.1 {
             return Err(Ran::Taken);
         }
-        // A member has begun the range in the gateway's name, before its first signature came.
-        let is_stolen = self.first == 0 && matches!(keys, (None, Some(_)));
-        let used = || if is_stolen { Ran::Taken } else { Ran::Used };
         let known = range.next.checked_sub(self.first).ok_or(Ran::Gap)?;
         let older = range.last.len().checked_sub(usize::try_from(known).unwrap_or(usize::MAX));
-        range.last.drain(..older.ok_or_else(used)?);
-        let is_same =
-            range.last.iter().zip(&self.calls).all(|((known, _), call)| *known == digest(call));
-        is_same.then_some(()).ok_or_else(used)
+        range.last.drain(..older.unwrap_or(0));
+        let is_same = |((known, _), call): (&([u8; 8], Outcome), &Vec<u8>)| *known == digest(call);
+        if older.is_some() && range.last.iter().zip(&self.calls).all(is_same) {
+            return Ok(());
+        }
+        // Some member has used these numbers before the range had its key. The first signature takes them back.
+        matches!(keys, (None, Some(_))).then_some(()).ok_or(Ran::Used)?;
+        (range.next, range.last) = (self.first, Vec::new());
+        Ok(())
     }
 }
 

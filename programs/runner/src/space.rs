@@ -138,7 +138,7 @@ impl Space {
     /// The same for the calls of a gateway, each of which runs once however often it is brought.
     pub async fn call_numbered(&self, group: Numbered) -> Result<Ran, Error> {
         match group.bytes() <= CALL_BYTES_MAX {
-            true => Ok(ranges::decode(&self.submit(Entry::Numbered(group)).await?)?),
+            true => self.submit_group(group.calls.len(), Entry::Numbered(group)).await,
             false => Err(Error::TooLong),
         }
     }
@@ -146,7 +146,7 @@ impl Space {
     /// The same for a group that its gateway has signed. Before the switch the signature is left out.
     pub async fn call_signed(&self, group: Numbered, signature: Signature) -> Result<Ran, Error> {
         match self.shared.with(|it| it.is_switched) && group.bytes() <= CALL_BYTES_MAX {
-            true => Ok(ranges::decode(&self.submit(Entry::Signed(group, signature)).await?)?),
+            true => self.submit_group(group.calls.len(), Entry::Signed(group, signature)).await,
             false => self.call_numbered(group).await,
         }
     }
@@ -232,6 +232,21 @@ impl Space {
         };
         self.inputs.send(Input::Read(Box::new(reader))).await.map_err(|_| self.stop_error())?;
         answered.recv().await.unwrap_or_else(|_| Err(self.stop_error()))
+    }
+
+    /// Has a group of so many calls written until all have run. The results of each try are kept, since the space remembers only
+    /// short ones.
+    async fn submit_group(&self, calls: usize, group: Entry) -> Result<Ran, Error> {
+        let mut outcomes = Vec::new();
+        loop {
+            match ranges::decode(&self.submit(group.clone()).await?)? {
+                Ran::All(all) => outcomes.extend(all.into_iter().skip(outcomes.len())),
+                refusal => return Ok(refusal),
+            }
+            if outcomes.len() >= calls {
+                return Ok(Ran::All(outcomes));
+            }
+        }
     }
 
     /// Has an entry written, and again after each wait for fuel. A call without fuel has had no effect.

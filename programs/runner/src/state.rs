@@ -141,8 +141,10 @@ impl<'a> State<'a> {
         self.meter.require(fuel)
     }
 
-    /// Does work that earlier calls have paid for, such as deleting what they have stored. It has no limit, and costs nothing unless
-    /// the call fails afterwards.
+    /// Does work that earlier calls have paid for, such as deleting what they have stored. It costs nothing unless the call fails.
+    ///
+    /// From here on the call has no limit. So little work may follow, and nothing that its sender can make fail: the work would be
+    /// taken back, and could be asked for again and again.
     pub fn prepaid<T>(
         &mut self,
         work: impl FnOnce(&mut State<'a>) -> Result<T, Fault>,
@@ -150,10 +152,9 @@ impl<'a> State<'a> {
         if !self.meter.allows_prepaid {
             return work(self);
         }
-        let (before, limit) = (self.meter.used(), self.meter.limit);
+        let before = self.meter.used();
         self.meter.limit = u64::MAX;
         let result = work(self);
-        self.meter.limit = limit;
         self.meter.make_prepaid(before);
         result
     }

@@ -23,6 +23,8 @@ const FIRST_WAIT: Duration = Duration::from_millis(2);
 const WAITS: u32 = 11;
 /// The longest that an earlier transaction waits for fuel, with the time for its seal.
 const FUEL_WAIT: Duration = Duration::from_secs(8);
+/// So many of the transactions behind it are written again at a time.
+const RESENT_MAX: u64 = 16;
 
 /// The transactions of this server that are not final yet.
 #[derive(Default)]
@@ -110,10 +112,17 @@ impl Rpc {
             if !matches!(&result, Err(Error::Refused(why)) if why.starts_with(b"nonce too high")) {
                 return result;
             }
-            let known = self.space.read(move |state| next(state)).await?;
-            let moved = self.space.wait_for(move |state| Ok((next(state)? != known).then_some(())));
-            if known < nonce && within(FUEL_WAIT, moved).await.is_err() {
-                return result;
+            // A few go again together. If all did at each step, many would take quadratic time.
+            let mut known = self.space.read(move |state| next(state)).await?;
+            while known < nonce {
+                let moved = self
+                    .space
+                    .wait_for(move |state| Ok(Some(next(state)?).filter(|it| *it != known)));
+                let Ok(now) = within(FUEL_WAIT, moved).await else { return result };
+                known = now;
+                if nonce < known + RESENT_MAX {
+                    break;
+                }
             }
         }
     }
