@@ -23,10 +23,12 @@ use std::time::Duration;
 
 use alloy_primitives::U256;
 use alloy_primitives::utils::format_ether;
+use async_signal::{Signal, Signals};
 use hypernode_runner::http::within;
 use hypernode_runner::{Error, Node, Program, Space, find_call, topic, write_call};
 use smol::block_on;
 use smol::future::FutureExt;
+use smol::stream::StreamExt;
 
 use arguments::{Arguments, Command, New};
 use chain::{Chain, Genesis};
@@ -99,7 +101,14 @@ fn serve(arguments: &Arguments) -> Result<(), String> {
         }
         smol::future::pending().await
     };
-    Err(block_on(server::serve(&listener, &rpc, allow_origin).or(warn_of_typo)).to_string())
+    // At these signals the key space is dropped, and tells the node that it was closed and has not crashed.
+    let mut signals = Signals::new([Signal::Term, Signal::Int]).map_err(|it| it.to_string())?;
+    let asked_to_stop = async {
+        signals.next().await;
+        Ok(())
+    };
+    let serving = server::serve(&listener, &rpc, allow_origin).or(warn_of_typo);
+    block_on(async { Err(serving.await.to_string()) }.or(asked_to_stop))
 }
 
 /// Writes a genesis, unless the chain has one. To do it again with the same one is no error.

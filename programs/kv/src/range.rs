@@ -10,7 +10,7 @@ use prost::Message;
 use crate::answer::Room;
 use crate::counts::Counts;
 use crate::messages::{KeyValue, RangeRequest, RangeResponse, ResponseHeader};
-use crate::rows::Span;
+use crate::rows::{Span, VERSION_FUEL};
 use crate::versions;
 
 const UNSORTED: i32 = 0;
@@ -54,6 +54,7 @@ pub(crate) fn range(
     versions::visit(state, span, request.revision, |version| {
         count += 1;
         if selection.wants_more() {
+            state.spend_fuel(VERSION_FUEL)?;
             selection.offer(version.decode()?, room)?;
         } else if known.is_some() {
             return Ok(ControlFlow::Break(()));

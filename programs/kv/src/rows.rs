@@ -29,6 +29,10 @@ pub(crate) const PUT_BYTES_MAX: u64 = 256 * 1024 * 1024;
 /// So much more room there is for members that have stored little.
 const RESERVE_BYTES: u64 = 32 * 1024 * 1024;
 
+/// Decoding takes several times as long as finding a row: for a version of a key, and for a change in the history.
+pub(crate) const VERSION_FUEL: u64 = 3;
+pub(crate) const CHANGE_FUEL: u64 = 6;
+
 /// A key, or a range of keys, as etcd names it.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Span<'a> {
@@ -51,7 +55,7 @@ impl Span<'_> {
         &self,
         state: &'s State<'_>,
     ) -> Result<impl Iterator<Item = Result<KeyValue, Fault>> + use<'s>, Fault> {
-        Ok(self.rows(state)?.map(|it| decode(it?.1)))
+        Ok(self.rows(state)?.map(|it| state.spend_fuel(VERSION_FUEL).and_then(|()| decode(it?.1))))
     }
 
     /// The same as keys, each with its encoded version.

@@ -97,6 +97,7 @@ impl<'s> Window<'s> {
         }
         for row in rows::history(state, revision.saturating_add(1))? {
             let (_, row) = row?;
+            state.spend_fuel(rows::CHANGE_FUEL)?;
             let Event { kv, prev_kv, .. } = rows::decode(row)?;
             let key = kv.unwrap_or_default().key;
             let is_inside = span.contains(&key) && window.next.as_ref().is_none_or(|it| key < *it);

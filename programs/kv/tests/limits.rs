@@ -125,6 +125,7 @@ fn expensive_calls_wait_for_fuel_and_cheap_ones_go_on() {
     assert!(matches!(member.txn("ben", counts(127)), Ok(Ok(_))), "old calls have no price");
     member.switch();
     assert!(refusal(member.txn("ben", counts(127))).message.contains("too many keys"));
+    member.time_ms += 100;
     assert!(matches!(member.txn("ben", counts(10)), Ok(Ok(_))));
     let wait = member.txn("ben", counts(10)).unwrap_err();
     assert!(wait.is_expensive);
@@ -171,7 +172,7 @@ fn later_pages_of_a_list_are_cheap_and_count_rightly() {
     for page in 0..10 {
         let request =
             RangeRequest { key: key(page * 300, 7), limit: 300, revision: 5_001, ..all() };
-        let (found, is_cheap) = member.range(request, 1_000);
+        let (found, is_cheap) = member.range(request, 2_500);
         assert_eq!(
             (found.kvs.len(), found.count),
             (300, 5_000 - 300 * i64::try_from(page).unwrap())

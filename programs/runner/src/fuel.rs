@@ -22,7 +22,7 @@ pub(crate) const ENTRY_FUEL: u64 = 8;
 /// What it costs to check the signature of a gateway.
 pub(crate) const SIGNATURE_FUEL: u64 = 400;
 
-const ALL: Refill = Refill { per_ms: 1_000, most: 500_000 };
+const ALL: Refill = Refill { per_ms: 600, most: 300_000 };
 const EXTRA: Refill = Refill { per_ms: 60, most: 250_000 };
 
 struct Refill {

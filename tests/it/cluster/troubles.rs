@@ -49,10 +49,13 @@ fn store_that_cannot_start_makes_the_node_degraded_until_it_runs() {
 }
 
 #[test]
-fn killed_program_and_failed_push_are_warnings() {
+fn killed_program_and_failed_push_are_warnings_and_a_stopped_program_is_none() {
     let mut net = friends(&["anna"]);
-    net.spawn("killed", "anna", &["kv", "serve", "--space", "killed", "--listen", "off"]);
-    wait_for_phase(&net, "kv1:killed", "running");
+    for space in ["killed", "stopped"] {
+        net.spawn(space, "anna", &["kv", "serve", "--space", space, "--listen", "off"]);
+        wait_for_phase(&net, &format!("kv1:{space}"), "running");
+    }
+    net.stop("stopped");
     net.kill("killed");
     let pushed = json!({"last_success": null, "last_attempt": 1, "error": "the stick is missing"});
     fs::write(net.path("anna/data/archive-state.json"), pushed.to_string()).unwrap();
@@ -60,6 +63,7 @@ fn killed_program_and_failed_push_are_warnings() {
     let texts: Vec<String> = reasons(&net).iter().map(|it| it["text"].to_string()).collect();
     let has = |words: &str| texts.iter().any(|it| it.contains(words));
     assert!(has("key space killed is down") && has("the stick is missing"), "{texts:?}");
+    assert!(!has("key space stopped"), "{texts:?}");
     // Otherwise the updater would blame a new release for them.
     assert_eq!(net.ask("anna", &["status"])["health"], "healthy");
 

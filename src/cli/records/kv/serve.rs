@@ -4,11 +4,14 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
+use async_signal::{Signal, Signals};
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::hash;
 use hypernode_etcd::{Access, Listeners, LocalStore, Service};
 use hypernode_kv::Store;
 use hypernode_runner::{Error, Node, Program, Space};
+use smol::future::FutureExt;
+use smol::stream::StreamExt;
 
 use crate::cli::exit::Exit;
 use crate::cli::failure::{Failure, Outcome};
@@ -87,12 +90,19 @@ impl Serve {
             .map(|at| format!(", and answers the clients of etcd at http://{at}"))
             .unwrap_or_default();
         log::info!("the key space {} runs{clients}", service.space_name);
-        let why = smol::block_on(hypernode_etcd::serve(
-            Listeners { port, socket: Some(socket) },
-            service,
-        ));
-        Err(failed(&why, "look at its disk, and start it again"))
+        let serving = hypernode_etcd::serve(Listeners { port, socket: Some(socket) }, service);
+        let stopped = async { Err(failed(&serving.await, "look at its disk, and start it again")) };
+        smol::block_on(stopped.or(asked_to_stop()))
     }
+}
+
+/// Ends at SIGTERM or Ctrl-C. The key space is then dropped, and tells the node that it was closed and has not crashed.
+async fn asked_to_stop() -> Outcome {
+    match Signals::new([Signal::Term, Signal::Int]) {
+        Ok(mut signals) => _ = signals.next().await,
+        Err(_) => smol::future::pending().await,
+    }
+    Ok(Exit::Done)
 }
 
 /// Takes the name of a key space.
