@@ -24,6 +24,8 @@ const RESERVE_BYTES: u64 = 16 * 1024 * 1024;
 const SIGNATURE_FUEL: u64 = 400;
 const GAS_PER_FUEL: u64 = 64;
 const SLOT_FUEL: u64 = 50;
+/// A unit of gas takes far longer in a precompiled contract, so that gas costs this again.
+const PRECOMPILE_GAS_PER_FUEL: u64 = 4;
 /// Begins the call with a genesis. No transaction begins so.
 const GENESIS: u8 = 0x80;
 const SENDERS_MAX: usize = 4_096;
@@ -109,10 +111,14 @@ impl Chain {
         };
         let setting =
             Setting { chain_id: head.chain_id, block: block.environment(), is_trial: false };
+        machine::take_precompile_gas();
         let (result, changes) =
             state.prepaid(|state| machine::run(World { state, block: None }, &setting, free))?;
         let slots: usize = changes.values().flatten().map(|change| change.slots.len()).sum();
-        state.spend_fuel(result.gas_used() / GAS_PER_FUEL + SLOT_FUEL * slots as u64)?;
+        let precompiles = machine::take_precompile_gas().min(GAS_MAX) / PRECOMPILE_GAS_PER_FUEL;
+        state.spend_fuel(
+            result.gas_used() / GAS_PER_FUEL + precompiles + SLOT_FUEL * slots as u64,
+        )?;
         state.prepaid(|state| world::remember(state, &changes, block.number))?;
         let before = state.bytes();
         let state_root =
@@ -136,6 +142,8 @@ impl Program for Chain {
     const NAME: &'static str = "evm1";
     const BYTES_MAX: u64 = STATE_BYTES_MAX + HISTORY_BYTES_MAX + 32 * 1024 * 1024;
     const HAS_PRICES: bool = true;
+    // Each transaction has a signature to check, so less would hold up honest ones.
+    const FUEL_PER_MS: u64 = 3_000;
     // With this, plain transfers of ether and tokens are in proportion to their size.
     const FUEL_PER_BYTE: u64 = 8;
 

@@ -1,5 +1,6 @@
 //! Runs one transaction in revm. Whatever goes wrong there is the transaction's fault, unless our disk has failed.
 
+use std::cell::Cell;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::sync::LazyLock;
 
@@ -7,7 +8,10 @@ use hypernode_runner::Fault;
 use revm::context::result::{EVMError, ExecutionResult, InvalidTransaction};
 use revm::context::{BlockEnv, TxEnv};
 use revm::handler::EthPrecompiles;
-use revm::precompile::{PrecompileError, PrecompileWithAddress, Precompiles, u64_to_address};
+use revm::precompile::{
+    PrecompileError, PrecompileFn, PrecompileResult, PrecompileWithAddress, Precompiles,
+    u64_to_address,
+};
 use revm::primitives::hardfork::SpecId;
 use revm::{Context, ExecuteEvm, MainBuilder, MainContext};
 
@@ -24,8 +28,40 @@ static PRECOMPILES: LazyLock<Precompiles> = LazyLock::new(|| {
     all.extend([PrecompileWithAddress(u64_to_address(10), |_, _| {
         Err(PrecompileError::BlobVerifyKzgProofFailed)
     })]);
+    // The one that is left out, number 4, only copies.
+    let counted: [(u64, PrecompileFn); 8] = [
+        (1, counted::<1>),
+        (2, counted::<2>),
+        (3, counted::<3>),
+        (5, counted::<5>),
+        (6, counted::<6>),
+        (7, counted::<7>),
+        (8, counted::<8>),
+        (9, counted::<9>),
+    ];
+    all.extend(counted.map(|(number, run)| PrecompileWithAddress(u64_to_address(number), run)));
     all
 });
+
+thread_local! {
+    /// revm gives a precompiled contract nothing but its input and its gas, so there is no other place for this sum.
+    static PRECOMPILE_GAS: Cell<u64> = const { Cell::new(0) };
+}
+
+/// The gas that precompiled contracts have used on this thread since the last call of this function.
+pub fn take_precompile_gas() -> u64 {
+    PRECOMPILE_GAS.take()
+}
+
+/// Runs a precompiled contract, and adds up its gas. One that fails uses all that it was given.
+fn counted<const NUMBER: u64>(input: &[u8], gas: u64) -> PrecompileResult {
+    let run =
+        Precompiles::berlin().get(&u64_to_address(NUMBER)).expect("Berlin has the numbers 1 to 9");
+    let result = run(input, gas);
+    let used = result.as_ref().map_or(gas, |it| it.gas_used);
+    PRECOMPILE_GAS.set(PRECOMPILE_GAS.get().saturating_add(used));
+    result
+}
 
 /// Where a transaction runs.
 pub struct Setting {

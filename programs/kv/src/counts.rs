@@ -27,28 +27,28 @@ struct Count {
 }
 
 impl Counts {
-    /// The number of keys in a span, if an earlier page tells it. That page is forgotten.
-    pub fn take(
+    /// The number of keys in a span, if an earlier page tells it. This page then takes its place, also if its read fails afterwards.
+    pub fn advance(
         &mut self,
         state: &State<'_>,
         span: Span<'_>,
         revision: i64,
     ) -> Result<Option<i64>, Fault> {
-        let is_earlier =
-            |it: &Count| (it.revision, &it.end[..]) == (revision, span.end) && *it.key < *span.key;
-        let pages = self.0.iter().enumerate().filter(|(_, it)| is_earlier(it));
-        let nearest = pages.max_by_key(|(_, it)| &it.key).map(|(at, _)| at);
-        // A key behind the end would count keys that the list does not have.
-        let Some(page) =
-            nearest.filter(|_| span.contains(span.key)).and_then(|at| self.0.remove(at))
-        else {
-            return Ok(None);
+        let is_earlier = |it: &&mut Count| {
+            (it.revision, &it.end[..]) == (revision, span.end) && *it.key <= *span.key
         };
-        Ok(Some(
-            page.keys - versions::count(state, Span { key: &page.key, end: span.key }, revision)?,
-        ))
+        let nearest =
+            self.0.iter_mut().filter(is_earlier).max_by(|one, other| one.key.cmp(&other.key));
+        // A key behind the end would count keys that the list does not have.
+        let Some(page) = nearest.filter(|_| span.contains(span.key)) else { return Ok(None) };
+        if page.key != span.key {
+            page.keys -= versions::count(state, Span { key: &page.key, end: span.key }, revision)?;
+            page.key = span.key.to_vec();
+        }
+        Ok(Some(page.keys))
     }
 
+    /// Remembers the first page of a list.
     pub fn remember(&mut self, span: Span<'_>, revision: i64, keys: i64) {
         if keys >= COUNT_MIN {
             self.0.push_back(Count {

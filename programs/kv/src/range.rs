@@ -49,7 +49,7 @@ pub(crate) fn range(
         usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
     let span = Span { key: &request.key, end: &request.range_end };
     let read_at = if request.revision > 0 { request.revision } else { revision };
-    let known = counts.as_mut().map(|it| it.take(state, span, read_at)).transpose()?.flatten();
+    let known = counts.as_mut().map(|it| it.advance(state, span, read_at)).transpose()?.flatten();
     let (mut selection, mut count) = (Selection::new(request, limit, state), 0);
     versions::visit(state, span, request.revision, |version| {
         count += 1;
@@ -63,7 +63,10 @@ pub(crate) fn range(
     })?;
     let (count, mut kvs) = (known.unwrap_or(count), selection.into_sorted());
     let more = kvs.len() > limit;
-    counts.filter(|_| more).into_iter().for_each(|it| it.remember(span, read_at, count));
+    counts
+        .filter(|_| more && known.is_none())
+        .into_iter()
+        .for_each(|it| it.remember(span, read_at, count));
     kvs.truncate(limit);
     kvs.iter_mut().filter(|_| request.keys_only).for_each(|kv| kv.value.clear());
     Ok(RangeResponse { header: ResponseHeader::at(revision), kvs, more, count })

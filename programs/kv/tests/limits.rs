@@ -172,6 +172,9 @@ fn later_pages_of_a_list_are_cheap_and_count_rightly() {
     for page in 0..10 {
         let request =
             RangeRequest { key: key(page * 300, 7), limit: 300, revision: 5_001, ..all() };
+        // A server first tries with little room.
+        let query = Query { txn: Some(read(request.clone()).into()), ..Query::default() };
+        assert!(member.query(&query, 32_000).unwrap_err().is_answer_too_large());
         let (found, is_cheap) = member.range(request, 2_500);
         assert_eq!(
             (found.kvs.len(), found.count),

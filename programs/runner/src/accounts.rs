@@ -44,7 +44,7 @@ pub(crate) fn get<T: DeserializeOwned>(
     kind: u8,
     key: &[u8],
 ) -> Result<Option<T>, Fault> {
-    state.get_in(Table::Accounts, &[&[kind], key].concat())?.map(decode).transpose()
+    state.value_in(Table::Accounts, &[&[kind], key].concat())?.map(decode).transpose()
 }
 
 pub(crate) fn put(

@@ -1,4 +1,4 @@
-//! What calls cost, and how much of that a member may spend (`docs/internals/programs.md`).
+//! What calls cost, and how much of that a member may spend (`docs/internals/prices.md`).
 //!
 //! Every member runs every call, so one member's expensive calls would hold up all others. Time cannot be the measure, since it
 //! differs between machines. So work is counted in *fuel*: one unit is about the work of reading one row.
@@ -11,7 +11,7 @@ use std::cell::Cell;
 
 use serde::{Deserialize, Serialize};
 
-use crate::program::Fault;
+use crate::program::{Fault, Program};
 
 /// The most that one call may use, beside prepaid work. A board with 512 MB does that in about a second.
 pub const CALL_FUEL_MAX: u64 = 250_000;
@@ -22,8 +22,11 @@ pub(crate) const ENTRY_FUEL: u64 = 8;
 /// What it costs to check the signature of a gateway.
 pub(crate) const SIGNATURE_FUEL: u64 = 400;
 
-const ALL: Refill = Refill { per_ms: 600, most: 300_000 };
+/// The large budget holds what it gets in so long.
+const ALL_MS: u64 = 500;
 const EXTRA: Refill = Refill { per_ms: 60, most: 250_000 };
+/// With a deeper debt in the small budget no call begins. Only work that is paid for afterwards leads there.
+const EXTRA_DEBT_MAX: i64 = 500_000;
 
 struct Refill {
     per_ms: u64,
@@ -44,7 +47,8 @@ pub(crate) struct Meter {
 }
 
 /// The fuel of one member. A call may begin while a budget is positive, and can leave it negative.
-#[derive(Debug, Clone, Serialize, Deserialize)]
+/// A new one is filled by its first refill.
+#[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Budget {
     /// The time of the last block in which it was refilled.
     at_ms: u64,
@@ -110,9 +114,9 @@ impl Meter {
     }
 
     pub fn spend(&self, fuel: u64) -> Result<(), Fault> {
-        self.require(fuel)?;
+        // The work may be done already, so it counts also if it is too much.
         self.used.set(self.used().saturating_add(fuel));
-        Ok(())
+        self.require(0)
     }
 
     /// What was used above `before` counts as prepaid.
@@ -121,17 +125,11 @@ impl Meter {
     }
 }
 
-impl Default for Budget {
-    fn default() -> Budget {
-        Budget { at_ms: 0, all: ALL.most, extra: EXTRA.most }
-    }
-}
-
 impl Budget {
     /// Adds what is due at the time of a block.
-    pub fn refill(&mut self, block_time_ms: u64) {
+    pub fn refill<P: Program>(&mut self, block_time_ms: u64) {
         let passed_ms = block_time_ms.saturating_sub(self.at_ms);
-        for (balance, refill) in [(&mut self.all, ALL), (&mut self.extra, EXTRA)] {
+        for (balance, refill) in [(&mut self.all, Refill::all::<P>()), (&mut self.extra, EXTRA)] {
             let due = passed_ms.saturating_mul(refill.per_ms);
             *balance = balance.saturating_add_unsigned(due).min(refill.most);
         }
@@ -145,8 +143,14 @@ impl Budget {
     }
 
     /// Fails while no call may begin.
-    pub fn check(&self) -> Result<(), NoFuel> {
-        ALL.wait_ms(self.all).map_or(Ok(()), |wait_ms| Err(NoFuel { wait_ms, is_expensive: false }))
+    pub fn check<P: Program>(&self) -> Result<(), NoFuel> {
+        let waits =
+            [Refill::all::<P>().wait_ms(self.all), EXTRA.wait_ms(self.extra + EXTRA_DEBT_MAX)];
+        waits
+            .into_iter()
+            .flatten()
+            .max()
+            .map_or(Ok(()), |wait_ms| Err(NoFuel { wait_ms, is_expensive: false }))
     }
 
     /// Fails while no call may use more than its allowance.
@@ -157,6 +161,13 @@ impl Budget {
 }
 
 impl Refill {
+    fn all<P: Program>() -> Refill {
+        Refill {
+            per_ms: P::FUEL_PER_MS,
+            most: i64::try_from(P::FUEL_PER_MS * ALL_MS).unwrap_or(i64::MAX),
+        }
+    }
+
     /// The time until a balance is positive again; nothing if it is.
     fn wait_ms(&self, balance: i64) -> Option<u64> {
         (balance <= 0).then(|| balance.unsigned_abs() / self.per_ms + 1)

@@ -136,7 +136,7 @@ impl<P: Program> Machine<P> {
         let time_ms = record.time_ms.max(batch.map_or(0, |it| it.time_ms));
         let mut calls =
             Calls { program: &self.program, record, time_ms, account: account.transpose()? };
-        calls.account.iter_mut().for_each(|it| it.budget.refill(record.time_ms));
+        calls.account.iter_mut().for_each(|it| it.budget.refill::<P>(record.time_ms));
         let mut result =
             RecordResult { nonce: batch.map(|it| it.nonce), ..RecordResult::default() };
         for entry in batch.iter().flat_map(|it| &it.entries) {
@@ -165,7 +165,7 @@ impl<P: Program> Calls<'_, P> {
         let is_call = !matches!(entry, Entry::Barrier | Entry::Mark | Entry::Root(..));
         head.cursor.has_changed |= is_call;
         let budget = self.account.as_ref().filter(|_| is_call).map(|it| &it.budget);
-        if let Some(Err(wait)) = budget.map(|it| it.check()) {
+        if let Some(Err(wait)) = budget.map(|it| it.check::<P>()) {
             return Ok(Err(wait));
         }
         match entry {
@@ -229,7 +229,7 @@ impl<P: Program> Calls<'_, P> {
             (state.meter, state.caller) = (Meter::free(), Caller::OldCall);
             return run_program(self.program, state, &call).map(Ok);
         };
-        if let Err(wait) = account.budget.check() {
+        if let Err(wait) = account.budget.check::<P>() {
             return Ok(Err(wait));
         }
         let (allowance, extra) =

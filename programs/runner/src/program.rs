@@ -11,6 +11,8 @@ pub trait Program: Send + 'static {
     /// Whether its calls cost fuel from the switch on, so that no member can hold up the others. This changes results, too. So set
     /// it for a new name, or have all members run the new build before their network makes the switch.
     const HAS_PRICES: bool = false;
+    /// So much fuel a member gets in a millisecond for all its calls. With this it can use about a quarter of a PC's processor.
+    const FUEL_PER_MS: u64 = 600;
     /// So much fuel for each byte of a call is in proportion to its size. Work beyond that comes from a much smaller budget.
     const FUEL_PER_BYTE: u64 = 2;
     /// The reason with which a call or a read is refused that needs more fuel than any may use.

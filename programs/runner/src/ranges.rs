@@ -171,7 +171,7 @@ impl Numbered {
 
     /// The fuel for reading and writing the row of its range.
     pub(crate) fn price(&self, state: &State<'_>) -> Result<u64, Fault> {
-        let row = state.get_in(Table::Ranges, &self.range.to_be_bytes())?;
+        let row = state.value_in(Table::Ranges, &self.range.to_be_bytes())?;
         Ok(GROUP_FUEL + fuel::of_change(2 * row.map_or(0, <[u8]>::len)))
     }
 
@@ -185,7 +185,7 @@ impl Numbered {
         mut run: impl FnMut(&mut State<'_>, &[u8]) -> Result<Result<Outcome, NoFuel>, Fault>,
     ) -> Result<Result<Ran, NoFuel>, Fault> {
         let key = self.range.to_be_bytes();
-        let stored = state.get_in(Table::Ranges, &key)?;
+        let stored = state.value_in(Table::Ranges, &key)?;
         let old_bytes = stored.map_or(0, <[u8]>::len) as u64;
         let range = stored.map(decode).transpose()?;
         let claim = writer.map(|it| Claim::of(state, &key, it)).transpose()?;

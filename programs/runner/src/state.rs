@@ -90,7 +90,7 @@ impl<'a> State<'a> {
 
     /// The value of a key.
     pub fn get(&self, key: &[u8]) -> Result<Option<&[u8]>, Fault> {
-        let value = if is_key(key) { self.get_in(Table::Rows, key)? } else { None };
+        let value = if is_key(key) { self.value_in(Table::Rows, key)? } else { None };
         self.meter.spend(fuel::of_read(value.map_or(0, <[u8]>::len)))?;
         Ok(value)
     }
@@ -192,7 +192,7 @@ impl<'a> State<'a> {
     }
 
     /// The value of a key in any table, for no fuel.
-    pub(crate) fn get_in(&self, table: Table, key: &[u8]) -> Result<Option<&[u8]>, Fault> {
+    pub(crate) fn value_in(&self, table: Table, key: &[u8]) -> Result<Option<&[u8]>, Fault> {
         Ok(self.database.table(table).get(self.txn()?, key)?)
     }
 
@@ -237,7 +237,7 @@ impl<'a> State<'a> {
         key: &[u8],
         value: Option<&[u8]>,
     ) -> Result<Option<Vec<u8>>, Fault> {
-        let old = self.get_in(table, key)?.map(<[u8]>::to_vec);
+        let old = self.value_in(table, key)?.map(<[u8]>::to_vec);
         let (rows, txn) = (self.database.table(table), self.txn_mut()?);
         match value {
             Some(value) => rows.put(txn, key, value)?,

@@ -167,6 +167,9 @@ impl TokenError {
             TokenError::Unknown(_) => "`hypernode token list` shows the names",
             TokenError::TooMany => "revoke one: `hypernode token list` shows them",
             TokenError::Io(_, error) if error.kind() == ErrorKind::WouldBlock => "try again",
+            TokenError::Io(_, error) if error.kind() == ErrorKind::StorageFull => {
+                "make room on this disk; until then, stopping the node shuts out all tokens"
+            }
             TokenError::Io(..) => {
                 "the node's user must be able to write it; if it is damaged, delete it and make new tokens"
             }
