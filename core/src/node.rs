@@ -82,6 +82,7 @@ use crate::records::own_records::OwnRecords;
 use crate::rules::plan::Plans;
 use crate::rules::sealed::Anchor;
 use crate::types::address::Address;
+use crate::types::block::BlockBody;
 use crate::types::clock::{Monotonic, Now, Round, Timestamp};
 use crate::types::hash::TxId;
 use crate::types::key::{SecretKey, Verifier};
@@ -178,17 +179,28 @@ pub struct Node {
     quiet_until: Monotonic,
 }
 
+/// The stored chain without the blocks that are too early, and its newest bodies.
+fn open_chain(
+    network: &Rc<Network>,
+    verifier: &Verifier,
+    now: Now,
+    db: &dyn Reader,
+) -> Result<(Chain, Vec<BlockBody>), OpenError> {
+    let plans = Rc::new(Plans::new(network.clone(), Rc::new(Anchor::genesis(network))));
+    let (mut chain, recent) =
+        Chain::open(network.clone(), plans, verifier.clone(), db).map_err(OpenError::Damaged)?;
+    chain.skip_early(now.wall, db);
+    Ok((chain, recent))
+}
+
 impl Node {
     /// Opens a node on its database and goes on where it stopped.
     pub fn open(setup: Setup, now: Now, db: &dyn Reader) -> Result<Node, OpenError> {
         let peers = setup.peers();
         let Setup { network, key, seed, built, mut signed, seen, verifier, limits, .. } = setup;
-        let plans = Rc::new(Plans::new(network.clone(), Rc::new(Anchor::genesis(&network))));
         let certificates = Certificates::open(network.clone(), verifier.clone(), db)
             .map_err(OpenError::Damaged)?;
-        let (mut chain, recent) = Chain::open(network.clone(), plans, verifier.clone(), db)
-            .map_err(OpenError::Damaged)?;
-        chain.skip_early(now.wall, db);
+        let (chain, recent) = open_chain(&network, &verifier, now, db)?;
         let (own, signs) = (network.address_of(&key.public()), (&mut signed, &seen));
         let (public, tip, known) = (key.public(), &chain.tip().point, verifier.clone());
         let double_sign =

@@ -210,6 +210,7 @@ impl Journal {
     }
 }
 
+#[allow(clippy::disallowed_methods, reason = "a key must be random")]
 fn new_key(meta: Database<Bytes, Bytes>, txn: &mut RwTxn<'_>) -> Result<RangeKey, Fault> {
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).expect("Linux has random bytes");

@@ -42,7 +42,24 @@ fn switch_is_offered_after_a_day_and_brings_the_values_for_friends() {
     let [pace, private] =
         [(PACE_MS, 1_000), (PRIVATE, 1)].map(|(parameter, value)| Setting { parameter, value });
     let state = state_of(&world, 0).unwrap();
-    assert_eq!((state.later_parameters, state.ballots), (vec![SWITCH, pace, private], vec![]));
+    assert_eq!(state.later_parameters[..3], [SWITCH, pace, private]);
+    assert_eq!(state.ballots, []);
+    assert_sound(world);
+}
+
+#[test]
+fn nodes_vote_for_the_rules_of_this_release_after_a_day_unless_their_operators_refuse() {
+    let mut world = switched("day", 900, &[SWITCH]);
+    let height = |world: &World| state_of(world, 0).unwrap().switch_height();
+    (0..2).for_each(|host| upgrade(&mut world, host, false));
+    assert_eq!(state_of(&world, 0).unwrap().ballots, [], "after 18 hours");
+    run_to(&mut world, 20);
+    assert_eq!((state_of(&world, 0).unwrap().ballots.len(), height(&world)), (NODES - 2, None));
+    upgrade(&mut world, 0, true);
+    run_to(&mut world, 22);
+    let switch = height(&world).unwrap();
+    run_to(&mut world, 25);
+    assert_eq!(height(&world), Some(switch));
     assert_sound(world);
 }
 

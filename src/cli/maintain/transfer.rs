@@ -262,12 +262,7 @@ pub fn failure(place: &str, error: ArchiveError) -> Failure {
             "the node has pruned or fetched old blocks meanwhile",
         )
         .action("give the same command again"),
-        ArchiveError::ProgramRuns(dir) => Failure::new(
-            Exit::Later,
-            "program_runs",
-            format!("a program uses {}; nothing was changed", dir.display()),
-        )
-        .action("stop it first, for example with `sudo systemctl stop hypernode-evm`"),
+        ArchiveError::ProgramRuns(dir) => program_runs(&dir),
         ArchiveError::Programs(path, error) => {
             file::refused("file", format!("{} cannot be changed", path.display()), &error)
         }
@@ -288,6 +283,12 @@ pub fn failure(place: &str, error: ArchiveError) -> Failure {
 /// The failure for a copy that cannot be used.
 fn refusal(place: &str, code: &'static str, why: &str, action: &str) -> Failure {
     Failure::new(Exit::Damaged, code, format!("{place} {why}; nothing was changed")).action(action)
+}
+
+fn program_runs(dir: &std::path::Path) -> Failure {
+    let message = format!("a program uses {}; nothing was changed", dir.display());
+    Failure::new(Exit::Later, "program_runs", message)
+        .action("stop it first, for example with `sudo systemctl stop hypernode-evm`")
 }
 
 fn unreachable_failure(place: &str, why: &str) -> Failure {

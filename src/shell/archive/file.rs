@@ -61,12 +61,15 @@ pub fn export(
     Ok(Contents { sealed, missing_snapshots: snapshots::missing(&entries) })
 }
 
+/// The writer after the database, the newest seal in it, and the snapshots that belong to that.
+type Written = (Writer<Vec<u8>>, Checkpoint, Vec<Newest>);
+
 fn write_database(
     (db, source): (&dyn tables::Reader, &Source<'_>),
     owner: Option<PublicKey>,
     emit: &mut Emit<'_, Vec<u8>>,
     progress: &mut Progress<'_>,
-) -> Result<(Writer<Vec<u8>>, Checkpoint, Vec<Newest>), ArchiveError> {
+) -> Result<Written, ArchiveError> {
     let network = source.network;
     let export = Export::new(db, network).map_err(ArchiveError::Export)?;
     let (sealed, newest) = (*export.sealed(), Newest::list(&export, db, source.data_dir));
