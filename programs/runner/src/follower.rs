@@ -101,7 +101,7 @@ impl<L: Log> Follower<'_, L> {
         let own = self.position.height;
         let why = |height| {
             format!(
-                "its state is of block {own}, and the node is only at block {height}; it waits for the node"
+                "the key space has run block {own}, but the node has final blocks only up to {height}; it answers nothing until the node has caught up, or the network seals again"
             )
         };
         let is_lower = |height| {

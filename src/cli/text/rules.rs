@@ -38,8 +38,8 @@ pub fn sentence(rules: &RulesStatus, beats_ms: Option<u64>) -> String {
 /// What the switch waits for. Nothing once it is made.
 pub fn switch_sentence(switch: &SwitchStatus) -> Option<String> {
     let step = match (switch.voted, switch.waits_for_count) {
-        (true, _) => "this node votes for them".to_owned(),
-        (false, 0) => "they come a day after the last member's update".to_owned(),
+        (true, _) => "this node is for them".to_owned(),
+        (false, 0) => "the nodes vote for them a day after the last member's update, unless their owners have said no".to_owned(),
         (false, _) => format!("they wait for the update of {}", switch.waited_for()),
     };
     switch.height.is_none().then(|| format!("the rules of version 0.3 do not hold yet: {step}"))

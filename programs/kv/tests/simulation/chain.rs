@@ -46,9 +46,9 @@ pub struct Chain {
     pub snapshot: Option<Snapshot>,
     pub gone_below: u64,
     pub dir: PathBuf,
-    /// The leases of the reference, and when the last trouble has ended.
+    /// The leases of the reference, and when a quorum was last missing.
     pub leases: Vec<i64>,
-    pub well_since_ms: u64,
+    pub no_quorum_at_ms: u64,
     waiting: Vec<Write>,
     next_tag: u64,
     trouble: Option<(Trouble, u64)>,
@@ -71,7 +71,7 @@ impl Chain {
             gone_below: 0,
             dir,
             leases: Vec::new(),
-            well_since_ms: 0,
+            no_quorum_at_ms: 0,
             waiting: Vec::new(),
             next_tag: 0,
             trouble: None,
@@ -109,9 +109,12 @@ impl Chain {
     /// Lets time pass, and seals what waits if it can. Returns each record with its replies.
     pub fn tick(&mut self, is_calm: bool, dice: &mut Dice) -> Vec<(Write, Vec<Reply>)> {
         self.now_ms += TICK_MS;
-        if self.trouble.take_if(|(_, until)| is_calm || self.now_ms >= *until).is_some() {
-            self.well_since_ms = self.now_ms;
-        } else if !is_calm && self.trouble.is_none() && dice.one_in(60) {
+        if !self.has_quorum() {
+            self.no_quorum_at_ms = self.now_ms;
+        }
+        if self.trouble.is_some() {
+            self.trouble.take_if(|(_, until)| is_calm || self.now_ms >= *until);
+        } else if !is_calm && dice.one_in(60) {
             let trouble = [Trouble::Stall, Trouble::NoQuorum][dice.index(2)];
             self.trouble = Some((trouble, self.now_ms + 4_000 + dice.below(6_000)));
         }

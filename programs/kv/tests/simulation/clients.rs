@@ -154,8 +154,9 @@ impl Holder {
     /// Its member's clock is right until the switch, since old calls go by it.
     fn write(&mut self, chain: &mut Chain, member: &'static str, dice: &mut Dice) {
         let is_due = self.confirmed_ms.is_none_or(|at| chain.now_ms >= at + self.ttl_ms / 3);
-        // Without a quorum its requests fail, and it takes a moment to find a server again.
-        let can_write = chain.has_quorum() && chain.now_ms >= chain.well_since_ms + 500;
+        // Without a quorum its requests fail, and it takes a while to find a server again.
+        let can_write =
+            chain.has_quorum() && chain.now_ms >= chain.no_quorum_at_ms + self.ttl_ms / 2;
         if !self.renews || self.waits_for.is_some() || !is_due || !can_write {
             return;
         }

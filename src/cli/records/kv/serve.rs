@@ -91,7 +91,12 @@ impl Serve {
             .unwrap_or_default();
         log::info!("the key space {} runs{clients}", service.space_name);
         let serving = hypernode_etcd::serve(Listeners { port, socket: Some(socket) }, service);
-        let stopped = async { Err(failed(&serving.await, "look at its disk, and start it again")) };
+        let stopped = async {
+            Err(failed(
+                &serving.await,
+                "start it again; a node does that by itself for its own store",
+            ))
+        };
         smol::block_on(stopped.or(asked_to_stop()))
     }
 }

@@ -163,7 +163,9 @@ impl Past {
 fn down(topic: &str, outage: &str, is_own: bool) -> Reason {
     let log = match topic.starts_with("evm1:") {
         true => "see `journalctl -u hypernode-evm`",
-        false if is_own => "see the node's log, `journalctl -u hypernode`",
+        false if is_own => {
+            "see the node's log, and restart the node. If programs/kv1-default/data.mdb in its data directory is damaged, delete that file first"
+        }
         false => "see its program's log, and start it again",
     };
     let health = if is_own { Health::Degraded } else { Health::Healthy };
