@@ -24,6 +24,8 @@ pub(crate) struct Upgrade {
     switch_until: Option<Round>,
     /// Whether this process has run since the first seals of a network that was founded with a profile.
     pub has_seen_founding: bool,
+    /// Whether it has been connected with a node that does not know the switch.
+    pub has_met_old_node: bool,
     /// The round in which we have last looked at the members' versions, and whether they were ready for the switch.
     pub readiness: Option<(Round, bool)>,
 }

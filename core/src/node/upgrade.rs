@@ -59,7 +59,7 @@ impl Node {
     }
 
     /// Finds out, once in a round, whether we vote for the switch by ourselves. A running network waits until every member has had
-    /// a day to roll its update back. A new one has nothing to go back to.
+    /// a day to roll its update back. A new one has nothing to go back to, unless a friend with an older version is joining.
     pub(super) fn look_at_versions(&mut self, now: Now, round: Round) {
         let sealed = self.chain.sealed();
         let (upgrade, state) = (&mut self.ballot.upgrade, &sealed.state);
@@ -71,7 +71,10 @@ impl Node {
         if has_looked || !state.has_rules_2() || state.switch_height().is_some() {
             return;
         }
-        let wait_ms = if upgrade.has_seen_founding { 0 } else { DAY_MS };
+        upgrade.has_met_old_node |=
+            self.peers.ready().any(|peer| peer.version < Some(FIRST_WITH_SWITCH));
+        let is_new = upgrade.has_seen_founding && !upgrade.has_met_old_node;
+        let wait_ms = if is_new { 0 } else { DAY_MS };
         let updated = self.updated_members(FIRST_WITH_SWITCH);
         let is_ready = |member: &Registered| {
             let since = updated.get(&member.address);
