@@ -1,76 +1,67 @@
 //! One stream of keep-alives.
 //!
 //! etcd's Go client sends all its leases over one stream, and repeats each unanswered one twice a second. A renewal takes a seal, so one
-//! after another would fall behind for good. So the stream is read ahead, all leases that wait share a record, and a repeat of a lease
+//! after another would fall behind for good. So the stream is read ahead, the renewals that wait share a record, and a repeat of a lease
 //! that is under way gets the answer of that renewal.
+//!
+//! Each answer leaves as soon as its renewal has run, whatever the order of the requests. A client counts the time of its lease from
+//! the answer, so one that waited for other leases would promise too much.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 
 use hypernode_kv::Refusal;
 use hypernode_kv::messages::{LeaseRequest, LeaseResponse};
-use smol::LocalExecutor;
-use smol::future::{FutureExt, poll_once};
+use smol::future::{FutureExt, pending};
+use smol::{LocalExecutor, channel};
 
 use crate::wire::{Requests, Responses};
 
-/// So many requests are read ahead.
-const AHEAD_MAX: usize = 4_096;
+/// So many leases of one stream are renewed at a time.
+const LEASES_MAX: usize = 4_096;
 
-/// The requests that have been read and not answered.
-struct Stream {
-    requests: Requests,
-    /// Their leases, in the order in which they came.
-    waiting: Vec<i64>,
-    has_ended: bool,
+enum Next {
+    Asked(Option<LeaseRequest>),
+    Renewed(i64, LeaseResponse),
 }
 
 /// Serves a stream until its client ends it. Each request gets one answer.
 pub async fn run(
-    requests: Requests,
+    mut requests: Requests,
     out: &Responses,
     renew: impl AsyncFn(i64) -> Result<LeaseResponse, Refusal>,
 ) -> Result<(), Refusal> {
-    let (mut stream, tasks) =
-        (Stream { requests, waiting: Vec::new(), has_ended: false }, LocalExecutor::new());
-    while !stream.has_ended || !stream.waiting.is_empty() {
-        if stream.waiting.is_empty() {
-            stream.read_one().await?;
-        }
-        poll_once(stream.read_ahead::<()>()).await.transpose()?;
-        let leases: BTreeSet<i64> = stream.waiting.iter().copied().collect();
-        let renewals: Vec<_> = leases.into_iter().map(|id| (id, tasks.spawn(renew(id)))).collect();
-        let all = async {
-            let mut answers = BTreeMap::new();
-            for (id, renewal) in renewals {
-                answers.insert(id, renewal.await?);
-            }
-            Ok(answers)
+    let ((done, results), renew) = (channel::bounded(LEASES_MAX), &renew);
+    // For each lease that is under way, how many requests wait for it.
+    let (mut under_way, mut has_ended) = (BTreeMap::<i64, u64>::new(), false);
+    let tasks = LocalExecutor::new();
+    while !has_ended || !under_way.is_empty() {
+        let renewed = async {
+            let (id, result): (i64, Result<_, Refusal>) =
+                results.recv().await.expect("we hold a sender");
+            Ok(Next::Renewed(id, result?))
         };
-        let answers = tasks.run(all).or(stream.read_ahead()).await?;
-        for id in std::mem::take(&mut stream.waiting) {
-            match answers.get(&id) {
-                Some(answer) => out.next(answer).await?,
-                None => stream.waiting.push(id),
+        let asked = async {
+            match has_ended || under_way.len() >= LEASES_MAX {
+                true => pending().await,
+                false => requests.next().await.map(Next::Asked),
+            }
+        };
+        match tasks.run(renewed.or(asked)).await? {
+            Next::Asked(None) => has_ended = true,
+            Next::Asked(Some(LeaseRequest { id, .. })) => {
+                let waiting = under_way.entry(id).or_default();
+                *waiting += 1;
+                if *waiting == 1 {
+                    let done = done.clone();
+                    tasks.spawn(async move { _ = done.send((id, renew(id).await)).await }).detach();
+                }
+            }
+            Next::Renewed(id, answer) => {
+                for _ in 0..under_way.remove(&id).unwrap_or_default() {
+                    out.next(&answer).await?;
+                }
             }
         }
     }
     Ok(())
-}
-
-impl Stream {
-    async fn read_one(&mut self) -> Result<(), Refusal> {
-        match self.requests.next::<LeaseRequest>().await? {
-            Some(lease) => self.waiting.push(lease.id),
-            None => self.has_ended = true,
-        }
-        Ok(())
-    }
-
-    /// Returns only if the stream fails.
-    async fn read_ahead<T>(&mut self) -> Result<T, Refusal> {
-        while !self.has_ended && self.waiting.len() < AHEAD_MAX {
-            self.read_one().await?;
-        }
-        smol::future::pending().await
-    }
 }

@@ -24,10 +24,12 @@ fn keep_alives_of_one_stream_share_records_and_each_gets_its_answer() {
     let answers =
         post("/v3/lease/keepalive", ids().map(|id| json!({ "ID": id }).to_string()).collect());
     let answers = Deserializer::from_slice(&answers).into_iter::<Value>().map(Result::unwrap);
-    let answers: Vec<_> =
+    let mut answers: Vec<_> =
         answers.map(|it| json!([it["result"]["ID"], it["result"]["TTL"]])).collect();
     let expected = ids().map(|id| json!([id.to_string(), (id <= 50).then_some("600")]));
-    assert_eq!(answers, Vec::from_iter(expected));
+    let mut expected = Vec::from_iter(expected);
+    [&mut answers, &mut expected].into_iter().for_each(|list| list.sort_by_key(Value::to_string));
+    assert_eq!(answers, expected);
     // One after another they would take 153 records.
     let height = smol::block_on(server.fetch((Request::get("/v1/kv/epoch"), "".into()))).unwrap().1;
     assert!(serde_json::from_slice::<Value>(&height).unwrap()["height"].as_u64() < Some(50 + 51));
