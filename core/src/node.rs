@@ -1,269 +1,125 @@
-//! The node: hands each event to the part that it concerns, and connects the parts with each other.
+//! The node: hands each input to the part that it concerns, and carries news between the parts.
 //!
-//! Each part is a *machine* with a task of its own, such as [`Chain`], [`Peers`] or [`Mempool`]. No machine owns another one.
-//! When it needs another, this file passes that along. What a machine decides is in its own file, never in this one.
+//! Each part owns a few *machines*, such as the chain or the mempool, and only that part changes
+//! them. A part names in its arguments which other parts it needs, and says with `due` when it has
+//! work again. It uses only parts that stand above it in this table. When a part further down must
+//! react, the first one returns what has happened, and this file passes that on.
 //!
-//! One event goes through [`Node::step`] like this:
+//! | part | its job |
+//! |---|---|
+//! | `Replica` | our identity, the peers, and `Blocks`: the chain, its seals and the mempool |
+//! | `Storage` | pruning, jumping ahead, fetching older blocks, the index of records |
+//! | `Reserve` | refusing records when disks are nearly full |
+//! | `Signing` | blocks, votes and heartbeats, and never signing one twice |
+//! | `Connections` | whom to dial, and at which addresses |
+//! | `Monitoring` | presence, outages, tests between members |
+//! | `Records` | what clients write, and fresh reads |
+//! | `Members` | the PoW ledger, our ballot, cold keys, upgrades |
+//! | `Joining` | invitations and requests to join |
 //!
-//! 1. The clocks are compared. If the event is only a wake and nothing is due, that is all. If a new round has begun,
-//!    `begin_round` prepares for it.
-//! 2. The event goes to its machine. If it is a message of a peer, `node/routing.rs` says which one that is.
-//! 3. `settle` lets every machine do what has become possible, so that no machine has to wake another. It runs after each event
-//!    but a ping, pong, vote or proposal that has changed nothing: most events are such.
-//! 4. The effects of all that are returned in order, and [`Node::next_wake`] says when to call again at the latest.
+//! One input goes through [`Node::step`] like this:
 //!
-//! Where several machines work together, the methods are in `node/`: blocks, seals, votes, messages and so on.
+//! 1. The clocks are compared. If the input is only a wake and no part has work, that is all. If a
+//!    new round has begun, `begin_round` prepares for it.
+//! 2. `node/routing.rs` hands the input to its part.
+//! 3. `settle` lets every part do what has become possible, so that no part has to wake another. It
+//!    is skipped after a ping, pong, vote or proposal that has changed nothing, as most inputs are.
+//! 4. The outputs are returned in order, and [`Node::next_wake`] says when to call again at the
+//!    latest.
+//!
+//! What drivers can ask without changing anything is in `node/queries.rs` and `node/status.rs`.
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `finality`, `membership`, `fetch`,
 //! `consensus`, `validator`, `monitor`, `records`, `retention`.
 
 mod blocks;
-mod certificates;
-mod clients;
-mod cold_keys;
-mod dialling;
-mod double_sign;
+mod connections;
 #[cfg(test)]
 mod hostile;
 mod joining;
-mod ledger;
-mod member_tests;
-mod messages;
+mod members;
+mod monitoring;
 mod old_peers;
-mod outages;
+mod queries;
 mod reach;
-mod report;
-mod requests;
+mod records;
+mod replica;
 mod reserve;
-mod retention;
 mod routing;
 mod setup;
-mod spaces;
-mod standing;
+mod signing;
+mod status;
+mod storage;
 pub mod supervisor;
 #[cfg(test)]
 mod tests;
-mod upgrade;
-mod votes;
-mod watching;
-mod writing;
 
-use std::collections::{BTreeMap, VecDeque};
-use std::rc::Rc;
-
-use crate::blocks::chain::Chain;
-use crate::blocks::mempool::Mempool;
-use crate::blocks::relay::Relay;
-use crate::consensus::Consensus;
 use crate::contract::event::step::{Input, Output};
-use crate::contract::event::{Effect, Event, Outbox};
-use crate::contract::event::{Request, RequestId};
+use crate::contract::event::{Effect, Event, Outbox, PeerId, Request, RequestId};
 use crate::contract::event_context::{EventContext, SignatureBudget};
-use crate::contract::note::ClockDistrust;
 use crate::contract::tables::{Overlay, Reader};
 use crate::fetch::serve::RequestQueue;
-use crate::fetch::sync::{self, Sync};
-use crate::finality::certificates::Certificates;
-use crate::finality::conflicting_certificates::ConflictKeeper;
-use crate::finality::halt::Halt;
-use crate::membership::ballot::BallotKeeper;
-use crate::membership::join_requests::JoinRequests;
-use crate::membership::ledger::LedgerFollower;
-use crate::membership::versions::Versions;
-use crate::monitor::member_tests::MemberTests;
-use crate::monitor::outages::Outages;
-use crate::monitor::presence::Presence;
-use crate::monitor::watchers::Watchers;
-use crate::p2p::address_book::AddressBook;
-use crate::p2p::peers::Peers;
-use crate::p2p::reachability::Reachability;
-use crate::records::index::RecordIndex;
-use crate::records::own_records::OwnRecords;
-use crate::rules::plan::Plans;
-use crate::rules::sealed::Anchor;
-use crate::types::address::Address;
-use crate::types::block::BlockBody;
-use crate::types::clock::{Monotonic, Now, Round, Timestamp};
-use crate::types::hash::TxId;
-use crate::types::key::{SecretKey, Verifier};
+use crate::p2p::peers::Peer;
+use crate::retention::policy::Retention;
+use crate::types::clock::{Monotonic, Now};
 use crate::types::message::Message;
-use crate::types::network::Network;
-use crate::types::point::{Point, SealRef};
-use crate::types::sign::SignState;
-use crate::validator::double_sign::DoubleSignProtection;
-use crate::validator::duty::{self, DutyKeeper};
-use crate::validator::evidence::EvidenceKeeper;
-use crate::validator::timekeeper::Timekeeper;
-use crate::validator::waking::Waking;
-
-use blocks::Announced;
-use cold_keys::ColdKeyReader;
-use joining::JoinReports;
-pub use reach::{Reach, RelayedMember};
-use report::Progress;
+use crate::types::network::Source;
+use blocks::Blocks;
+use connections::Connections;
+use joining::Joining;
+use members::Members;
+use monitoring::Monitoring;
+use records::Records;
+use replica::Replica;
 use reserve::Reserve;
-use retention::Past;
+use signing::Signing;
+use storage::Storage;
+
+pub use members::SwitchStatus;
+pub use reach::{Reach, RelayedMember};
 pub use setup::{OpenError, Setup};
-use spaces::Spaces;
-use standing::Membership;
-pub use upgrade::SwitchStatus;
 
 /// The wall clock is compared with the monotonic one at least this often, to notice when somebody has set it (§3).
 const WAKE_MS: u64 = 1_000;
 
 /// The deterministic core of a masternode.
 pub struct Node {
-    network: Rc<Network>,
-    key: SecretKey,
-    own: Address,
-    built: Timestamp,
-    verifier: Verifier,
-    signed: SignState,
-    double_sign: DoubleSignProtection,
-    halt: Halt,
-    timekeeper: Timekeeper,
-    consensus: Consensus,
-    certificates: Certificates,
-    chain: Chain,
-    ledger: LedgerFollower,
-    mempool: Mempool,
-    peers: Peers,
-    requests: RequestQueue,
-    relay: Relay,
-    sync: Sync,
-    duty: DutyKeeper,
-    address_book: AddressBook,
-    reachability: Reachability,
-    join_requests: JoinRequests,
-    join_reports: JoinReports,
-    cold_keys: ColdKeyReader,
-    ballot: BallotKeeper,
-    versions: Versions,
-    waking: Waking,
-    own_records: OwnRecords,
-    record_index: RecordIndex,
-    spaces: Spaces,
-    past: Past,
+    replica: Replica,
+    storage: Storage,
     reserve: Reserve,
-    presence: Presence,
-    outages: Outages,
-    watchers: Watchers,
-    member_tests: MemberTests,
-    evidence: EvidenceKeeper,
-    conflicts: ConflictKeeper,
-    membership: Membership,
-    /// Whether we have had all blocks at some time since the start.
-    has_caught_up: bool,
-    /// See `Request::ForgeAlone`: the last seal when our operator asked for it.
-    forges_alone_after: Option<u64>,
-    /// The present round, once an event has come in it.
-    round: Option<Round>,
-    /// The anchor of the plan from which we have taken our dial list.
-    dialled: SealRef,
-    /// When `review_addresses` has last run, and whether we have heard something about addresses since.
-    addresses_reviewed: Monotonic,
-    has_address_news: bool,
-    /// Blocks that came before their slot has begun by our clock, or before the seal that they name.
-    early: VecDeque<Announced>,
-    /// Messages that clients have submitted, each with its round. They are on disk until that is over.
-    submitted: BTreeMap<TxId, Round>,
-    /// The tip and the seal that peers have last heard of from us, and when.
-    announced: Point,
-    announced_seal: u64,
-    announced_at: Monotonic,
-    started: Monotonic,
-    progress: Progress,
-    refused_blocks: BTreeMap<&'static str, u64>,
+    signing: Signing,
+    connections: Connections,
+    monitoring: Monitoring,
+    records: Records,
+    members: Members,
+    joining: Joining,
+    /// Requests of peers that wait for their turn to be answered.
+    requests: RequestQueue,
+    /// When the driver must call again. Invariant: `next_wake <= quiet_until`.
     next_wake: Monotonic,
-    /// Before this there is nothing to do but to compare the clocks, unless something happens.
+    /// No part has work before this time, unless an input arrives.
     quiet_until: Monotonic,
-}
-
-/// The stored chain without the blocks that are too early, and its newest bodies.
-fn open_chain(
-    network: &Rc<Network>,
-    verifier: &Verifier,
-    now: Now,
-    db: &dyn Reader,
-) -> Result<(Chain, Vec<BlockBody>), OpenError> {
-    let plans = Rc::new(Plans::new(network.clone(), Rc::new(Anchor::genesis(network))));
-    let (mut chain, recent) =
-        Chain::open(network.clone(), plans, verifier.clone(), db).map_err(OpenError::Damaged)?;
-    chain.skip_early(now.wall, db);
-    Ok((chain, recent))
 }
 
 impl Node {
     /// Opens a node on its database and goes on where it stopped.
     pub fn open(setup: Setup, now: Now, db: &dyn Reader) -> Result<Node, OpenError> {
-        let peers = setup.peers();
-        let Setup { network, key, seed, built, mut signed, seen, verifier, limits, .. } = setup;
-        let certificates = Certificates::open(network.clone(), verifier.clone(), db)
-            .map_err(OpenError::Damaged)?;
-        let (chain, recent) = open_chain(&network, &verifier, now, db)?;
-        let (own, signs) = (network.address_of(&key.public()), (&mut signed, &seen));
-        let (public, tip, known) = (key.public(), &chain.tip().point, verifier.clone());
-        let double_sign =
-            DoubleSignProtection::open(public, network.clone(), known, tip, signs, db);
-        let mut node = Node {
-            duty: DutyKeeper::open(own, &network, now, db),
-            consensus: Consensus::new(network.clone(), key.clone(), verifier.clone()),
-            relay: Relay::new(network.clock.slot_ms),
-            sync: Sync::new(network.clock.slot_ms, limits.asked),
-            announced: chain.tip().point,
-            announced_seal: chain.certified_index(),
-            announced_at: now.mono,
-            timekeeper: Timekeeper::default(),
-            round: None,
-            dialled: chain.sealed().seal,
-            address_book: AddressBook::open(&network, db),
-            reachability: Reachability::new(setup.listen, setup.public),
-            addresses_reviewed: Monotonic(0),
-            has_address_news: true,
-            join_requests: JoinRequests::open(db),
-            join_reports: JoinReports::default(),
-            ballot: BallotKeeper::open(key.public(), db),
-            cold_keys: ColdKeyReader::default(),
-            versions: Versions::after(&recent, now.mono),
-            waking: Waking::new(chain.sealed(), &public, signed.vote),
-            own_records: OwnRecords::open(db),
-            record_index: RecordIndex::open(db),
-            spaces: Spaces::default(),
+        let (blocks, recent) = Blocks::open(&setup, now, db).map_err(OpenError::Damaged)?;
+        let replica = Replica::new(&setup, blocks, now.mono);
+        Ok(Node {
+            storage: Storage::open(&replica, db),
             reserve: Reserve::default(),
-            past: Past::open(&network, &verifier, db),
-            membership: Membership::open(&network, chain.sealed().seal.index, &own, db),
-            has_caught_up: false,
-            forges_alone_after: None,
-            presence: Presence::default(),
-            outages: Outages::open(own, now.mono, outages::newest_block(&network, &chain), db),
-            watchers: Watchers::open(key.public(), setup.contact, now.mono, db),
-            member_tests: MemberTests::new(own, setup.is_metered, seed),
-            evidence: EvidenceKeeper::open(db),
-            conflicts: ConflictKeeper::open(db),
-            early: VecDeque::new(),
-            submitted: BTreeMap::new(),
-            started: now.mono,
-            progress: Progress::new(chain.tip().point, chain.certified_index(), now.mono),
-            refused_blocks: BTreeMap::new(),
+            signing: Signing::open(&setup, &replica, now, db),
+            connections: Connections::open(&setup, db),
+            monitoring: Monitoring::open(&setup, &replica, db),
+            records: Records::open(db),
+            members: Members::open(&replica, &recent, db),
+            joining: Joining::open(db),
+            replica,
+            requests: RequestQueue::default(),
             next_wake: now.mono,
             quiet_until: now.mono,
-            ledger: LedgerFollower::new(network.clone()),
-            network,
-            key,
-            own,
-            built,
-            verifier,
-            signed,
-            certificates,
-            double_sign,
-            halt: Halt::open(db).map_err(OpenError::Damaged)?,
-            chain,
-            mempool: Mempool::after(&recent, limits),
-            peers,
-            requests: RequestQueue::default(),
-        };
-        node.load_submitted(now, db);
-        Ok(node)
+        })
     }
 
     /// [`Node::step`] for a driver that knows only events and effects. To its peers, such a node is like one of release 0.2.0.
@@ -271,7 +127,7 @@ impl Node {
         self.handle_with(now, event, Vec::new(), db)
     }
 
-    /// The same with requests of clients that have come at the same time. All share one flush.
+    /// Like [`Node::handle`], with the requests of clients that have come at the same time. The event and the requests share one flush.
     pub fn handle_with(
         &mut self,
         now: Now,
@@ -292,49 +148,35 @@ impl Node {
         requests: Vec<(RequestId, Request)>,
         db: &dyn Reader,
     ) -> Vec<Output> {
+        debug_assert!(self.next_wake <= self.quiet_until);
         let (db, out, budget) = (Overlay::new(db), Outbox::default(), SignatureBudget::default());
         let mut ctx = EventContext { now, db, out, budget };
-        let (built, ahead) = (self.built, self.peers.is_clock_ahead(now));
-        let notes = self.timekeeper.observe(now, &self.network, built, &self.signed, ahead);
-        let steady = notes.is_empty();
-        for note in notes {
-            ctx.out.note(note);
+        let is_clock_steady = self.signing.check_clock(&mut ctx, &self.replica);
+        if !is_clock_steady {
+            // Our address record may have waited for a clock that we can trust.
+            self.connections.review_at_once();
         }
-        if !steady {
-            // Our record may have waited for a clock that we can trust.
-            self.addresses_reviewed = Monotonic(0);
-        }
-        let is_quiet = steady && now.mono < self.quiet_until && requests.is_empty();
+        let is_quiet = is_clock_steady && now.mono < self.quiet_until && requests.is_empty();
         if is_quiet && matches!(input, Input::Event(Event::Wake)) {
             self.next_wake = self.quiet_until.min(now.mono.plus(WAKE_MS));
             return Vec::new();
         }
-        let is_routine = matches!(&input, Input::Event(Event::Received { message, .. }) if self.is_routine(message));
-        let standing = |node: &Node| {
-            (node.peers.standing(now), node.consensus.due(), node.signed, node.spaces.reads.due())
-        };
-        let before = (is_quiet && is_routine).then(|| standing(self));
+        let before = (is_quiet && self.is_routine(&input)).then(|| self.routine_state(now));
         let is_stopping = matches!(input, Input::Stopping);
         self.begin_round(&mut ctx);
         self.route(&mut ctx, input);
         for (id, request) in requests {
-            self.take_client(&mut ctx, id, request);
+            self.route_client_request(&mut ctx, id, request);
         }
-        if before.is_some_and(|before| before == standing(self)) {
+        if before.is_some_and(|before| before == self.routine_state(now)) {
             self.next_wake = self.quiet_until.min(now.mono.plus(WAKE_MS));
         } else if !is_stopping {
             self.settle(&mut ctx);
+            self.quiet_until = self.due(now);
+            self.next_wake = self.quiet_until.min(now.mono.plus(WAKE_MS));
         }
-        self.spare_old_peers(&mut ctx);
+        old_peers::filter_for_old_peers(&mut ctx, &self.replica.peers, self.replica.chain());
         ctx.out.take_outputs(ctx.db.into_batch())
-    }
-
-    /// Whether a message concerns nothing but its connection and the voting. Our own votes concern double-sign protection, too.
-    fn is_routine(&self, message: &Message) -> bool {
-        let is_vote = matches!(message, Message::Vote(_) | Message::Proposal(_));
-        matches!(message, Message::Ping { .. } | Message::Pong { .. })
-            || matches!(message, Message::Space(it) if it.is_of_read())
-            || is_vote && message.votes().iter().all(|vote| vote.voter != self.key.public())
     }
 
     /// When the driver has to send `Wake` if nothing else happens before. It may send it earlier.
@@ -342,139 +184,216 @@ impl Node {
         self.next_wake
     }
 
-    /// Lets every machine do what has become possible. The chain comes first, since the others depend on it.
-    fn settle(&mut self, ctx: &mut EventContext) {
-        let blamed = self.sync.check_headers(ctx, &mut self.peers, &mut self.chain);
-        if let Some((peer, reason)) = blamed {
-            self.peers.ban(ctx, peer, reason);
+    /// Says for how long blocks are kept, and how much disk space is left. Without this a node prunes nothing. While `is_paused` it
+    /// deletes nothing either: another program reads the database, and each write would take new pages.
+    pub fn set_retention(&mut self, retention: Retention, is_paused: bool) {
+        if let Some(due) = self.storage.set_retention(retention, is_paused) {
+            self.next_wake = self.next_wake.min(due);
+            self.quiet_until = self.quiet_until.min(due);
         }
-        self.settle_jump(ctx);
-        self.settle_reserve(ctx);
-        self.settle_certificates(ctx);
-        self.read_certified_registry(&ctx.db);
-        self.chain.readmit_early(ctx.now.wall, &ctx.db);
-        if self.timekeeper.distrust().is_none() && !self.peers.is_clock_behind(ctx.now) {
-            self.chain.leave_early(ctx.now.wall, &ctx.db);
-        }
-        self.settle_chain(ctx);
-        self.run_double_sign_protection(ctx);
-        self.send_records(ctx);
-        self.forge(ctx);
-        self.run_member_tests(ctx);
-        self.heartbeat(ctx);
-        self.read_cold_orders(ctx);
-        self.send_ballot(ctx);
-        self.settle_votes(ctx);
-        self.settle_past(ctx);
-        self.record_index.set_waiting(self.past.backfill.lacks_records());
-        self.record_index.tick(&mut ctx.db, &self.network, self.chain.sealed(), ctx.now.mono);
-        self.settle_spaces(ctx);
-        self.answer_request(ctx);
-        self.settle_join_reports(ctx);
-        self.announce_tip(ctx);
-        self.relay.tick(ctx, &self.mempool, &mut self.peers);
-        let inputs = sync::SyncInputs { chain: &self.chain, relay: &self.relay };
-        self.sync.tick(ctx, &inputs, &mut self.peers);
-        self.review_addresses(ctx);
-        self.watch_members(ctx);
-        self.peers.tick(ctx);
-        for closed in self.peers.take_closed() {
-            let peer = closed.peer.id;
-            self.presence.disconnected(ctx.now, &closed.peer);
-            self.note_loss(ctx.now, &closed);
-            self.relay.disconnected(ctx.now.mono, peer);
-            self.consensus.disconnected(peer);
-            self.requests.disconnected(peer);
-            if let Some(older) = &mut self.past.older_seals {
-                older.disconnected(peer);
-            }
-            let owes = self.sync.disconnected(peer) | self.certificates.disconnected(peer);
-            self.peers.left(&closed, owes);
-        }
-        self.record_outages(ctx);
-        self.track_progress(ctx.now.mono);
-        self.plan_wake(ctx.now);
     }
 
-    fn plan_wake(&mut self, now: Now) {
-        let walks_at =
-            self.past.jump.holds_walk_until(now, &self.chain).unwrap_or(self.certificates.due());
-        let mut due = self.peers.due().min(self.sync.due()).min(walks_at);
-        due = self.past.due(now.mono).map_or(due, |at| due.min(at.max(now.mono)));
-        due = due.min(self.consensus.due());
-        due = self.relay.due().map_or(due, |at| due.min(at));
-        due = self.join_reports.due().map_or(due, |at| due.min(at));
-        due = self.addresses_due().map_or(due, |at| due.min(at));
-        due = self.presence_due().map_or(due, |at| due.min(at.max(now.mono)));
-        due = self.outages_due().map_or(due, |at| due.min(at.max(now.mono)));
-        due =
-            self.record_index.due(self.chain.sealed()).map_or(due, |at| due.min(at.max(now.mono)));
-        let asked = [self.requests.due(), self.spaces.reads.due(), self.spaces.parts.due()];
-        due = asked.into_iter().flatten().fold(due, Monotonic::min);
-        due = due.min(now.mono.plus(self.duty.due_in_ms(now.wall)));
-        due = due.min(self.early_due(now));
-        let test_at = self.member_tests.due(now.wall);
-        due = test_at.map_or(due, |at| due.min(now.mono.plus(at.since(now.wall))));
-        let has_work =
-            self.chain.has_work() || self.sync.has_headers() || self.certificates.has_work();
-        let has_work = has_work || self.has_writers_to_count();
-        if has_work || self.has_records_to_send(now) || self.has_cold_orders_to_read() {
-            due = now.mono;
+    /// Whether an input concerns only its connection, the voting or a fresh read. A vote of our own key is not routine, because it
+    /// concerns double-sign protection, too.
+    fn is_routine(&self, input: &Input) -> bool {
+        let Input::Event(Event::Received { message, .. }) = input else { return false };
+        let is_vote = matches!(**message, Message::Vote(_) | Message::Proposal(_));
+        matches!(**message, Message::Ping { .. } | Message::Pong { .. })
+            || matches!(&**message, Message::Space(it) if it.is_of_read())
+            || is_vote && message.votes().iter().all(|vote| vote.voter != self.replica.key.public())
+    }
+
+    /// Everything that a routine input can change and that `settle` would have to react to.
+    fn routine_state(&self, now: Now) -> impl PartialEq + use<> {
+        (
+            self.replica.peers.standing(now),
+            self.signing.consensus().due(),
+            *self.signing.signed(),
+            self.records.reads().due(),
+        )
+    }
+
+    /// Lets every part do what has become possible. The chain comes first, since the others depend on it. Nothing is signed before
+    /// double-sign protection has seen all that the input has brought.
+    fn settle(&mut self, ctx: &mut EventContext) {
+        self.settle_blocks(ctx);
+        self.signing.run_double_sign_protection(ctx, &self.replica);
+        self.records.send_records(ctx, &mut self.replica, &self.storage, &self.signing);
+        self.forge(ctx);
+        self.settle_duties(ctx);
+        self.storage.settle(ctx, &mut self.replica, self.members.versions());
+        self.records.settle_reads(ctx, &self.replica, &self.signing);
+        self.answer_request(ctx);
+        self.settle_peers(ctx);
+    }
+
+    /// The earliest time at which a part has work.
+    fn due(&self, now: Now) -> Monotonic {
+        let replica = &self.replica;
+        let seals_wait_until = self.storage.seals_wait_until(replica, now);
+        let parts = [
+            Some(replica.blocks.due(now, seals_wait_until)),
+            self.storage.due(replica, now.mono),
+            self.reserve.due(replica, now.mono),
+            Some(self.signing.due(now)),
+            self.connections.due(),
+            self.monitoring.due(replica, &self.signing, now),
+            self.records.due(replica, &self.signing, now),
+            self.members.due(replica, self.storage.record_index(), now.mono),
+            self.joining.due(),
+            self.requests.due(),
+        ];
+        parts.into_iter().flatten().fold(replica.peers.due(), Monotonic::min).max(now.mono)
+    }
+
+    /// Checks the headers and seals that peers have sent, and moves on to the best chain.
+    fn settle_blocks(&mut self, ctx: &mut EventContext) {
+        self.replica.blocks.check_headers(ctx, &mut self.replica.peers);
+        if self.storage.try_jump(ctx, &mut self.replica) {
+            self.signing.scan_adopted_seal(ctx, &self.replica);
+            self.on_seal_adopted(ctx);
+            self.begin_round(ctx);
+            self.storage.announce_floor(ctx, &self.replica);
         }
-        self.quiet_until = due;
-        self.next_wake = due.min(now.mono.plus(WAKE_MS));
+        self.reserve.settle(ctx, &mut self.replica, self.storage.record_index());
+        self.replica.blocks.check_seals(ctx, &mut self.replica.peers);
+        if self.storage.seals_wait_until(&self.replica, ctx.now).is_none() {
+            self.replica.blocks.fetch_seals(ctx, &mut self.replica.peers);
+        }
+        self.signing.apply_certificates(ctx, &mut self.replica);
+        self.replica.blocks.halt_if_inconsistent(ctx, &mut self.replica.peers);
+        self.replica.blocks.read_certified_registry(&ctx.db);
+        let is_clock_right =
+            self.signing.is_clock_trusted() && !self.replica.peers.is_clock_behind(ctx.now);
+        self.replica.blocks.review_future_blocks(ctx, is_clock_right);
+        self.advance_chain(ctx);
+    }
+
+    /// Moves towards the best chain, and tells the other parts which blocks and seals that brings.
+    fn advance_chain(&mut self, ctx: &mut EventContext) {
+        let Some(change) = self.replica.blocks.advance(ctx, &mut self.replica.peers) else {
+            return;
+        };
+        self.members.note_versions(ctx.now.mono, &change);
+        self.records.find_own_records(ctx, &self.replica, &self.storage, &change);
+        if !change.sealed.is_empty() {
+            self.on_seal_adopted(ctx);
+        }
+    }
+
+    /// Tells the parts that the chain has adopted a newer seal.
+    fn on_seal_adopted(&mut self, ctx: &mut EventContext) {
+        self.records.on_seal_adopted(ctx, &self.replica, &self.storage);
+        self.signing.on_seal_adopted(&self.replica);
+        self.connections.on_seal_adopted(ctx, &self.replica);
+        self.joining.on_seal_adopted(ctx, &self.replica);
+        self.monitoring.on_seal_adopted(ctx, &self.replica);
+        self.greet_new_members(ctx);
+    }
+
+    /// Forges a block if the present slot is ours. The block is checked like any other, and is sent only if our own rules accept it.
+    fn forge(&mut self, ctx: &mut EventContext) {
+        let Some(forged) = self.signing.forge(ctx, &self.replica) else { return };
+        let is_added = self.replica.blocks.add_own_block(ctx, &forged);
+        if is_added {
+            self.advance_chain(ctx);
+        }
+        let is_accepted = is_added && self.replica.blocks.confirm_own_block(ctx, &forged);
+        self.signing.finish_forging(ctx, &forged, is_accepted);
+    }
+
+    /// Does what a member must do besides forging: tests, the heartbeat, the ballot, and votes on seals.
+    fn settle_duties(&mut self, ctx: &mut EventContext) {
+        let Node { replica, storage, signing, connections, monitoring, members, .. } = self;
+        monitoring.run_member_tests(ctx, replica, connections, members.ledger());
+        if let Some(round) = signing.send_heartbeat_if_due(ctx, replica) {
+            monitoring.send_test_reports(ctx, replica, round);
+        }
+        members.read_cold_orders(ctx, replica, storage.record_index());
+        members.send_ballot(ctx, replica, storage, signing);
+        signing.vote(ctx, replica, monitoring.presence(), members.ledger());
+    }
+
+    /// Sends peers what is new, opens and closes connections, and tells the parts which peers are gone.
+    fn settle_peers(&mut self, ctx: &mut EventContext) {
+        let Node { replica, storage, signing, connections, monitoring, members, .. } = self;
+        self.joining.settle(ctx, replica, signing, monitoring, members);
+        replica.blocks.exchange_with_peers(ctx, &mut replica.peers);
+        connections.review_addresses(ctx, replica, signing, monitoring.presence());
+        monitoring.watch_members(ctx, replica);
+        replica.peers.tick(ctx);
+        for closed in replica.peers.take_closed() {
+            let peer = closed.peer.id;
+            monitoring.on_disconnected(ctx.now, &closed);
+            signing.on_disconnected(peer);
+            self.requests.disconnected(peer);
+            storage.on_disconnected(peer);
+            let owes_answer = replica.blocks.on_disconnected(ctx.now.mono, peer);
+            replica.peers.left(&closed, owes_answer);
+        }
+        monitoring.record_outages(ctx, replica, signing, connections.address_book());
+        monitoring.track_progress(replica, storage, ctx.now.mono);
     }
 
     /// If a new round has begun, drops messages that are too old for it, and dials the masternodes that its plan names.
     fn begin_round(&mut self, ctx: &mut EventContext) {
-        let clock = self.network.clock;
-        // Before the origin the plan of the first round says whom to dial.
-        let now = clock.at(ctx.now.wall).map_or(self.network.first_round, |(round, _)| round);
-        let round = now.max(self.network.first_round);
-        if self.round == Some(round) {
+        // Before the network starts, the plan of the first round says whom to dial.
+        let round = self.replica.voting_round(ctx.now).max(self.replica.network.first_round);
+        let before = self.replica.blocks.enter_round(round);
+        if before == Some(round) {
             // A block that came late may have named another seal, and with it other jurors.
-            if self.chain.state().anchor_of(round) != self.dialled {
-                self.dial_anew(round, ctx.now);
-                self.recognise_members(ctx);
+            if self.connections.is_dial_list_stale(&self.replica, round) {
+                self.connections.update_dial_list(&mut self.replica, round, ctx.now);
+                self.greet_new_members(ctx);
             }
             return;
         }
-        let before = self.round.replace(round);
-        self.introduce_to_all(ctx);
-        self.greet_all_watchers(ctx);
-        self.dial_anew(round, ctx.now);
-        self.recognise_members(ctx);
+        // Greetings are repeated in each round, because a peer that is still catching up does not know that we are a member, and
+        // ignores them.
+        for member in self.replica.member_peers() {
+            self.introduce(ctx, member);
+        }
+        for member in self.replica.member_peers() {
+            self.monitoring.greet(ctx, &self.replica, member.id);
+        }
+        self.connections.update_dial_list(&mut self.replica, round, ctx.now);
+        self.greet_new_members(ctx);
         // If the clock jumps ahead for a moment, we must not drop messages that we have promised to clients to keep. So with a
         // clock that may be ahead, and has skipped a round, nothing expires.
-        let distrust = self.timekeeper.distrust();
-        let may_be_ahead =
-            matches!(distrust, Some(ClockDistrust::Stepped | ClockDistrust::AheadOfPeers));
-        let skips = before.is_some_and(|before| before.next() < round);
-        if !(may_be_ahead && skips) {
-            self.mempool.expire(round);
-            self.relay.retain(&self.mempool);
-            self.expire_submitted(ctx, round);
+        let has_skipped = before.is_some_and(|before| before.next() < round);
+        if !(has_skipped && self.signing.may_clock_be_ahead()) {
+            self.replica.blocks.expire_messages(ctx, round);
         }
     }
 
-    /// Forges a block if the present slot is ours and nothing speaks against it.
-    fn forge(&mut self, ctx: &mut EventContext) {
-        let inputs = duty::ForgeInputs {
-            network: &self.network,
-            chain: &self.chain,
-            peers: &self.peers,
-            mempool: &self.mempool,
-            evidence: &self.evidence,
-            verifier: &self.verifier,
-            key: &self.key,
-            distrust: self.timekeeper.distrust(),
-            forges_alone: self.forges_alone_after == Some(self.chain.sealed().seal.index)
-                && self.chain.tip().point.height == self.sealed_height(),
-            signing_blocked: self.signing_blocked(ctx),
-            settled: ctx.now.mono.since(self.started) >= self.network.clock.slot_ms,
-        };
-        if let Some(forged) = self.duty.tick(ctx, &inputs, &self.signed) {
-            self.own_block(ctx, forged);
+    /// Looks again at which peers are members, and greets those that have become one. A seal can change that, and so can the anchor of a
+    /// new round.
+    fn greet_new_members(&mut self, ctx: &mut EventContext) {
+        let sealed = self.replica.chain().sealed().clone();
+        for peer in self.replica.peers.recognise(&sealed.state) {
+            self.greet(ctx, peer);
+        }
+    }
+
+    /// Tells a peer that has proven its key where our chain begins and ends, and which messages wait for a block. A member also gets
+    /// addresses, our votes and a life sign.
+    fn greet(&mut self, ctx: &mut EventContext, peer: PeerId) {
+        ctx.out.send(peer, Message::Floor(self.storage.floor().height));
+        self.replica.blocks.greet(ctx, &self.replica.peers, peer);
+        if let Some(member) = self.replica.peers.get(peer).filter(|peer| peer.masternode) {
+            self.introduce(ctx, member);
+            self.signing.greet(ctx, peer);
+            self.monitoring.greet(ctx, &self.replica, peer);
+        }
+    }
+
+    /// Tells a member where the others listen, and who wants to join.
+    fn introduce(&self, ctx: &mut EventContext, member: &Peer) {
+        if self.replica.is_masternode() {
+            self.connections.address_book().greet(ctx, member);
+            if self.replica.network.source == Source::Members {
+                self.joining.join_requests().greet(ctx, member);
+            }
         }
     }
 }

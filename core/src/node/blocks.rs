@@ -1,64 +1,329 @@
-//! Blocks on their way through the node.
+//! The part of the node that keeps the chain, its seals (`blocks/seals.rs`) and the messages that wait for a block
+//! (`blocks/messages.rs`). Other parts can read these, but change them only through the methods here.
 //!
-//! A block announced by a peer comes in at `new_block`, our own at `own_block`. Its header goes to the chain, and the
-//! messages that the mempool lacks are asked for by the relay. After each event `settle_chain` stores the blocks that have
-//! become complete and lets the chain go on. What has changed is told to the mempool (`moved`) and to the peers
-//! (`announce_tip`). Blocks that come too early wait here (`keep_early`).
+//! A peer's block comes in at `on_new_block`, our own at `add_own_block`. Its header goes to the chain, and the relay asks for the
+//! messages that the mempool lacks. After each event, `advance` stores the blocks that have become complete and moves towards the
+//! best chain. Then `announce_tip` tells the peers.
 
-use std::collections::VecDeque;
+mod early;
+mod messages;
+mod seals;
+mod standing;
+
+use std::collections::{BTreeMap, BTreeSet};
 use std::rc::Rc;
 
-use super::Node;
-use crate::blocks::chain::{Change, HeaderVerdict};
+use super::setup::Setup;
+use crate::blocks::chain::{Chain, Change, HeaderVerdict};
+use crate::blocks::mempool::Mempool;
+use crate::blocks::relay::Relay;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::note::Note;
-use crate::membership::past;
-use crate::p2p::peers::Peer;
+use crate::contract::status::Standing;
+use crate::contract::tables::Reader;
+use crate::fetch::sync::{self, Sync};
+use crate::finality::certificates::Certificates;
+use crate::finality::conflicting_certificates::ConflictKeeper;
+use crate::finality::halt::Halt;
+use crate::p2p::peers::{Peer, Peers};
+use crate::rules::plan::Plans;
 use crate::rules::refusal::Refusal;
-use crate::rules::validity::FUTURE_MS;
-use crate::types::block::messages_root;
-use crate::types::clock::{Monotonic, Now, Round, Slot, Timestamp};
+use crate::rules::sealed::Anchor;
+use crate::types::block::{BlockBody, messages_root};
+use crate::types::clock::{Monotonic, Now, Round};
 use crate::types::evidence::Evidence;
+use crate::types::extension::reserve::Refused;
 use crate::types::hash::TxId;
 use crate::types::header::SignedHeader;
-use crate::types::key::PublicKey;
+use crate::types::key::{PublicKey, Verifier};
 use crate::types::message::{ByeReason, Message, Tip};
-use crate::types::point::{Point, SealRef};
+use crate::types::network::Network;
+use crate::types::point::Point;
 use crate::types::tx::Tx;
 use crate::validator::duty::Forged;
+use crate::validator::evidence::EvidenceKeeper;
+use early::{AnnouncedBlock, EarlyBlocks};
+use standing::OwnMembership;
 
-/// Blocks that wait because their slot has not begun by our clock, or because we do not hold the seal that they name.
-const EARLY_MAX: usize = 16;
-/// Of these from one peer, so that none can take the places of the others.
-const EARLY_OF_PEER_MAX: usize = 2;
 /// While old blocks are fetched, peers hear of our tip only this often.
 const TIP_EVERY_MS: u64 = 10_000;
 
-/// A block that a peer has announced, with the ids of its messages: they are those that the header names.
-pub struct Announced {
-    from: PeerId,
-    header: Rc<SignedHeader>,
-    point: Point,
-    ids: Vec<TxId>,
-    /// The newest seal that we had adopted when we last looked at the block.
-    known: u64,
-    /// Whether it waits for the seal of its parent, as a further block does.
-    awaits_parent: bool,
+/// Owns the chain, the seals and the mempool, and keeps them in step with the peers.
+pub(super) struct Blocks {
+    network: Rc<Network>,
+    /// The present round. `None` only before the first event.
+    round: Option<Round>,
+    chain: Chain,
+    certificates: Certificates,
+    conflicts: ConflictKeeper,
+    evidence: EvidenceKeeper,
+    halt: Halt,
+    membership: OwnMembership,
+    mempool: Mempool,
+    relay: Relay,
+    sync: Sync,
+    early: EarlyBlocks,
+    /// Messages that clients have submitted, each with its round. Each has a row in `Table::Pool` until it expires.
+    submitted: BTreeMap<TxId, Round>,
+    /// The tip that we last announced to peers.
+    announced: Point,
+    /// The index of our newest certificate when we last announced our tip.
+    announced_seal: u64,
+    announced_at: Monotonic,
+    /// How many blocks we have refused since the start, by the code of the reason.
+    refused_blocks: BTreeMap<&'static str, u64>,
 }
 
-impl Node {
-    /// A peer announces a block.
-    pub(super) fn new_block(
+/// Reads the certificates, the chain and its newest bodies from the database.
+fn load(
+    network: &Rc<Network>,
+    verifier: &Verifier,
+    db: &dyn Reader,
+) -> Result<(Certificates, Chain, Vec<BlockBody>), &'static str> {
+    let certificates = Certificates::open(network.clone(), verifier.clone(), db)?;
+    let plans = Rc::new(Plans::new(network.clone(), Rc::new(Anchor::genesis(network))));
+    let (chain, recent) = Chain::open(network.clone(), plans, verifier.clone(), db)?;
+    Ok((certificates, chain, recent))
+}
+
+impl Blocks {
+    /// Opens the stored chain, and also returns its newest bodies. An error names what is damaged.
+    pub(super) fn open(
+        setup: &Setup,
+        now: Now,
+        db: &dyn Reader,
+    ) -> Result<(Blocks, Vec<BlockBody>), &'static str> {
+        let network = &setup.network;
+        let (certificates, mut chain, recent) = load(network, &setup.verifier, db)?;
+        chain.skip_early(now.wall, db);
+        let mut blocks = Blocks {
+            network: network.clone(),
+            round: None,
+            certificates,
+            conflicts: ConflictKeeper::open(db),
+            evidence: EvidenceKeeper::open(db),
+            halt: Halt::open(db)?,
+            membership: OwnMembership::open(network, &chain, setup.key.public(), db),
+            mempool: Mempool::after(&recent, setup.limits),
+            relay: Relay::new(network.clock.slot_ms),
+            sync: Sync::new(network.clock.slot_ms, setup.limits.asked),
+            early: EarlyBlocks::new(network.clock),
+            submitted: BTreeMap::new(),
+            announced: chain.tip().point,
+            announced_seal: chain.certified_index(),
+            announced_at: now.mono,
+            refused_blocks: BTreeMap::new(),
+            chain,
+        };
+        blocks.load_submitted(now, db);
+        Ok((blocks, recent))
+    }
+
+    /// Opens the chain again after a jump has stored a new start. Returns false if that cannot be read.
+    pub(super) fn reopen(&mut self, ctx: &mut EventContext, verifier: &Verifier) -> bool {
+        let from = self.chain.sealed().seal.index;
+        // All that is read here was just written. If the disk fails, the driver drops this event.
+        let Ok((certificates, chain, recent)) = load(&self.network, verifier, &ctx.db) else {
+            return false;
+        };
+        (self.certificates, self.chain) = (certificates, chain);
+        self.mempool.restart(&recent);
+        self.load_submitted(ctx.now, &ctx.db);
+        self.relay.retain(&self.mempool);
+        self.sync = Sync::after(&self.sync);
+        self.membership.search_history(&self.network, &self.chain, &ctx.db);
+        let sealed = self.chain.sealed();
+        let (seal, point, round) =
+            (sealed.seal, sealed.checkpoint.point(), sealed.checkpoint.round);
+        ctx.out.note(Note::Jumped { from, seal, point });
+        ctx.out.note(Note::Sealed { seal, point, round, delay_ms: None });
+        let slot = self.chain.tip().at.unwrap_or_default().1;
+        ctx.out.note(Note::TipChanged { tip: point, round, slot, undone: 0 });
+        true
+    }
+
+    pub(super) fn round(&self) -> Option<Round> {
+        self.round
+    }
+
+    pub(super) fn chain(&self) -> &Chain {
+        &self.chain
+    }
+
+    pub(super) fn certificates(&self) -> &Certificates {
+        &self.certificates
+    }
+
+    pub(super) fn conflicts(&self) -> &ConflictKeeper {
+        &self.conflicts
+    }
+
+    pub(super) fn evidence(&self) -> &EvidenceKeeper {
+        &self.evidence
+    }
+
+    pub(super) fn halt(&self) -> &Halt {
+        &self.halt
+    }
+
+    pub(super) fn membership(&self) -> &OwnMembership {
+        &self.membership
+    }
+
+    pub(super) fn mempool(&self) -> &Mempool {
+        &self.mempool
+    }
+
+    pub(super) fn sync(&self) -> &Sync {
+        &self.sync
+    }
+
+    pub(super) fn announced(&self) -> &Point {
+        &self.announced
+    }
+
+    pub(super) fn refused_blocks(&self) -> &BTreeMap<&'static str, u64> {
+        &self.refused_blocks
+    }
+
+    /// Whether our key is a member, was one, or never was.
+    pub(super) fn standing(&self) -> Standing {
+        self.membership.standing(&self.chain, &self.certificates)
+    }
+
+    /// Whether we act as a member towards peers.
+    pub(super) fn is_masternode(&self, peers: &Peers) -> bool {
+        peers.is_member(self.membership.address(), &self.chain.sealed().state)
+            && !self.is_shut_out()
+    }
+
+    /// Whether we were a member, and are refused blocks. Our sealed state then stays as it is, and may still list us.
+    pub(super) fn is_shut_out(&self) -> bool {
+        self.sync.is_refused && self.standing() == Standing::Former
+    }
+
+    /// When this part has work again. No seals are fetched before `seals_wait_until`.
+    pub(super) fn due(&self, now: Now, seals_wait_until: Option<Monotonic>) -> Monotonic {
+        if self.chain.has_work() || self.sync.has_headers() || self.certificates.has_work() {
+            return now.mono;
+        }
+        let fetching = self.sync.due().min(seals_wait_until.unwrap_or(self.certificates.due()));
+        [self.relay.due(), self.early.due(now)].into_iter().flatten().fold(fetching, Monotonic::min)
+    }
+
+    /// Sets the present round, and returns the round of the previous event.
+    pub(super) fn enter_round(&mut self, round: Round) -> Option<Round> {
+        self.round.replace(round)
+    }
+
+    /// Sends a new peer our tip and, if we are a member, the ids of the messages that wait for a block.
+    pub(super) fn greet(&mut self, ctx: &mut EventContext, peers: &Peers, peer: PeerId) {
+        ctx.out.send(peer, Message::Tip(self.own_tip(ctx.now)));
+        if self.is_masternode(peers) {
+            self.relay.greet(ctx, peer, &self.mempool);
+        }
+        self.sync.wake();
+    }
+
+    /// Forgets a peer. Returns whether it has left a request of ours unanswered.
+    pub(super) fn on_disconnected(&mut self, now: Monotonic, peer: PeerId) -> bool {
+        self.relay.disconnected(now, peer);
+        self.sync.disconnected(peer) | self.certificates.disconnected(peer)
+    }
+
+    /// Notes a peer's new tip, which may show blocks or seals that we lack.
+    pub(super) fn on_tip(&mut self, peers: &mut Peers, from: PeerId, tip: Tip) {
+        if let Some(peer) = peers.peer_mut(from) {
+            peer.tip = Some(tip);
+        }
+        self.sync.tip_moved(from);
+        self.certificates.tip_moved();
+    }
+
+    /// Hands an answer to sync. An error is the peer's fault.
+    pub(super) fn on_sync_answer(
         &mut self,
         ctx: &mut EventContext,
+        peers: &mut Peers,
+        from: PeerId,
+        answer: &Message,
+        bytes: u32,
+    ) -> Result<(), ByeReason> {
+        let (sync, chain) = (&mut self.sync, &mut self.chain);
+        if let Message::Intersect { request, point } = answer {
+            return sync.intersect(ctx, from, *request, *point, chain).map_or(Ok(()), Err);
+        }
+        let mut was_asked = false;
+        if let Message::Bodies { request, bodies } = answer {
+            was_asked = sync
+                .bodies(ctx, (from, *request), bodies, peers, chain)
+                .map_err(|_| ByeReason::Invalid)?;
+        } else if let Message::Headers { request, headers } = answer {
+            was_asked = sync.headers(ctx, (from, *request), headers, chain)?;
+        }
+        peers.answered(from, was_asked, bytes);
+        Ok(())
+    }
+
+    /// Handles a peer's answer that it cannot serve a request.
+    pub(super) fn on_gone(&mut self, peers: &mut Peers, now: Now, from: PeerId, request: u32) {
+        self.sync.gone(now, (from, request), peers);
+    }
+
+    /// Adds fetched headers to the chain, and bans a peer that has sent an invalid one.
+    pub(super) fn check_headers(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+        if let Some((peer, reason)) = self.sync.check_headers(ctx, peers, &mut self.chain) {
+            peers.ban(ctx, peer, reason);
+        }
+    }
+
+    /// Lets stored blocks count again once their slot has begun. If our clock is right, it sets aside those that are in the future.
+    pub(super) fn review_future_blocks(&mut self, ctx: &EventContext, is_clock_right: bool) {
+        self.chain.readmit_early(ctx.now.wall, &ctx.db);
+        if is_clock_right {
+            self.chain.leave_early(ctx.now.wall, &ctx.db);
+        }
+    }
+
+    /// Sets the block that the voting needs, and that must be fetched even if it is not on the best chain.
+    pub(super) fn want_block(&mut self, wanted: Option<Point>, proposer: Option<PublicKey>) {
+        if self.chain.want(wanted) {
+            self.sync.want(wanted, proposer);
+        }
+    }
+
+    /// Sets whose records we leave out of our own blocks, and whose records make us decline a block of others.
+    pub(super) fn refuse_records(
+        &mut self,
+        unforged: BTreeSet<Refused>,
+        declined: BTreeSet<Refused>,
+        db: &dyn Reader,
+    ) {
+        self.mempool.refuse(unforged);
+        self.chain.decline(declined, db);
+    }
+
+    /// Announces our tip and new messages, and asks for the messages and blocks that we lack.
+    pub(super) fn exchange_with_peers(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+        self.announce_tip(ctx, peers);
+        self.relay.tick(ctx, &self.mempool, peers);
+        let inputs = sync::SyncInputs { chain: &self.chain, relay: &self.relay };
+        self.sync.tick(ctx, &inputs, peers);
+    }
+
+    /// Handles a block that a peer announces with its header and the ids of its messages.
+    pub(super) fn on_new_block(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
         from: PeerId,
         header: &SignedHeader,
         ids: &[TxId],
     ) {
-        let Some(peer) = self.peers.peer_mut(from).filter(|peer| peer.masternode) else { return };
+        let Some(peer) = peers.peer_mut(from).filter(|peer| peer.masternode) else { return };
         if messages_root(ids) != header.header.messages_root {
-            self.peers.ban(ctx, from, ByeReason::Invalid);
+            peers.ban(ctx, from, ByeReason::Invalid);
             return;
         }
         let point = header.point();
@@ -68,25 +333,24 @@ impl Node {
         let is_old = self.round.is_some_and(|now| header.header.round.next() < now);
         if !is_old {
             let (header, ids) = (Rc::new(header.clone()), ids.to_vec());
-            let known = self.chain.sealed().checkpoint.index;
-            self.take_block(
-                ctx,
-                Announced { from, header, point, ids, known, awaits_parent: false },
-            );
+            let seen_at_seal = self.chain.sealed().checkpoint.index;
+            let block =
+                AnnouncedBlock { from, header, point, ids, seen_at_seal, awaits_parent: false };
+            self.add_announced(ctx, peers, block);
         }
-        self.note_tip(from, header, point);
+        self.note_tip(peers, from, header, point);
         self.sync.tip_moved(from);
     }
 
-    /// Takes a block that was announced, now or earlier.
-    fn take_block(&mut self, ctx: &mut EventContext, block: Announced) {
+    /// Adds the header of an announced block to the chain, or lets the block wait if it cannot be checked yet.
+    fn add_announced(&mut self, ctx: &mut EventContext, peers: &mut Peers, block: AnnouncedBlock) {
         let (header, point) = (&block.header, block.point);
         ctx.budget.spend(1);
         let verdict = self.chain.add_header(ctx.now, header.clone(), false, &ctx.db);
-        self.pass_on_equivocation(ctx, &block);
+        self.forward_equivocation(ctx, peers, &block);
         match verdict {
             HeaderVerdict::Added => {
-                self.complete(ctx, block);
+                self.assemble_body(ctx, peers, block);
                 self.sync.wake();
             }
             HeaderVerdict::Known => {
@@ -94,69 +358,55 @@ impl Node {
                 // Sync takes further headers for a slot if a chain goes on above them, however light that chain is. We leave their
                 // bodies to sync, too, which fetches only those of a better chain.
                 if lacks && !self.chain.is_surplus(header) && !self.relay.is_pending(&point.hash) {
-                    self.complete(ctx, block);
+                    self.assemble_body(ctx, peers, block);
                 }
             }
-            HeaderVerdict::Future => self.keep_early(ctx, block),
+            HeaderVerdict::Future => self.early.keep(ctx.now, peers, block),
             HeaderVerdict::Refused(Refusal::UnknownSeal) => {
                 // It names a seal that we have not adopted yet: it waits. If we have adopted one of this index, it is
                 // another one, and the block can never be on our chain.
-                if header.header.seal.index > block.known {
-                    self.keep_early(ctx, block);
+                if header.header.seal.index > block.seen_at_seal {
+                    self.early.keep(ctx.now, peers, block);
                 }
             }
-            HeaderVerdict::Refused(why) => self.refuse(ctx, Some(block.from), point, why),
+            HeaderVerdict::Refused(why) => self.refuse(ctx, peers, Some(block.from), point, why),
             HeaderVerdict::Orphan if header.header.is_further() && !block.awaits_parent => {
-                self.keep_early(ctx, Announced { awaits_parent: true, ..block });
+                self.early.keep(ctx.now, peers, AnnouncedBlock { awaits_parent: true, ..block });
             }
             HeaderVerdict::Orphan | HeaderVerdict::Surplus | HeaderVerdict::Invalid => {}
         }
     }
 
-    /// Keeps a block until its slot begins by our clock and we have the seal that it names. Only then can it be checked, so
-    /// only a few are kept, and none that is more than a slot ahead.
-    fn keep_early(&mut self, ctx: &EventContext, block: Announced) {
-        let clock = &self.network.clock;
-        let start = clock.start_of(block.header.header.round, block.header.header.slot);
-        let of_peer = self.early.iter().filter(|early| early.from == block.from).count();
-        let near = start <= ctx.now.wall.plus(FUTURE_MS + clock.slot_ms);
-        if let Some(peer) = self.peers.peer_mut(block.from).filter(|_| !near) {
-            peer.early_blocks = peer.early_blocks.saturating_add(1);
-        }
-        let kept = self.early.iter().any(|early| early.point == block.point);
-        if near && !kept && of_peer < EARLY_OF_PEER_MAX && self.early.len() < EARLY_MAX {
-            self.early.push_back(block);
-        }
-    }
-
-    /// Takes the block that we have just forged. It is checked like any other, and is sent only if our own rules accept it.
-    pub(super) fn own_block(&mut self, ctx: &mut EventContext, forged: Forged) {
+    /// Stores the block that we have just forged. Returns false if the chain refuses its header.
+    pub(super) fn add_own_block(&mut self, ctx: &mut EventContext, forged: &Forged) -> bool {
         for (id, why) in &forged.left_out {
-            // One that is too early stays: it is for the next round, and came a little before it.
+            // A message that is too early stays: it is for the next round, and came a little before it.
             if *why != Refusal::TooEarly {
                 self.mempool.remove(id);
             }
         }
-        self.signed = forged.signed;
         let (block, point) = (&forged.block, &forged.point);
         let header = Rc::new(block.header.clone());
         let added = self.chain.add_header(ctx.now, header, false, &ctx.db) == HeaderVerdict::Added;
         if added {
             self.chain.store_body(&point.hash, block.messages.clone().into(), &mut ctx.db);
-            self.settle_chain(ctx);
         }
-        let accepted = added && self.chain.knows(point, &ctx.db);
-        if added && !accepted {
-            // The fault is among the messages, and we do not know which one it is: all leave the mempool, or our next block would
-            // be refused, too.
-            for message in &block.messages {
+        added
+    }
+
+    /// Returns whether the chain has accepted the body of our own block. Call it after `advance`.
+    pub(super) fn confirm_own_block(&mut self, ctx: &EventContext, forged: &Forged) -> bool {
+        let is_accepted = self.chain.knows(&forged.point, &ctx.db);
+        if !is_accepted {
+            // One of the messages is invalid, and we do not know which. All leave the mempool, or our next block would be refused, too.
+            for message in &forged.block.messages {
                 self.mempool.remove(&message.id());
             }
         }
-        self.duty.settled(ctx, &forged, accepted);
+        is_accepted
     }
 
-    /// Keeps evidence that somebody signed twice; whether it is new.
+    /// Stores evidence that somebody has signed twice, and returns whether it is new.
     pub(super) fn keep_evidence(&mut self, ctx: &mut EventContext, evidence: Evidence) -> bool {
         let offence = evidence.offence();
         let is_new = self.evidence.keep(ctx, evidence);
@@ -169,46 +419,52 @@ impl Node {
     /// An announced block may be the second one that its forger made for this slot. Then we send it once to all masternodes
     /// that may have seen only the first, so that they have the evidence, too. They would take it for our tip, so we send
     /// them our real tip after it.
-    fn pass_on_equivocation(&mut self, ctx: &mut EventContext, block: &Announced) {
+    fn forward_equivocation(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &Peers,
+        block: &AnnouncedBlock,
+    ) {
         let mut is_new = false;
         for evidence in self.chain.take_equivocations() {
             is_new |= self.keep_evidence(ctx, evidence);
         }
-        if !is_new || !self.is_masternode() {
+        if !is_new || !self.is_masternode(peers) {
             return;
         }
-        let Announced { from, point, .. } = block;
+        let AnnouncedBlock { from, point, .. } = block;
         let lacks =
             |peer: &&Peer| peer.masternode && peer.id != *from && !peer.has_block(&point.hash);
-        let peers: Vec<PeerId> = self.peers.ready().filter(lacks).map(|peer| peer.id).collect();
+        let peers: Vec<PeerId> = peers.ready().filter(lacks).map(|peer| peer.id).collect();
         let (header, ids) = ((*block.header).clone(), block.ids.clone());
         ctx.out.broadcast(peers.clone(), Message::NewBlock { header, ids });
         let tip = self.own_tip(ctx.now);
         ctx.out.broadcast(peers, Message::Tip(tip));
     }
 
-    /// Runs after each event: stores announced blocks whose messages are all here now, and goes on towards the best chain.
-    pub(super) fn settle_chain(&mut self, ctx: &mut EventContext) {
-        self.retry_early(ctx);
+    /// Stores the announced blocks whose messages have all arrived, and moves towards the best chain. Returns what has changed.
+    pub(super) fn advance(&mut self, ctx: &mut EventContext, peers: &mut Peers) -> Option<Change> {
+        self.retry_early(ctx, peers);
         for evidence in self.chain.take_equivocations() {
             self.keep_evidence(ctx, evidence);
         }
         if self.relay.has_pending() {
             for (point, messages) in self.relay.completed(&self.mempool) {
-                self.store(ctx, point, messages);
+                self.store_body(ctx, point, messages);
             }
         }
         if !self.chain.has_work() {
-            return;
+            return None;
         }
         let change = self.chain.advance(&mut ctx.db, &mut ctx.budget);
-        self.moved(ctx, &change);
+        self.on_chain_changed(ctx, peers, &change);
         self.sync.wake();
+        Some(change)
     }
 
     /// Tells peers when our tip has changed or we hold a newer seal. A masternode sends the block itself when it follows the
     /// tip that it announced last. In all other cases the tip is enough: whoever lacks the blocks asks for them.
-    pub(super) fn announce_tip(&mut self, ctx: &mut EventContext) {
+    fn announce_tip(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
         let best = *self.chain.tip();
         let sealed = self.chain.certified_index() != self.announced_seal;
         if best.point == self.announced && !sealed || self.chain.has_work() {
@@ -219,12 +475,12 @@ impl Node {
         if !recent && ctx.now.mono.since(self.announced_at) < TIP_EVERY_MS {
             return;
         }
-        let mut to: Vec<PeerId> = self.peers.ready().map(|peer| peer.id).collect();
-        let step = self.step_ahead().and_then(|it| Some((it, ctx.db.body(&best.point)?)));
+        let mut to: Vec<PeerId> = peers.ready().map(|peer| peer.id).collect();
+        let step =
+            self.header_to_announce(peers).and_then(|it| Some((it, ctx.db.body(&best.point)?)));
         if let Some((header, body)) = step {
             let ids = body.ids().to_vec();
-            let told =
-                self.relay.announce_block(ctx, best.point.hash, &header, ids, &mut self.peers);
+            let told = self.relay.announce_block(ctx, best.point.hash, &header, ids, peers);
             // Those who hold the block already need to know that we share their tip: it lets them forge. And all need to
             // know of a new seal: that is how certificates spread.
             to.retain(|peer| sealed || !told.contains(peer));
@@ -236,8 +492,8 @@ impl Node {
         ctx.out.broadcast(to, Message::Tip(tip));
     }
 
-    /// Our tip, as peers are told of it.
-    pub(super) fn own_tip(&self, now: Now) -> Tip {
+    /// Our tip in the form in which we announce it to peers.
+    fn own_tip(&self, now: Now) -> Tip {
         let best = self.chain.tip();
         let (round, slot) = best.at.unwrap_or_default();
         let forger = self.present_juror(now);
@@ -259,91 +515,42 @@ impl Node {
         anchor.state.active_at(plan.juror(slot)?).map(|active| active.public_key)
     }
 
-    /// Whether a round is a beat, if this seal is its anchor. Nothing if that is not known any more.
-    pub fn is_beat(&self, anchor: &SealRef, round: Round) -> Option<bool> {
-        self.chain.is_beat(anchor, round)
-    }
-
-    /// Whether a slot that is over needed a block. Nothing unless this node was connected at the time, and has run since.
-    pub fn was_block_needed(&self, round: Round, slot: Slot) -> Option<bool> {
-        self.duty.was_block_needed(self.network.clock.start_of(round, slot))
-    }
-
-    /// When the vote on the seal of a round begins, by the present rules.
-    pub fn voting_starts_at(&self, round: Round) -> Timestamp {
-        self.chain.finish_of(round)
-    }
-
-    /// When the next early block's time comes.
-    pub(super) fn early_due(&self, now: Now) -> Monotonic {
-        let wait = |early: &Announced| {
-            let header = &early.header.header;
-            let start = self.network.clock.start_of(header.round, header.slot);
-            start.since(now.wall.plus(FUTURE_MS))
-        };
-        let in_time = self
-            .early
-            .iter()
-            .filter(|it| it.header.header.seal.index <= it.known && !it.awaits_parent);
-        let next = in_time.map(wait).min();
-        next.map_or(Monotonic(u64::MAX), |ms| now.mono.plus(ms.max(1)))
-    }
-
-    /// Takes the early blocks whose time has come.
-    fn retry_early(&mut self, ctx: &mut EventContext) {
-        let soon = ctx.now.wall.plus(FUTURE_MS);
-        let clock = self.network.clock;
-        let now = self.round.unwrap_or_default();
-        let sealed = self.chain.sealed().checkpoint.index;
-        // Blocks of rounds before the last one are not announced any more. If we still need one, sync fetches it.
-        self.early.retain(|early| early.header.header.round.next() >= now);
-        let next = self.chain.adopted().height.next();
-        let is_due = |early: &Announced| {
-            let header = &early.header.header;
-            if early.awaits_parent && header.height > next {
-                return false;
-            }
-            let begun = clock.start_of(header.round, header.slot) <= soon;
-            begun && (header.seal.index <= early.known || sealed > early.known)
-        };
-        let (due, early): (VecDeque<Announced>, _) =
-            std::mem::take(&mut self.early).into_iter().partition(is_due);
-        self.early = early;
-        for early in due {
+    /// Checks the waiting blocks again whose slot has begun or whose seal has arrived.
+    fn retry_early(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+        let seen_at_seal = self.chain.sealed().checkpoint.index;
+        for block in self.early.take_ready(ctx.now, self.round.unwrap_or_default(), &self.chain) {
             if ctx.budget.left_for(Consumer::Early) == 0 {
-                self.early.push_back(early);
+                self.early.put_back(block);
                 continue;
             }
-            // Unlike `new_block` we do not take it for the peer's tip: the peer may have sent a newer one since.
-            self.take_block(ctx, Announced { known: sealed, ..early });
+            // The block is not noted as the peer's tip, because the peer may have sent a newer one since.
+            self.add_announced(ctx, peers, AnnouncedBlock { seen_at_seal, ..block });
             self.sync.wake();
         }
     }
 
     /// Stores a block if the mempool has all of its messages. Otherwise the relay asks for those that are missing.
-    fn complete(&mut self, ctx: &mut EventContext, block: Announced) {
-        let Announced { from, point, ids, .. } = block;
-        let found =
-            self.relay.block_announced(ctx, from, point, ids, &self.mempool, &mut self.peers);
+    fn assemble_body(&mut self, ctx: &mut EventContext, peers: &mut Peers, block: AnnouncedBlock) {
+        let AnnouncedBlock { from, point, ids, .. } = block;
+        let found = self.relay.block_announced(ctx, from, point, ids, &self.mempool, peers);
         if let Some(messages) = found {
-            self.store(ctx, point, messages);
+            self.store_body(ctx, point, messages);
         }
     }
 
     /// Stores an announced block. The messages are those of its ids, so they need not be compared with the header.
-    fn store(&mut self, ctx: &mut EventContext, point: Point, messages: Vec<Tx>) {
+    fn store_body(&mut self, ctx: &mut EventContext, point: Point, messages: Vec<Tx>) {
         if let Some(entry) = self.chain.entry(&point.hash) {
             ctx.out.note(Note::stored(point, &entry.header, &messages));
         }
         self.chain.store_body(&point.hash, messages.into(), &mut ctx.db);
     }
 
-    /// Tells the other parts of the node what has joined or left the best chain.
-    fn moved(&mut self, ctx: &mut EventContext, change: &Change) {
+    /// Updates the mempool after blocks have joined or left the best chain, and reports the change to the driver.
+    fn on_chain_changed(&mut self, ctx: &mut EventContext, peers: &mut Peers, change: &Change) {
         change.undone.iter().for_each(|block| self.mempool.left(&block.body));
         for block in &change.applied {
             self.mempool.joined(&block.body);
-            self.versions.applied(ctx.now.mono, &block.body.messages);
         }
         // Messages of undone blocks wait for a block again. They are announced anew, because peers that were never on that
         // fork may not have them.
@@ -359,9 +566,8 @@ impl Node {
             }
         }
         for (point, why) in &change.refused {
-            self.refuse(ctx, None, *point, *why);
+            self.refuse(ctx, peers, None, *point, *why);
         }
-        self.find_own_records(ctx, change);
         let best = self.chain.tip();
         let moved = !change.applied.is_empty() || !change.undone.is_empty();
         if let Some((round, slot)) = best.at.filter(|_| moved) {
@@ -369,40 +575,32 @@ impl Node {
             ctx.out.note(Note::TipChanged { tip: best.point, round, slot, undone });
         }
         if let Some((first, last)) = change.sealed.first().zip(change.sealed.last()) {
-            let seals = (first.index.saturating_sub(1), last.index);
-            let was_member = &mut self.membership.was_member;
-            *was_member = *was_member || past::was_registered(&ctx.db, seals, &self.own);
-            self.adopted(ctx);
+            self.membership.search_seals(first.index, last.index, &ctx.db);
         }
     }
 
-    /// Tells the other parts of the node that a newer seal is adopted.
-    pub(super) fn adopted(&mut self, ctx: &mut EventContext) {
-        self.forget_sealed_records(ctx);
-        self.waking.adopted(self.chain.sealed(), &self.key.public());
-        let state = &self.chain.sealed().clone().state;
-        self.address_book.retain(ctx, state);
-        self.join_requests.retain(ctx, state, &self.network);
-        self.presence.sealed(ctx, state, &self.network);
-        self.watchers.sealed(ctx, state, &self.network);
-        self.recognise_members(ctx);
-    }
-
     /// Counts and reports a refused block. The sender is blamed only for what is wrong on every chain.
-    fn refuse(&mut self, ctx: &mut EventContext, from: Option<PeerId>, point: Point, why: Refusal) {
+    fn refuse(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        from: Option<PeerId>,
+        point: Point,
+        why: Refusal,
+    ) {
         *self.refused_blocks.entry(why.code()).or_default() += 1;
         ctx.out.note(Note::BlockRefused { point, why });
         if let Some(peer) = from.filter(|_| why.is_provable()) {
-            self.peers.ban(ctx, peer, ByeReason::Invalid);
+            peers.ban(ctx, peer, ByeReason::Invalid);
         }
     }
 
     /// A peer that announces a block usually has it as its tip: we remember it as that, until the peer sends its real one.
-    fn note_tip(&mut self, from: PeerId, header: &SignedHeader, point: Point) {
+    fn note_tip(&mut self, peers: &mut Peers, from: PeerId, header: &SignedHeader, point: Point) {
         let fields = &header.header;
         let known = self.chain.entry(&point.hash).map(|entry| entry.weight);
         let better = self.chain.tip().weight + 1;
-        let Some(peer) = self.peers.peer_mut(from) else { return };
+        let Some(peer) = peers.peer_mut(from) else { return };
         // We cannot weigh a chain that we do not know. But the peer prefers it to the one that it showed before.
         let claimed = peer.tip.map_or(0, |tip| tip.weight).max(better);
         let shown = peer.tip.map(|tip| tip.seal).filter(|seal| seal.index >= fields.seal.index);
@@ -418,9 +616,25 @@ impl Node {
 
     /// The header of our tip, if we are to announce the block: as a masternode, and when it follows the tip that we
     /// announced last.
-    fn step_ahead(&self) -> Option<Rc<SignedHeader>> {
+    fn header_to_announce(&self, peers: &Peers) -> Option<Rc<SignedHeader>> {
         let entry = self.chain.entry(&self.chain.tip().point.hash)?;
         let step = entry.header.header.previous == self.announced.hash;
-        (step && self.is_masternode()).then(|| entry.header.clone())
+        (step && self.is_masternode(peers)).then(|| entry.header.clone())
+    }
+}
+
+/// Lets tests set up states that would take many events to reach.
+#[cfg(test)]
+impl Blocks {
+    pub(super) fn chain_mut(&mut self) -> &mut Chain {
+        &mut self.chain
+    }
+
+    pub(super) fn certificates_mut(&mut self) -> &mut Certificates {
+        &mut self.certificates
+    }
+
+    pub(super) fn halt_mut(&mut self) -> &mut Halt {
+        &mut self.halt
     }
 }

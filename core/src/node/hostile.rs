@@ -94,9 +94,9 @@ impl Fixture {
     }
 
     fn handle(&mut self, event: Event) {
-        let before = self.node.verifier.checks();
+        let before = self.node.replica.verifier.checks();
         let effects = self.node.handle(self.now(), event, &self.disk);
-        let checks = self.node.verifier.checks() - before;
+        let checks = self.node.replica.verifier.checks() - before;
         assert!(checks <= SIGNATURES_PER_EVENT_MAX as u64, "{checks} signatures in one event");
         for effect in effects {
             match effect {
@@ -145,7 +145,6 @@ impl Fixture {
         let status = self.node.status(self.now());
         assert!(status.chain_tips <= 65 && status.mempool.messages <= 16_384);
         assert!(self.node.peers(self.now()).len() <= 200);
-        assert!(self.node.early.len() <= 16);
         self.at_once =
             if self.node.next_wake() <= Monotonic(self.mono_ms) { self.at_once + 1 } else { 0 };
         assert!(self.at_once < AT_ONCE_MAX, "a timer that never rests");
@@ -228,23 +227,27 @@ impl Fixture {
     }
 
     fn restart(&mut self) {
-        let (before, busy) = (*self.node.chain.tip(), self.node.chain.has_work());
+        let (before, busy) =
+            (*self.node.replica.chain().tip(), self.node.replica.chain().has_work());
         self.node = open(&self.builder, &self.disk, self.now());
-        assert_eq!(*self.node.chain.tip(), before, "the disk opens as it was left");
-        assert!(busy || !self.node.chain.has_work(), "and nothing better was forgotten before");
+        assert_eq!(*self.node.replica.chain().tip(), before, "the disk opens as it was left");
+        assert!(
+            busy || !self.node.replica.chain().has_work(),
+            "and nothing better was forgotten before"
+        );
         self.peers.clear();
         self.at_once = 0;
     }
 
     /// A block by whoever is juror, on our tip, on another block, or on nothing.
     fn forge(&mut self) {
-        let best = *self.node.chain.tip();
+        let best = *self.node.replica.chain().tip();
         let (parent, state) = match self.rng.below(3) {
             0 if !self.blocks.is_empty() => {
                 let at = self.rng.index(self.blocks.len());
                 (fixture::end_of(&self.blocks[at]), self.builder.state())
             }
-            _ => (best, self.node.chain.state().clone()),
+            _ => (best, self.node.replica.chain().state().clone()),
         };
         let Some((round, slot)) = self.builder.network.clock.at(Timestamp(self.wall_ms)) else {
             return;
@@ -301,7 +304,7 @@ impl Fixture {
         let any = Point { height: Height(height), hash: BlockHash(Hash([self.byte(9); 32])) };
         match self.rng.below(4) {
             0 => any,
-            1 => self.node.chain.tip().point,
+            1 => self.node.replica.chain().tip().point,
             _ => self.block().map_or(any, |block| block.header.point()),
         }
     }
@@ -323,9 +326,9 @@ impl Fixture {
 
     /// Seals as they may follow on ours, or not at all: of our chain, or of anything.
     fn seals(&mut self) -> Vec<Seal> {
-        let held = *self.node.certificates.last();
+        let held = *self.node.replica.blocks.certificates().last();
         let point = self.point();
-        let state = self.node.chain.state_at(&point, &self.disk);
+        let state = self.node.replica.chain().state_at(&point, &self.disk);
         let mut checkpoint = match state {
             Some(state) => state.checkpoint(held.index + 1, point.height, point.hash),
             None => Checkpoint { index: held.index + self.rng.below(3), ..held },
@@ -340,7 +343,7 @@ impl Fixture {
         }
         let is_good = most == 4 && !self.rng.one_in(4);
         let count = if is_good { 3 } else { self.rng.index(most) };
-        let electorate = self.node.certificates.electorate().clone();
+        let electorate = self.node.replica.blocks.certificates().electorate().clone();
         let at = (checkpoint.index, 0, Step::Commit);
         let (network, verifier) = (&self.builder.network, &self.builder.verifier);
         let mut votes: Vec<(u16, Signature)> = (2..=FOUNDERS)
@@ -432,15 +435,15 @@ fn node_survives_any_messages_in_any_order() {
         for _ in 0..1_500 {
             test.step();
         }
-        let mut last = *test.node.chain.tip();
-        while test.node.chain.has_work() {
+        let mut last = *test.node.replica.chain().tip();
+        while test.node.replica.chain().has_work() {
             test.handle(Event::Wake);
-            last = *test.node.chain.tip();
+            last = *test.node.replica.chain().tip();
         }
         test.node = open(&test.builder, &test.disk, test.now());
-        assert_eq!(*test.node.chain.tip(), last, "seed {seed}");
+        assert_eq!(*test.node.replica.chain().tip(), last, "seed {seed}");
         grown += last.point.height.0;
-        sealed += test.node.chain.sealed().seal.index;
+        sealed += test.node.replica.chain().sealed().seal.index;
     }
     assert!(grown > 25 && sealed > 0, "chains grow meanwhile: {grown} blocks, {sealed} seals");
 }

@@ -1,96 +1,59 @@
-//! Lets people in who are no members yet: makes invitations for our operator, and takes requests to join (`docs/protocol.md` §5).
+//! The part of the node that lets newcomers in. It keeps our operator's invitations and the requests to join (`docs/protocol.md` §5).
 
 mod progress;
 
 use std::collections::BTreeSet;
 
-use super::Node;
+use super::members::Members;
+use super::replica::Replica;
 use crate::contract::event::{InvitationOrder, PeerId};
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::Reader;
-use crate::membership::join_requests::{Invited, JoinRequests};
+use crate::membership::join_requests::JoinRequests;
+use crate::p2p::address_book::AddressBook;
 use crate::rules::refusal::Refusal;
-use crate::types::clock::Now;
-use crate::types::decision::Decision;
-use crate::types::invitation::{
-    INVITATION_MS, JoinRequest, JoinVerdict, OpenInvitation, Revocation, Voucher,
-};
+use crate::types::invitation::{JoinRequest, JoinVerdict, OpenInvitation, Revocation, Voucher};
 use crate::types::key::PublicKey;
-use crate::types::message::RECOVERIES_BYTES_MAX;
-use crate::types::message::{Message, REVOCATIONS_MAX};
-use crate::types::name::Name;
+use crate::types::message::{Message, RECOVERIES_BYTES_MAX, REVOCATIONS_MAX};
 use crate::types::network::Listed;
-use crate::types::network::Source;
-use crate::types::point::SealRef;
+use progress::JoinReports;
 
-pub(super) use progress::JoinReports;
-
-/// The longest definition of a network that is told to somebody who joins, in bytes. It must fit into a frame of the usual size.
-/// More than 1,000 founders do not fit.
-const DEFINITION_MAX: usize = 60_000;
 /// How many signatures of revocations one event verifies.
 const REVOCATION_CHECKS_MAX: usize = 16;
 
-impl Node {
-    /// Invites whoever gets the secret half of this one-time key. Nothing if we are no member, or if a PoW ledger says who
-    /// is one.
-    pub fn invite(&self, invitation: &PublicKey, now: Now) -> Option<Voucher> {
-        let until = now.wall.plus(INVITATION_MS);
-        let may_invite = self.takes_requests()
-            && self.chain.sealed().state.registered(&self.own).is_some()
-            && self.network.definition().len() <= DEFINITION_MAX;
-        let id = self.network.id();
-        may_invite.then(|| Voucher::sign(&self.key, invitation, until, &id, &self.verifier))
+/// Owns invitations, requests to join, and the reports on their progress.
+pub(super) struct Joining {
+    join_requests: JoinRequests,
+    join_reports: JoinReports,
+}
+
+impl Joining {
+    pub(super) fn open(db: &dyn Reader) -> Joining {
+        Joining { join_requests: JoinRequests::open(db), join_reports: JoinReports::default() }
     }
 
-    /// The newest seal.
-    pub fn newest_seal(&self) -> SealRef {
-        self.chain.sealed().seal
+    pub(super) fn join_requests(&self) -> &JoinRequests {
+        &self.join_requests
     }
 
-    /// The open requests to join.
-    pub fn join_requests(&self) -> impl Iterator<Item = &Invited> {
-        self.join_requests.list()
+    pub(super) fn on_seal_adopted(&mut self, ctx: &mut EventContext, replica: &Replica) {
+        self.join_requests.retain(ctx, replica.sealed_state(), &replica.network);
     }
 
-    /// The names of those who want to join, if we can vote on them and have not done so.
-    pub(super) fn applicants(&self) -> Vec<Name> {
-        if !self.may_send() {
-            return Vec::new();
-        }
-        let requests = self.join_requests().map(|invited| &invited.request);
-        requests.filter(|it| !self.is_for_admitting(&it.applicant)).map(|it| it.name).collect()
-    }
-
-    /// Whether our operator has voted to admit the owner of a key.
-    pub fn is_for_admitting(&self, key: &PublicKey) -> bool {
-        self.vote_to_admit(key).is_some()
-    }
-
-    fn vote_to_admit(&self, key: &PublicKey) -> Option<Decision> {
-        let address = self.network.address_of(key);
-        let admits = |decision: &Decision| match decision {
-            Decision::Admit { member, .. } => *member == address,
-            Decision::Drop { .. }
-            | Decision::Set(_)
-            | Decision::Void { .. }
-            | Decision::Unvoid { .. } => false,
-        };
-        self.ballot.decisions().into_iter().find(admits)
-    }
-
-    /// Somebody wants to join. A request that comes from himself waits in the queue for strangers. One that a member passes on is judged
-    /// at once.
-    pub(super) fn join(&mut self, ctx: &mut EventContext, from: PeerId, request: &JoinRequest) {
-        if self.peers.get(from).is_some_and(|peer| peer.masternode) {
-            // Each costs two signatures, so we do not take more of them than of other messages.
-            if self.peers.charge(ctx, from, 0) {
-                self.judge_join(ctx, from, request);
-                // Members repeat open requests in each round. So one that has missed our no, or forgotten it, hears it again.
-                self.send_decline(ctx, request.invitation, vec![from]);
-            }
-        } else {
-            self.take_request(from, &Message::Join(Box::new(*request)));
+    /// Handles a request to join that a member has forwarded.
+    pub(super) fn on_forwarded_request(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        address_book: &AddressBook,
+        from: PeerId,
+        request: &JoinRequest,
+    ) {
+        // Each request costs two signature checks, so it is charged to the peer like other messages.
+        if replica.peers.charge(ctx, from, 0) {
+            self.check_request(ctx, replica, address_book, from, request);
+            // Members repeat open requests in each round. So a member that has missed or forgotten our refusal hears it again.
+            self.send_decline(ctx, replica, request.invitation, vec![from]);
         }
     }
 
@@ -98,18 +61,21 @@ impl Node {
     pub(super) fn answer_join(
         &mut self,
         ctx: &mut EventContext,
+        replica: &Replica,
+        address_book: &AddressBook,
         to: PeerId,
         request: &JoinRequest,
     ) {
-        let verdict = self.judge_join(ctx, to, request);
+        let verdict = self.check_request(ctx, replica, address_book, to, request);
         let definition = match verdict {
-            JoinVerdict::Stands { .. } | JoinVerdict::Member => self.network.definition(),
+            JoinVerdict::Stands { .. } | JoinVerdict::Member => replica.network.definition(),
             JoinVerdict::Used
             | JoinVerdict::Expired
             | JoinVerdict::NotInvited
             | JoinVerdict::Full => Vec::new(),
         };
-        let recoveries = self.network.checkpoints.iter().filter(|listed| listed.voters.is_some());
+        let recoveries =
+            replica.network.checkpoints.iter().filter(|listed| listed.voters.is_some());
         let recoveries: String = recoveries.map(Listed::to_toml).collect();
         if !definition.is_empty() && (1..=RECOVERIES_BYTES_MAX).contains(&recoveries.len()) {
             ctx.out.send(to, Message::Recoveries(recoveries));
@@ -117,63 +83,45 @@ impl Node {
         ctx.out.send(to, Message::Joined { verdict, definition });
     }
 
-    fn judge_join(
+    fn check_request(
         &mut self,
         ctx: &mut EventContext,
+        replica: &Replica,
+        address_book: &AddressBook,
         from: PeerId,
         request: &JoinRequest,
     ) -> JoinVerdict {
-        let sealed = self.chain.sealed().clone();
-        let Some(peer) = self.peers.get(from).filter(|_| self.takes_requests()) else {
+        let sealed = replica.chain().sealed().clone();
+        let Some(peer) = replica.peers.get(from).filter(|_| replica.members_decide()) else {
             return JoinVerdict::NotInvited;
         };
-        let known = (&self.peers, &*self.network, &self.verifier);
-        let keys = self.possible_inviters(&request.voucher, peer.key).into_iter();
+        let known = (&replica.peers, &*replica.network, &replica.verifier);
+        let keys = possible_inviters(replica, address_book, &request.voucher, peer.key).into_iter();
         self.join_requests.received(ctx, peer, request, &sealed.state, keys, known)
     }
 
-    /// The keys of members that may have signed a voucher. `sender` is the peer that has passed it on.
-    fn possible_inviters(&self, voucher: &Voucher, sender: Option<PublicKey>) -> Vec<PublicKey> {
-        let state = self.sealed_state();
-        // A member that has been away for long is heard in no block, and one that has just been admitted is not heard yet.
-        let heard = state.heard.iter().map(|heard| heard.public_key);
-        let keys = heard.chain(self.address_book.keys().values().copied());
-        // The record of a new member takes a moment, too, and it may invite at once.
-        let keys = keys.chain([self.key.public()]).chain(sender);
-        let is_member = |key: &PublicKey| state.registered(&self.network.address_of(key)).is_some();
-        let keys: BTreeSet<_> =
-            keys.filter(|key| voucher.may_be_of(key) && is_member(key)).collect();
-        keys.into_iter().collect()
-    }
-
-    /// Our own invitations that can still be used, or whose requests are open.
-    pub fn open_invitations(&self, db: &dyn Reader, now: Now) -> Vec<OpenInvitation> {
-        self.join_requests.open_of(&self.key.public(), db, now.wall)
-    }
-
-    /// Who has asked to join with an invitation.
-    pub fn applicant_of(&self, invitation: &PublicKey) -> Option<PublicKey> {
-        self.join_requests.applicant(invitation)
-    }
-
-    /// Does what our operator wants about invitations.
+    /// Stores, declines or revokes invitations, as our operator asks.
     pub(super) fn handle_invitation(
         &mut self,
         ctx: &mut EventContext,
+        replica: &Replica,
+        members: &mut Members,
         order: InvitationOrder,
     ) -> Result<(), Refusal> {
-        if !self.takes_requests() || !self.may_send() {
+        if !replica.members_decide() || !replica.may_send() {
             return Err(Refusal::Unregistered);
         }
         match order {
             InvitationOrder::Remember(invitation) => JoinRequests::remember(ctx, invitation),
             InvitationOrder::Decline(invitation) => {
-                self.withdraw_admission(ctx, &invitation)?;
+                self.withdraw_admission(ctx, replica, members, &invitation)?;
                 self.join_requests.decline(&mut ctx.db, &invitation);
-                let members = self.peers.ready().filter(|it| it.masternode).map(|it| it.id);
-                self.send_decline(ctx, invitation, members.collect());
+                let members = replica.member_peers().map(|it| it.id);
+                self.send_decline(ctx, replica, invitation, members.collect());
             }
-            InvitationOrder::Revoke(invitations) => return self.revoke(ctx, &invitations),
+            InvitationOrder::Revoke(invitations) => {
+                return self.revoke(ctx, replica, members, &invitations);
+            }
         }
         Ok(())
     }
@@ -181,18 +129,20 @@ impl Node {
     fn revoke(
         &mut self,
         ctx: &mut EventContext,
+        replica: &Replica,
+        members: &mut Members,
         invitations: &[OpenInvitation],
     ) -> Result<(), Refusal> {
-        let (own, id, mut made) = (self.key.public(), self.network.id(), Vec::new());
+        let (own, id, mut made) = (replica.key.public(), replica.network.id(), Vec::new());
         for invitation in invitations.iter().take(REVOCATIONS_MAX) {
-            self.withdraw_admission(ctx, &invitation.key)?;
-            let revocation = Revocation::sign(&self.key, *invitation, &id, &self.verifier);
+            self.withdraw_admission(ctx, replica, members, &invitation.key)?;
+            let revocation = Revocation::sign(&replica.key, *invitation, &id, &replica.verifier);
             if self.join_requests.takes(&revocation, &own, ctx.now.wall) {
                 self.join_requests.revoke(&mut ctx.db, revocation, own);
                 made.push(revocation);
             }
         }
-        self.pass_on(ctx, made, None);
+        forward_revocations(ctx, replica, made, None);
         let is_done = invitations.iter().all(|it| self.join_requests.is_revoked(&it.key));
         if is_done { Ok(()) } else { Err(Refusal::PoolFull) }
     }
@@ -201,53 +151,79 @@ impl Node {
     fn withdraw_admission(
         &mut self,
         ctx: &mut EventContext,
+        replica: &Replica,
+        members: &mut Members,
         invitation: &PublicKey,
     ) -> Result<(), Refusal> {
-        let vote = self.applicant_of(invitation).and_then(|key| self.vote_to_admit(&key));
-        vote.map_or(Ok(()), |decision| self.vote_on(ctx, decision, false))
+        let vote = self
+            .join_requests
+            .applicant(invitation)
+            .and_then(|key| members.admission_vote(replica, &key));
+        vote.map_or(Ok(()), |decision| members.vote_on(ctx, replica, decision, false))
     }
 
     /// A member passes revocations on. It sends them again in each round, so one event checks only a few.
-    pub(super) fn receive_revocations(
+    pub(super) fn on_revocations(
         &mut self,
         ctx: &mut EventContext,
+        replica: &mut Replica,
+        address_book: &AddressBook,
         from: PeerId,
         list: &[Revocation],
     ) {
-        let Some(sender) = self.peers.get(from).filter(|peer| peer.masternode).map(|it| it.key)
+        let Some(sender) = replica.peers.get(from).filter(|peer| peer.masternode).map(|it| it.key)
         else {
             return;
         };
         let (mut taken, mut checks) = (Vec::new(), 0);
         for revocation in list {
-            if self.join_requests.is_revoked(&revocation.invitation) || !self.takes_requests() {
+            if self.join_requests.is_revoked(&revocation.invitation) || !replica.members_decide() {
                 continue;
             }
-            for inviter in self.possible_inviters(&revocation.voucher, sender) {
+            for inviter in possible_inviters(replica, address_book, &revocation.voucher, sender) {
                 let is_new = self.join_requests.takes(revocation, &inviter, ctx.now.wall);
-                if !is_new || checks == REVOCATION_CHECKS_MAX || !self.peers.charge(ctx, from, 0) {
+                if !is_new || checks == REVOCATION_CHECKS_MAX || !replica.peers.charge(ctx, from, 0)
+                {
                     continue;
                 }
                 checks += 1;
                 ctx.budget.spend(1);
-                if revocation.is_signed(&inviter, &self.network.id(), &self.verifier) {
+                if revocation.is_signed(&inviter, &replica.network.id(), &replica.verifier) {
                     self.join_requests.revoke(&mut ctx.db, *revocation, inviter);
                     taken.push(*revocation);
                 }
             }
         }
-        self.pass_on(ctx, taken, Some(from));
+        forward_revocations(ctx, replica, taken, Some(from));
     }
+}
 
-    fn pass_on(&self, ctx: &mut EventContext, revoked: Vec<Revocation>, from: Option<PeerId>) {
-        if !revoked.is_empty() {
-            let members = self.peers.ready().filter(|it| it.masternode && Some(it.id) != from);
-            ctx.out.broadcast(members.map(|peer| peer.id).collect(), Message::Revoked(revoked));
-        }
-    }
+/// The keys of members that may have signed a voucher. `sender` is the peer that has passed it on.
+fn possible_inviters(
+    replica: &Replica,
+    address_book: &AddressBook,
+    voucher: &Voucher,
+    sender: Option<PublicKey>,
+) -> Vec<PublicKey> {
+    let state = replica.sealed_state();
+    // A member that has been away for long is heard in no block, and one that has just been admitted is not heard yet.
+    let heard = state.heard.iter().map(|heard| heard.public_key);
+    let keys = heard.chain(address_book.keys().values().copied());
+    // The record of a new member takes a moment, too, and it may invite at once.
+    let keys = keys.chain([replica.key.public()]).chain(sender);
+    let is_member = |key: &PublicKey| state.registered(&replica.network.address_of(key)).is_some();
+    let keys: BTreeSet<_> = keys.filter(|key| voucher.may_be_of(key) && is_member(key)).collect();
+    keys.into_iter().collect()
+}
 
-    /// Whether members decide who joins.
-    fn takes_requests(&self) -> bool {
-        self.network.source == Source::Members
+fn forward_revocations(
+    ctx: &mut EventContext,
+    replica: &Replica,
+    revoked: Vec<Revocation>,
+    from: Option<PeerId>,
+) {
+    if !revoked.is_empty() {
+        let members = replica.peers.ready().filter(|it| it.masternode && Some(it.id) != from);
+        ctx.out.broadcast(members.map(|peer| peer.id).collect(), Message::Revoked(revoked));
     }
 }

@@ -5,33 +5,32 @@
 
 use std::rc::Rc;
 
-use super::Node;
+use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::{self, Extra, Reader, Table};
+use crate::p2p::peers::Peers;
 use crate::types::message::{Message, Tip};
 use crate::types::version::FIRST_WITH_RULES_2;
 
-impl Node {
-    /// Takes from the messages of this event what old peers must not see.
-    pub(super) fn spare_old_peers(&self, ctx: &mut EventContext) {
-        let old = self.peers.ready().filter(|peer| peer.version < Some(FIRST_WITH_RULES_2));
-        let old: Vec<PeerId> = old.map(|peer| peer.id).collect();
-        if old.is_empty() || ctx.out.count() == 0 {
-            return;
+/// Removes from the messages of this event what old peers must not see.
+pub(super) fn filter_for_old_peers(ctx: &mut EventContext, peers: &Peers, chain: &Chain) {
+    let old = peers.ready().filter(|peer| peer.version < Some(FIRST_WITH_RULES_2));
+    let old: Vec<PeerId> = old.map(|peer| peer.id).collect();
+    if old.is_empty() || ctx.out.count() == 0 {
+        return;
+    }
+    match chain.has_rules_2() {
+        true => {
+            let end = tip_at_switch(&ctx.db);
+            ctx.out.edit_for(&old, |message| truncate_at(end, message));
         }
-        match self.chain.has_rules_2() {
-            true => {
-                let end = tip_at_switch(&ctx.db);
-                ctx.out.edit_for(&old, |message| up_to(end, message));
-            }
-            // While we catch up, we can hold seals from after a switch that we have not reached.
-            false => ctx.out.edit_for(&old, |message| Some(without_quick_seals(message))),
-        }
+        // While we catch up, we can hold seals from after a switch that we have not reached.
+        false => ctx.out.edit_for(&old, |message| Some(without_quick_seals(message))),
     }
 }
 
-/// Nothing if we have jumped over the switch, or pruned it.
+/// Our tip at the seal that began rules 2. `None` if we have jumped over the switch, or pruned it.
 fn tip_at_switch(db: &dyn Reader) -> Option<Tip> {
     let index = tables::parse(&db.get(Table::OwnRecords, &Extra::Switch.key(&[]))?)?;
     let seal = *tables::seal(db, index)?.checkpoint();
@@ -46,8 +45,8 @@ fn without_quick_seals(message: &Rc<Message>) -> Rc<Message> {
     Rc::new(Message::Seals { request: *request, seals: seals.cloned().collect() })
 }
 
-/// A message as a node would send it whose chain ends there.
-fn up_to(end: Option<Tip>, message: &Rc<Message>) -> Option<Rc<Message>> {
+/// Rewrites a message as if our chain ended at `end`. `None` if it would not be sent then.
+fn truncate_at(end: Option<Tip>, message: &Rc<Message>) -> Option<Rc<Message>> {
     let (index, height) = end.map(|tip| (tip.seal.index, tip.point.height)).unwrap_or_default();
     let edited = match &**message {
         Message::Tip(_) => Message::Tip(end?),

@@ -6,7 +6,6 @@ use super::Node;
 use crate::monitor::health::{Health, Reason, Verdict};
 use crate::p2p::peers::Peer;
 use crate::types::key::PublicKey;
-use crate::types::name::title;
 
 /// How this node reaches the members with which it should be connected. Each is given by its name, or by its address if it has none.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
@@ -35,18 +34,20 @@ impl Node {
     /// How this node reaches the other members.
     pub fn reach(&self) -> Reach {
         let mut reach = Reach::default();
-        for peer in self.peers.ready().filter(|peer| peer.masternode) {
-            let Some(member) = peer.key.map(|key| self.title_of(&key)) else { continue };
-            match peer.relayed.map(|it| self.title_of(&it.relay)) {
+        for peer in self.replica.member_peers() {
+            let Some(member) = peer.key.map(|key| self.replica.display_name(&key)) else {
+                continue;
+            };
+            match peer.relayed.map(|it| self.replica.display_name(&it.relay)) {
                 Some(through) => {
                     reach.relayed.push(RelayedMember { member, through, peer: peer.id.0 })
                 }
                 None => reach.direct.push(member),
             }
         }
-        reach.unknown = self.titles_where(|key| self.presence.is_unknown(key));
+        reach.unknown = self.names_where(|key| self.monitoring.presence().is_unknown(key));
         let open = self.ports().filter(|(_, is_open)| *is_open == Some(true));
-        reach.open_ports = open.map(|(key, _)| self.title_of(&key)).collect();
+        reach.open_ports = open.map(|(key, _)| self.replica.display_name(&key)).collect();
         reach
     }
 
@@ -54,8 +55,8 @@ impl Node {
     pub fn explain_reach(&self, verdict: &mut Verdict) {
         let hint =
             |code: &str, text| Reason { code: code.to_owned(), health: Health::Healthy, text };
-        let lost_port = self.lost_port();
-        if lost_port.is_some() || self.presence.cut_off().is_some() {
+        let lost_port = self.lost_port_hint();
+        if lost_port.is_some() || self.monitoring.presence().cut_off().is_some() {
             // The usual text would advise giving up on voters that may be running.
             for reason in verdict.reasons.iter_mut().filter(|it| it.code == "votes_missing") {
                 reason.text =
@@ -64,7 +65,9 @@ impl Node {
             }
         }
         let Some(text) = lost_port else {
-            return verdict.reasons.extend(self.single_port().map(|text| hint("one_port", text)));
+            return verdict
+                .reasons
+                .extend(self.single_port_hint().map(|text| hint("one_port", text)));
         };
         // The usual text would send the owner to a line and a firewall that may be in order.
         for reason in verdict.reasons.iter_mut().filter(|it| it.code == "no_peers") {
@@ -76,11 +79,11 @@ impl Node {
     }
 
     /// Says why members are silent whom we reached through an open port that is gone.
-    fn lost_port(&self) -> Option<String> {
-        let stranded = self.titles_where(|key| self.presence.is_stranded(key));
-        let presence = &self.presence;
+    fn lost_port_hint(&self) -> Option<String> {
+        let stranded = self.names_where(|key| self.monitoring.presence().is_stranded(key));
+        let presence = self.monitoring.presence();
         let silent = self
-            .titles_where(|key| presence.not_up_since(key).is_some() && !presence.is_stranded(key));
+            .names_where(|key| presence.not_up_since(key).is_some() && !presence.is_stranded(key));
         (!stranded.is_empty() && !silent.is_empty()).then(|| {
             format!(
                 "there is no answer from {}, and so no open port is within reach. This node cannot reach {} without one, and does \
@@ -92,12 +95,12 @@ impl Node {
     }
 
     /// Warns while at most one port is open. Two members need no more: when one of them is gone, there is nobody left to reach.
-    fn single_port(&self) -> Option<String> {
+    fn single_port_hint(&self) -> Option<String> {
         let ports: Vec<_> = self.ports().collect();
         // A node that is too old to speak of its port is not waited for.
         let is_coming = |peer: &Peer| peer.knows_extensions() && peer.has_open_port().is_none();
-        let is_untested = self.peers.is_port_open().is_none()
-            || self.peers.ready().any(|peer| peer.masternode && is_coming(peer));
+        let is_untested = self.replica.peers.is_port_open().is_none()
+            || self.replica.peers.ready().any(|peer| peer.masternode && is_coming(peer));
         if ports.len() < 3 || is_untested {
             return None;
         }
@@ -109,19 +112,19 @@ impl Node {
         let relayed: Vec<String> = self.reach().relayed.into_iter().map(|it| it.member).collect();
         let (fact, risk) = match (open.next(), open.next()) {
             (Some(_), Some(_)) => return None,
-            (Some((key, _)), None) if *key == self.key.public() => (
+            (Some((key, _)), None) if *key == self.replica.key.public() => (
                 format!("only this node {has} an open port"),
                 "if it fails, members that cannot connect directly lose each other",
             ),
             (Some((key, _)), None) if !relayed.is_empty() => {
-                let (owner, relayed) = (self.title_of(key), relayed.join(", "));
+                let (owner, relayed) = (self.replica.display_name(key), relayed.join(", "));
                 let fact = format!(
                     "only {owner} {has} an open port, and this node reaches {relayed} through it"
                 );
                 (fact, "if it fails, the network falls apart")
             }
             (Some((key, _)), None) => {
-                let fact = format!("only {} {has} an open port", self.title_of(key));
+                let fact = format!("only {} {has} an open port", self.replica.display_name(key));
                 (
                     fact,
                     "while it is down, nobody can join, and a member whose address changes stays out",
@@ -139,19 +142,14 @@ impl Node {
 
     /// Whether the ports of this node and of the connected members are open, where that is known.
     fn ports(&self) -> impl Iterator<Item = (PublicKey, Option<bool>)> {
-        let members = self.peers.ready().filter(|peer| peer.masternode);
+        let members = self.replica.member_peers();
         let others = members.filter_map(|peer| Some((peer.key?, peer.has_open_port())));
-        let own = (self.key.public(), self.peers.is_port_open());
-        self.is_masternode().then_some(own).into_iter().chain(others)
+        let own = (self.replica.key.public(), self.replica.peers.is_port_open());
+        self.replica.is_masternode().then_some(own).into_iter().chain(others)
     }
 
-    fn titles_where(&self, is_meant: impl Fn(&PublicKey) -> bool) -> Vec<String> {
-        let keys = self.sealed_state().heard.iter().map(|heard| &heard.public_key);
-        keys.filter(|key| is_meant(key)).map(|key| self.title_of(key)).collect()
-    }
-
-    fn title_of(&self, key: &PublicKey) -> String {
-        let (address, name) = self.names().of(key);
-        title(name, &address)
+    fn names_where(&self, is_meant: impl Fn(&PublicKey) -> bool) -> Vec<String> {
+        let keys = self.replica.sealed_state().heard.iter().map(|heard| &heard.public_key);
+        keys.filter(|key| is_meant(key)).map(|key| self.replica.display_name(key)).collect()
     }
 }

@@ -15,11 +15,12 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::Node;
+use super::replica::Replica;
 use crate::contract::event::PeerId;
 use crate::contract::event::step::DiskReserve;
 use crate::contract::event_context::EventContext;
 use crate::monitor::health::{Health, Reason, Verdict};
+use crate::records::index::RecordIndex;
 use crate::records::stored_bytes::StoredBytes;
 use crate::rules::quorum::is_two_thirds;
 use crate::types::clock::Monotonic;
@@ -27,18 +28,18 @@ use crate::types::extension::Extension;
 use crate::types::extension::relay::MESH_MAX;
 use crate::types::extension::reserve::Refused;
 use crate::types::key::PublicKey;
-use crate::types::name::title;
 
-/// What this node and its peers refuse.
+/// Tracks whose records this node and its peers refuse for lack of disk space.
 #[derive(Default)]
 pub(super) struct Reserve {
     level: DiskReserve,
-    /// Exists only while the reserve is in use.
+    /// How much each member has stored. It is counted only while the reserve is in use.
     stored: Option<StoredBytes>,
-    /// What each connected member has told us, and what we have told it. `Refused::Nobody` has no entry.
+    /// What each connected member has said that it refuses. Invariant: no value is `Refused::Nobody`.
     heard: BTreeMap<PeerId, Refused>,
+    /// What we have told each connected member that we refuse. Invariant: no value is `Refused::Nobody`.
     told: BTreeMap<PeerId, Refused>,
-    /// The refusals against which no seal can be made, each with the time since when.
+    /// The refusals that leave too few voters for a seal, each with the time at which that began.
     binding: BTreeMap<Refused, Monotonic>,
 }
 
@@ -48,7 +49,7 @@ impl Reserve {
     }
 
     /// What this node refuses because of its own disk.
-    fn own(&self) -> Refused {
+    fn own_refusal(&self) -> Refused {
         let largest = self.stored.as_ref().and_then(StoredBytes::largest_writer);
         match self.level {
             DiskReserve::Untouched => Refused::Nobody,
@@ -56,12 +57,10 @@ impl Reserve {
             DiskReserve::HalfUsed => Refused::Everybody,
         }
     }
-}
 
-impl Node {
     /// Adds a reason if this node refuses records, for its own disk or for those of others.
-    pub fn explain_reserve(&self, verdict: &mut Verdict) {
-        let (own, binding) = (self.reserve.own(), &self.reserve.binding);
+    pub(super) fn explain(&self, replica: &Replica, verdict: &mut Verdict) {
+        let (own, binding) = (self.own_refusal(), &self.binding);
         let is_stopped = binding.contains_key(&Refused::Everybody);
         let health = if is_stopped { Health::Degraded } else { Health::Healthy };
         let mut add = |code: &str, text: String| {
@@ -69,15 +68,15 @@ impl Node {
             verdict.reasons.insert(at, Reason { code: code.to_owned(), health, text });
             verdict.health = verdict.health.max(health);
         };
-        if self.reserve.level != DiskReserve::Untouched {
+        if self.level != DiskReserve::Untouched {
             let effect = match own {
                 Refused::Nobody => "this node will refuse new records".to_owned(),
                 _ if binding.contains_key(&own) => {
-                    format!("this node refuses {}", self.describe_refused(own))
+                    format!("this node refuses {}", describe_refused(replica, own))
                 }
                 _ => format!(
                     "this node forges no {}, but still has to store those that the others seal",
-                    self.describe_refused(own).trim_start_matches("all ")
+                    describe_refused(replica, own).trim_start_matches("all ")
                 ),
             };
             let text = format!(
@@ -88,11 +87,12 @@ impl Node {
         }
         // `Everybody` sorts last, and includes the others.
         if let Some(refused) = binding.keys().next_back().filter(|it| **it != own) {
-            let voters = self.refusals().into_iter().filter(|(_, it)| *it != Refused::Nobody);
-            let names: Vec<String> = voters.map(|(key, _)| self.title_of_key(&key)).collect();
+            let voters =
+                self.refusals(replica).into_iter().filter(|(_, it)| *it != Refused::Nobody);
+            let names: Vec<String> = voters.map(|(key, _)| replica.display_name(&key)).collect();
             let text = format!(
                 "the members refuse {}, because disk space is short at {}; ask there for more room",
-                self.describe_refused(*refused),
+                describe_refused(replica, *refused),
                 names.join(", ")
             );
             add("records_refused", text);
@@ -100,54 +100,63 @@ impl Node {
     }
 
     /// Whether the records of this node wait because disk space is short, here or at other members.
-    pub fn are_own_records_refused(&self) -> bool {
-        self.reserve.binding.keys().any(|it| it.covers(&self.key.public()))
+    pub(super) fn are_own_records_refused(&self, replica: &Replica) -> bool {
+        self.binding.keys().any(|it| it.covers(&replica.key.public()))
     }
 
     /// A peer says whose records it refuses.
-    pub(super) fn receive_refused(&mut self, from: PeerId, refused: Refused) {
+    pub(super) fn on_refusal(&mut self, from: PeerId, refused: Refused) {
         match refused {
-            Refused::Nobody => self.reserve.heard.remove(&from),
-            _ => self.reserve.heard.insert(from, refused),
+            Refused::Nobody => self.heard.remove(&from),
+            _ => self.heard.insert(from, refused),
         };
     }
 
-    pub(super) fn has_writers_to_count(&self) -> bool {
-        self.reserve.stored.as_ref().is_some_and(|it| it.has_work(self.sealed_height()))
+    /// When this part has work again: at once, while it is counting what each member has stored.
+    pub(super) fn due(&self, replica: &Replica, now: Monotonic) -> Option<Monotonic> {
+        self.stored.as_ref()?.has_work(replica.sealed_height()).then_some(now)
     }
 
     /// Tells the peers, the mempool and the chain what is refused now.
-    pub(super) fn settle_reserve(&mut self, ctx: &mut EventContext) {
-        let (height, reserve) = (self.sealed_height(), &mut self.reserve);
-        if reserve.level == DiskReserve::Untouched {
-            reserve.stored = None;
+    pub(super) fn settle(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        record_index: &RecordIndex,
+    ) {
+        debug_assert!(
+            self.heard.values().chain(self.told.values()).all(|it| *it != Refused::Nobody)
+        );
+        let height = replica.sealed_height();
+        if self.level == DiskReserve::Untouched {
+            self.stored = None;
         } else {
-            let stored = reserve.stored.get_or_insert_with(|| StoredBytes::new(height));
-            stored.step(&ctx.db, &self.record_index, height);
+            let stored = self.stored.get_or_insert_with(|| StoredBytes::new(height));
+            stored.step(&ctx.db, record_index, height);
         }
-        reserve.heard.retain(|peer, _| self.peers.get(*peer).is_some());
-        reserve.told.retain(|peer, _| self.peers.get(*peer).is_some());
-        let (own, now) = (reserve.own(), ctx.now.mono);
-        self.tell_refused(ctx, own);
-        let since = |it: Refused| (it, self.reserve.binding.get(&it).copied().unwrap_or(now));
-        self.reserve.binding = self.binding_refusals(own).into_iter().map(since).collect();
-        let binding = &self.reserve.binding;
+        self.heard.retain(|peer, _| replica.peers.get(*peer).is_some());
+        self.told.retain(|peer, _| replica.peers.get(*peer).is_some());
+        let (own, now) = (self.own_refusal(), ctx.now.mono);
+        self.announce_refusal(ctx, replica, own);
+        let since = |it: Refused| (it, self.binding.get(&it).copied().unwrap_or(now));
+        self.binding = self.binding_refusals(replica, own).into_iter().map(since).collect();
+        let binding = &self.binding;
         let unforged = binding.keys().copied().chain([own]).filter(|it| *it != Refused::Nobody);
-        self.mempool.refuse(unforged.collect());
         // Without the late views of rules 2, voters on different chains would never seal again.
         let has_waited = |since: &Monotonic| {
-            self.chain.has_rules_2() && now.since(*since) >= self.network.clock.slot_ms
+            replica.blocks.chain().has_rules_2()
+                && now.since(*since) >= replica.network.clock.slot_ms
         };
         let declined = binding.iter().filter(|(_, since)| has_waited(since)).map(|(it, _)| *it);
-        self.chain.decline(declined.collect(), &ctx.db);
+        replica.blocks.refuse_records(unforged.collect(), declined.collect(), &ctx.db);
     }
 
-    fn tell_refused(&mut self, ctx: &mut EventContext, own: Refused) {
-        let told = &mut self.reserve.told;
+    fn announce_refusal(&mut self, ctx: &mut EventContext, replica: &Replica, own: Refused) {
+        let told = &mut self.told;
         if own == Refused::Nobody && told.is_empty() {
             return;
         }
-        let members = self.peers.ready().filter(|it| it.masternode && it.knows_extensions());
+        let members = replica.peers.ready().filter(|it| it.masternode && it.knows_extensions());
         let untold = |peer: &PeerId| told.get(peer).copied().unwrap_or_default() != own;
         let peers: Vec<PeerId> = members.map(|it| it.id).filter(untold).collect();
         told.extend(peers.iter().map(|peer| (*peer, own)));
@@ -156,19 +165,21 @@ impl Node {
     }
 
     /// What we and each connected voter refuse.
-    fn refusals(&self) -> BTreeMap<PublicKey, Refused> {
-        let heard = |peer| self.reserve.heard.get(peer).copied().unwrap_or_default();
-        let peers = self.peers.ready().filter_map(|peer| Some((peer.key?, heard(&peer.id))));
-        let all = peers.chain([(self.key.public(), self.reserve.own())]);
-        all.filter(|(key, _)| self.certificates.electorate().position(key).is_some()).collect()
+    fn refusals(&self, replica: &Replica) -> BTreeMap<PublicKey, Refused> {
+        let heard = |peer| self.heard.get(peer).copied().unwrap_or_default();
+        let peers = replica.peers.ready().filter_map(|peer| Some((peer.key?, heard(&peer.id))));
+        let all = peers.chain([(replica.key.public(), self.own_refusal())]);
+        all.filter(|(key, _)| replica.blocks.certificates().electorate().position(key).is_some())
+            .collect()
     }
 
     /// The refusals that leave too few voters for a seal.
-    fn binding_refusals(&self, own: Refused) -> BTreeSet<Refused> {
-        if own == Refused::Nobody && self.reserve.heard.is_empty() {
+    fn binding_refusals(&self, replica: &Replica, own: Refused) -> BTreeSet<Refused> {
+        if own == Refused::Nobody && self.heard.is_empty() {
             return BTreeSet::new();
         }
-        let (voters, refusals) = (self.certificates.electorate(), self.refusals());
+        let (voters, refusals) =
+            (replica.blocks.certificates().electorate(), self.refusals(replica));
         let weight = |key: &PublicKey| voters.position(key).map_or(0, |at| voters.weight(at));
         // In a large network we are connected with only some voters, who stand for all.
         let total = match voters.voters().len() <= MESH_MAX {
@@ -182,18 +193,13 @@ impl Node {
         };
         refusals.values().copied().filter(|it| *it != Refused::Nobody).filter(is_binding).collect()
     }
+}
 
-    fn describe_refused(&self, refused: Refused) -> String {
-        match refused {
-            Refused::Member(key) => {
-                format!("new records of {}, who has stored most", self.title_of_key(&key))
-            }
-            Refused::Nobody | Refused::Everybody => "all new records".to_owned(),
+fn describe_refused(replica: &Replica, refused: Refused) -> String {
+    match refused {
+        Refused::Member(key) => {
+            format!("new records of {}, who has stored most", replica.display_name(&key))
         }
-    }
-
-    fn title_of_key(&self, key: &PublicKey) -> String {
-        let (address, name) = self.names().of(key);
-        title(name, &address)
+        Refused::Nobody | Refused::Everybody => "all new records".to_owned(),
     }
 }

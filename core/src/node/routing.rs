@@ -1,92 +1,164 @@
-//! Hands each event, and each message of a peer, to the machine that it is for.
+//! Hands each input to the part of the node that it is for.
+//!
+//! Requests of peers first wait for their turn (`fetch/serve/queue.rs`). The peer is then charged what the answer has cost.
 
 use super::Node;
 use crate::contract::event::step::Input;
-use crate::contract::event::{Event, PeerId};
+use crate::contract::event::{Answer, Event, PeerId, Request, RequestId};
 use crate::contract::event_context::EventContext;
-use crate::finality::certificates::Certificates;
+use crate::contract::tables::Reader;
+use crate::fetch::serve;
 use crate::types::extension::Extension;
-use crate::types::message::{ByeReason, Message};
+use crate::types::message::Message;
+use crate::types::message::past::PastQuestion;
+use crate::types::message::space::SpaceMessage;
+
+/// What a request to join is charged, in bytes. Checking its two signatures takes a board as long as sending this much.
+const JOIN_BYTES: u64 = 32 * 1024;
 
 impl Node {
-    /// Hands an input to the machine that it is for.
     pub(super) fn route(&mut self, ctx: &mut EventContext, input: Input) {
         match input {
             Input::Event(event) => self.route_event(ctx, event),
             Input::Received { peer, message, bytes } => {
-                if self.peers.spend_extension(ctx, peer, bytes) {
-                    self.received_extension(ctx, peer, &message);
+                if self.replica.peers.spend_extension(ctx, peer, bytes) {
+                    self.route_extension(ctx, peer, &message);
                 }
             }
             Input::Relayed { peer, ticket, channel } => {
-                self.peers.relayed(ctx, peer, ticket, channel)
+                self.replica.peers.relayed(ctx, peer, ticket, channel)
             }
-            Input::Stopping => self.outages.stop(ctx),
+            Input::Stopping => self.monitoring.on_stopping(ctx),
             Input::DiskReserve(level) => self.reserve.set_level(level),
         }
     }
 
-    fn received_extension(&mut self, ctx: &mut EventContext, from: PeerId, message: &Extension) {
+    fn route_extension(&mut self, ctx: &mut EventContext, from: PeerId, message: &Extension) {
+        let Node { replica, monitoring, .. } = self;
         match message {
-            Extension::Relay(message) => self.peers.receive_relay(ctx, from, message),
-            Extension::Outage(message) => self.receive_outage(ctx, from, message),
-            Extension::Join(message) => self.receive_join(ctx, from, message),
-            Extension::Reserve(refused) => self.receive_refused(from, *refused),
+            Extension::Relay(message) => replica.peers.receive_relay(ctx, from, message),
+            Extension::Outage(message) => monitoring.on_outage_message(ctx, replica, from, message),
+            Extension::Join(message) => self.joining.on_join_message(replica, from, message),
+            Extension::Reserve(refused) => self.reserve.on_refusal(from, *refused),
         }
     }
 
     fn route_event(&mut self, ctx: &mut EventContext, event: Event) {
+        let replica = &mut self.replica;
         match event {
             Event::Wake => {}
             Event::Connected { peer, endpoint, dialled, channel } => {
-                self.peers.connected(ctx, peer, endpoint, dialled, channel);
+                replica.peers.connected(ctx, peer, endpoint, dialled, channel);
             }
-            Event::DialFailed { endpoint, why } => self.peers.dial_failed(ctx, endpoint, why),
-            Event::Discovery(discovery) => self.discovered(ctx.now, &discovery),
+            Event::DialFailed { endpoint, why } => replica.peers.dial_failed(ctx, endpoint, why),
+            Event::Discovery(discovery) => {
+                self.connections.on_discovery(replica, ctx.now, &discovery)
+            }
             Event::Received { peer, message, bytes } => {
-                if self.peers.spend(ctx, peer, &message, bytes) {
-                    self.received(ctx, peer, &message, bytes);
+                if replica.peers.spend(ctx, peer, &message, bytes) {
+                    self.route_message(ctx, peer, &message, bytes);
                 }
             }
             Event::Disconnected { peer, fault } => {
-                self.peers.disconnected(ctx, peer, fault);
+                replica.peers.disconnected(ctx, peer, fault);
             }
-            Event::Ledger(news) => self.receive_ledger_news(ctx, &news),
-            Event::LedgerSummary(bytes) => self.ledger.resume(&bytes),
-            Event::Request { id, request } => self.take_client(ctx, id, request),
+            Event::Ledger(news) => self.members.on_ledger_news(ctx, &news),
+            Event::LedgerSummary(bytes) => self.members.resume_ledger(&bytes),
+            Event::Request { id, request } => self.route_client_request(ctx, id, request),
         }
     }
 
-    /// Hands a message of a peer to the machine that it is for.
-    fn received(&mut self, ctx: &mut EventContext, from: PeerId, message: &Message, bytes: u32) {
-        if !self.scan_message(ctx, from, message) {
+    pub(super) fn route_client_request(
+        &mut self,
+        ctx: &mut EventContext,
+        id: RequestId,
+        request: Request,
+    ) {
+        let Node { replica, storage, signing, monitoring, records, members, .. } = self;
+        let answer = match request {
+            Request::Fresh => return records.begin_fresh_read(ctx, id),
+            Request::SnapshotPart { part, source } => {
+                return records.fetch_snapshot_part(ctx, replica, id, *part, source);
+            }
+            Request::Submit(tx) => {
+                Answer::Submitted(replica.blocks.submit(ctx, &replica.peers, *tx))
+            }
+            Request::Vote { decision, is_for } => {
+                Answer::Voted(members.vote_on(ctx, replica, decision, is_for))
+            }
+            Request::Write(order) => Answer::Written(
+                records.write(ctx, replica, storage, signing, vec![*order]).map(|it| it[0]),
+            ),
+            Request::WriteAll(orders) => {
+                Answer::WrittenAll(records.write(ctx, replica, storage, signing, orders))
+            }
+            Request::Heartbeat => {
+                signing.request_heartbeat();
+                Answer::Voted(Ok(()))
+            }
+            Request::Watch(call) => Answer::Watched(monitoring.poll_alerts(ctx, replica, &call)),
+            Request::Sending(report) => {
+                monitoring.on_own_channels(ctx, replica, *report);
+                Answer::Watched(Vec::new())
+            }
+            Request::Invitation(order) => {
+                Answer::Voted(self.joining.handle_invitation(ctx, replica, members, *order))
+            }
+            Request::Upgrade { is_for } => {
+                Answer::Voted(members.vote_on_upgrade(ctx, replica, is_for))
+            }
+            Request::ForgeAlone => {
+                signing.allow_forging_alone(replica);
+                Answer::Voted(Ok(()))
+            }
+        };
+        ctx.out.reply(id, answer);
+    }
+
+    #[allow(clippy::too_many_lines, reason = "one table with a row for each kind of message")]
+    fn route_message(
+        &mut self,
+        ctx: &mut EventContext,
+        from: PeerId,
+        message: &Message,
+        bytes: u32,
+    ) {
+        let Node { replica, storage, signing, connections, monitoring, records, members, .. } =
+            self;
+        if !signing.scan_message(ctx, replica, from, message) {
             return;
         }
         match message {
             Message::Hello(hello) => {
-                if self.peers.hello(ctx, from, hello, &self.chain.sealed().state) {
+                if replica.peers.hello(ctx, from, hello, &replica.blocks.chain().sealed().state) {
                     self.greet(ctx, from);
                 }
             }
-            Message::Ping { nonce } => self.peers.ping(ctx, from, *nonce),
-            Message::Pong { nonce, clock } => self.peers.pong(ctx.now, from, *nonce, clock.0),
+            Message::Ping { nonce } => replica.peers.ping(ctx, from, *nonce),
+            Message::Pong { nonce, clock } => replica.peers.pong(ctx.now, from, *nonce, clock.0),
             Message::Tip(tip) => {
-                if let Some(peer) = self.peers.peer_mut(from) {
-                    peer.tip = Some(*tip);
-                }
-                self.sync.tip_moved(from);
-                self.certificates.tip_moved();
-                self.past.older_seals.iter_mut().for_each(Certificates::tip_moved);
+                replica.blocks.on_tip(&mut replica.peers, from, *tip);
+                storage.on_peer_tip();
             }
             Message::Floor(height) => {
-                if let Some(peer) = self.peers.peer_mut(from) {
+                if let Some(peer) = replica.peers.peer_mut(from) {
                     peer.floor = Some(*height);
                 }
             }
-            Message::Have(ids) => self.announced(ctx, from, ids),
-            Message::Want(_) => self.wanted(ctx, from, message),
-            Message::Messages(list) => self.delivered(ctx, from, list, bytes),
-            Message::NewBlock { header, ids } => self.new_block(ctx, from, header, ids),
+            Message::Have(ids) => {
+                replica.blocks.on_messages_announced(ctx, &mut replica.peers, from, ids)
+            }
+            Message::Want(_) => self.on_messages_wanted(ctx, from, message),
+            Message::Messages(list) => {
+                replica.blocks.on_messages_delivered(ctx, &mut replica.peers, from, list, bytes)
+            }
+            Message::NewBlock { header, ids } => {
+                replica.blocks.on_new_block(ctx, &mut replica.peers, from, header, ids)
+            }
+            Message::Join(request) if replica.is_masternode_peer(from) => {
+                let book = connections.address_book();
+                self.joining.on_forwarded_request(ctx, replica, book, from, request);
+            }
             Message::Find { .. }
             | Message::WantHeaders { .. }
             | Message::WantAncestors { .. }
@@ -95,58 +167,202 @@ impl Node {
             | Message::WantState { .. }
             | Message::WantPast { .. }
             | Message::Cold(_)
-            | Message::WantVotes { .. } => self.take_request(from, message),
+            | Message::Join(_)
+            | Message::Space(SpaceMessage::WantPart { .. })
+            | Message::WantVotes { .. } => self.queue_request(from, message),
             Message::Bodies { .. } | Message::Intersect { .. } | Message::Headers { .. } => {
-                if let Err(reason) = self.fetched(ctx, from, message, bytes) {
-                    self.peers.ban(ctx, from, reason);
+                if let Err(reason) =
+                    replica.blocks.on_sync_answer(ctx, &mut replica.peers, from, message, bytes)
+                {
+                    replica.peers.ban(ctx, from, reason);
                 }
             }
             Message::Gone { request } => {
-                self.sync.gone(ctx.now, (from, *request), &mut self.peers);
-                self.receive_past(ctx, (from, *request), message, bytes);
+                replica.blocks.on_gone(&mut replica.peers, ctx.now, from, *request);
+                storage.on_answer(ctx, replica, from, *request, message, bytes);
             }
             Message::Past { request, .. } | Message::State { request, .. } => {
-                self.receive_past(ctx, (from, *request), message, bytes);
+                let stored = storage.on_answer(ctx, replica, from, *request, message, bytes);
+                records.find_older_records(ctx, replica, stored);
             }
             // The peer is about to close the connection. `Disconnected` follows when it has.
-            Message::Bye(reason) => self.peers.bye(from, *reason),
+            Message::Bye(reason) => replica.peers.bye(from, *reason),
             Message::Proposal(_) | Message::Vote(_) | Message::Votes(_) | Message::Prepared(_) => {
-                self.receive_votes(ctx.now.mono, from, message);
+                signing.on_votes(replica, ctx.now.mono, from, message);
             }
-            Message::Seals { request, seals } => self.sealed(ctx, from, *request, seals, bytes),
-            Message::Addresses(message) => self.receive_addresses(ctx, from, message),
-            Message::Join(request) => self.join(ctx, from, request),
+            Message::Seals { request, seals } => {
+                storage.on_seals(ctx, replica, from, *request, seals, bytes)
+            }
+            Message::Addresses(message) => {
+                connections.on_address_message(ctx, replica, from, message)
+            }
             // Only the command `join` asks for these.
             Message::Recoveries(_) | Message::Joined { .. } => {}
-            Message::Revoked(list) => self.receive_revocations(ctx, from, list),
-            Message::Sending(sending) => self.receive_sending(from, *sending),
-            Message::Watch(message) => self.receive_watch(ctx, from, message),
-            Message::Space(message) => self.receive_space(ctx, from, message, bytes),
-            Message::Test(message) => self.receive_test(ctx, from, message),
+            Message::Revoked(list) => {
+                self.joining.on_revocations(ctx, replica, connections.address_book(), from, list)
+            }
+            Message::Sending(sending) => monitoring.on_peer_channels(replica, from, *sending),
+            Message::Watch(message) => monitoring.on_watch_message(ctx, replica, from, message),
+            Message::Space(message) => {
+                records.on_space_message(ctx, replica, signing, from, message, bytes)
+            }
+            Message::Test(message) => {
+                let ledger = members.ledger();
+                monitoring.on_test_message(ctx, replica, connections, ledger, from, message);
+            }
         }
     }
 
-    /// Hands an answer to sync. An error is the peer's fault.
-    fn fetched(
-        &mut self,
-        ctx: &mut EventContext,
-        from: PeerId,
-        answer: &Message,
-        bytes: u32,
-    ) -> Result<(), ByeReason> {
-        let (sync, peers, chain) = (&mut self.sync, &mut self.peers, &mut self.chain);
-        if let Message::Intersect { request, point } = answer {
-            return sync.intersect(ctx, from, *request, *point, chain).map_or(Ok(()), Err);
+    /// Lets a peer's request wait for its turn.
+    fn queue_request(&mut self, from: PeerId, request: &Message) {
+        let Some(peer) = self.replica.peers.get(from) else { return };
+        // Only members get votes, the forks that those are about, and snapshots.
+        let is_for_members = matches!(
+            request,
+            Message::WantVotes { .. } | Message::WantAncestors { .. } | Message::Space(_)
+        );
+        if peer.masternode || !is_for_members {
+            self.requests.add(peer, request.clone());
         }
-        let mut was_asked = false;
-        if let Message::Bodies { request, bodies } = answer {
-            was_asked = sync
-                .bodies(ctx, (from, *request), bodies, peers, chain)
-                .map_err(|_| ByeReason::Invalid)?;
-        } else if let Message::Headers { request, headers } = answer {
-            was_asked = sync.headers(ctx, (from, *request), headers, chain)?;
-        }
-        peers.answered(from, was_asked, bytes);
-        Ok(())
     }
+
+    /// Answers a request for messages. Gossip must be fast, so members skip the queue. They are charged for the answer, because it may be thirty times as long as the question and could fill our line.
+    fn on_messages_wanted(&mut self, ctx: &mut EventContext, from: PeerId, request: &Message) {
+        let is_masternode = self.replica.is_masternode_peer(from);
+        if is_masternode
+            && !self.requests.has_wants(from)
+            && self.members.may_read(&self.replica, from)
+        {
+            if let Message::Want(ids) = request {
+                let sent_before = ctx.out.count();
+                self.replica.blocks.serve_messages(ctx, from, ids);
+                let bytes = ctx.out.bytes_after(sent_before);
+                self.replica.peers.charge(ctx, from, bytes);
+            }
+        } else {
+            self.queue_request(from, request);
+        }
+    }
+
+    /// Answers the request whose turn it is. Each event answers only one, so that a vote or a block never waits for more than one answer.
+    pub(super) fn answer_request(&mut self, ctx: &mut EventContext) {
+        let Some((to, request)) = self.requests.next(ctx.now.mono) else { return };
+        if let Some(refusal) =
+            refusal_of(&request).filter(|_| !self.members.may_read(&self.replica, to))
+        {
+            ctx.out.send(to, refusal);
+            return self.requests.pay(to, serve::cost(Default::default(), 0));
+        }
+        ctx.db.take_reads();
+        let unread_bytes = self.serve(ctx, to, &request);
+        self.requests.pay(to, serve::cost(ctx.db.take_reads(), unread_bytes));
+    }
+
+    /// Answers a request. Returns its cost in bytes apart from database reads, such as for data that is sent from memory.
+    #[allow(clippy::too_many_lines, reason = "one table with a row for each kind of message")]
+    fn serve(&mut self, ctx: &mut EventContext, to: PeerId, request: &Message) -> u64 {
+        let replica = &mut self.replica;
+        let sent_before = ctx.out.count();
+        let mut unread_bytes = 0;
+        match request {
+            Message::Find { request, locator } => {
+                serve::find(ctx, to, *request, locator, replica.chain());
+            }
+            Message::WantHeaders { request, above } => {
+                let announced = replica.blocks.announced();
+                serve::headers(ctx, to, *request, above, announced, replica.chain());
+            }
+            Message::WantAncestors { request, of } => {
+                serve::ancestors(ctx, to, *request, of, replica.chain());
+                unread_bytes = ctx.out.bytes_after(sent_before);
+            }
+            Message::WantBodies { request, points } => serve::bodies(ctx, to, *request, points),
+            Message::WantSeals { request, after } => serve::seals(ctx, to, *request, *after),
+            Message::WantState { request, index, part } => {
+                serve::state(ctx, to, *request, *index, *part);
+            }
+            Message::WantPast { request, question } => {
+                self.storage.answer_past(ctx, replica, to, *request, question)
+            }
+            Message::WantVotes { .. } => {
+                self.signing.serve_votes(ctx, replica, to, request);
+                unread_bytes = ctx.out.bytes_after(sent_before);
+            }
+            Message::Want(ids) => {
+                replica.blocks.serve_messages(ctx, to, ids);
+                unread_bytes = ctx.out.bytes_after(sent_before);
+            }
+            Message::Space(message) => self.serve_snapshot_part(ctx, to, message),
+            Message::Cold(message) => {
+                let answer = self.members.answer_cold(
+                    ctx,
+                    replica,
+                    &self.storage,
+                    &self.signing,
+                    &mut self.records,
+                    message,
+                );
+                answer.into_iter().for_each(|it| ctx.out.send(to, Message::Cold(it)));
+                unread_bytes = JOIN_BYTES;
+            }
+            Message::Join(request) => {
+                let book = self.connections.address_book();
+                self.joining.answer_join(ctx, replica, book, to, request);
+                unread_bytes = ctx.out.bytes_after(sent_before) + JOIN_BYTES;
+            }
+            Message::Hello(_)
+            | Message::Ping { .. }
+            | Message::Pong { .. }
+            | Message::Tip(_)
+            | Message::Have(_)
+            | Message::Messages(_)
+            | Message::NewBlock { .. }
+            | Message::Bodies { .. }
+            | Message::Intersect { .. }
+            | Message::Headers { .. }
+            | Message::Gone { .. }
+            | Message::Proposal(_)
+            | Message::Vote(_)
+            | Message::Votes(_)
+            | Message::Prepared(_)
+            | Message::Seals { .. }
+            | Message::State { .. }
+            | Message::Addresses(_)
+            | Message::Joined { .. }
+            | Message::Sending(_)
+            | Message::Revoked(_)
+            | Message::Recoveries(_)
+            | Message::Floor(_)
+            | Message::Past { .. }
+            | Message::Watch(_)
+            | Message::Test(_)
+            | Message::Bye(_) => {}
+        }
+        unread_bytes
+    }
+
+    fn serve_snapshot_part(&self, ctx: &mut EventContext, to: PeerId, message: &SpaceMessage) {
+        if let SpaceMessage::WantPart { request, part } = message {
+            let bytes = self
+                .members
+                .may_read(&self.replica, to)
+                .then(|| ctx.db.snapshot_part(part))
+                .flatten();
+            ctx.out.send(to, Message::Space(SpaceMessage::Part { request: *request, bytes }));
+        }
+    }
+}
+
+/// The answer to a stranger on a private network, if the request is for what members write.
+fn refusal_of(request: &Message) -> Option<Message> {
+    if let Message::WantBodies { request, .. }
+    | Message::WantState { request, .. }
+    | Message::WantPast {
+        request,
+        question: PastQuestion::Base | PastQuestion::Blocks { .. },
+    } = request
+    {
+        return Some(Message::Gone { request: *request });
+    }
+    matches!(request, Message::Want(_)).then(|| Message::Messages(Vec::new()))
 }

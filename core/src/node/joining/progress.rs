@@ -6,11 +6,15 @@
 
 use std::collections::BTreeMap;
 
-use super::Node;
+use super::Joining;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::status::Standing;
 use crate::membership::admission::{Admission, ComingBallot, Forecast};
+use crate::node::members::Members;
+use crate::node::monitoring::Monitoring;
+use crate::node::replica::Replica;
+use crate::node::signing::Signing;
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Round, Slot};
 use crate::types::extension::Extension;
@@ -20,12 +24,12 @@ use crate::types::name::title;
 use crate::types::tx::{Body, Statement, Subject, TxKey};
 use crate::validator::duty::UNTIL_PERCENT;
 
-/// Reports are worked out at most this often, however many events strangers cause.
+/// Reports are computed at most this often, however many events strangers cause.
 const REVIEW_MS: u64 = 1_000;
 
 /// The reports that go to peers and come from them. Both maps hold only connected peers.
 #[derive(Default)]
-pub(in crate::node) struct JoinReports {
+pub(super) struct JoinReports {
     /// The peers that have asked us, and what we have told each last.
     sent: BTreeMap<PeerId, Option<JoinReport>>,
     /// The peers that we have asked, and what each has told us last.
@@ -36,26 +40,24 @@ pub(in crate::node) struct JoinReports {
     is_stale: bool,
 }
 
-impl JoinReports {
-    /// When to wake for a review that had to wait.
-    pub fn due(&self) -> Option<Monotonic> {
-        self.is_stale.then_some(self.next_review)
+impl Joining {
+    /// When this part has work again: at the next review of the reports, if one had to wait.
+    pub(in crate::node) fn due(&self) -> Option<Monotonic> {
+        self.join_reports.is_stale.then_some(self.join_reports.next_review)
     }
-}
 
-impl Node {
-    /// Where our own admission stands. Nothing for a member, or if a PoW ledger says who is one.
-    pub fn own_admission(&self) -> Option<Admission> {
-        if !self.is_newcomer() {
+    pub(in crate::node) fn own_admission(&self, replica: &Replica) -> Option<Admission> {
+        if !is_newcomer(replica) {
             return None;
         }
-        let (own, registry) = (self.key.public(), &self.membership.certified);
+        let (own, registry) = (replica.key.public(), replica.blocks.membership().certified());
         let title = |it: &Address| title(registry.get(it).copied().flatten(), &it.to_string());
-        if registry.contains_key(&self.own) {
+        if registry.contains_key(&replica.own) {
             return Some(Admission::new(own, &JoinReport::at(JoinStage::Admitted), title));
         }
         let reports = self.join_reports.received.iter().filter_map(|(peer, report)| {
-            let member = self.peers.get(*peer)?.address.filter(|it| registry.contains_key(it))?;
+            let member =
+                replica.peers.get(*peer)?.address.filter(|it| registry.contains_key(it))?;
             Some((member, report.as_ref()?))
         });
         let best = reports.max_by_key(|(_, it)| (it.stage, it.yes.len() + it.no.len()));
@@ -65,23 +67,16 @@ impl Node {
         Some(Admission { told_by: Some(title(&member)), ..Admission::new(own, report, title) })
     }
 
-    /// Where the admissions of these keys stand, as we would tell their owners.
-    pub fn admissions(&self, keys: &[PublicKey], now: Now) -> Vec<Admission> {
-        let title = |it: &Address| title(self.names().at(it), &it.to_string());
-        let reports = keys.iter().zip(self.reports_on(keys, now));
-        reports.map(|(key, report)| Admission::new(*key, &report, title)).collect()
-    }
-
-    /// A peer says something about a request to join.
-    pub(in crate::node) fn receive_join(
+    /// Handles a peer's question or report about the progress of a request to join.
+    pub(in crate::node) fn on_join_message(
         &mut self,
-        _: &mut EventContext,
+        replica: &Replica,
         from: PeerId,
         message: &JoinMessage,
     ) {
-        let Some(key) = self.peers.get(from).and_then(|peer| peer.key) else { return };
+        let Some(key) = replica.peers.get(from).and_then(|peer| peer.key) else { return };
         match message {
-            JoinMessage::Ask if self.takes_requests() => {
+            JoinMessage::Ask if replica.members_decide() => {
                 self.join_reports.sent.entry(from).or_default();
             }
             JoinMessage::Ask => {}
@@ -89,7 +84,7 @@ impl Node {
                 self.join_reports.received.entry(from).and_modify(|it| *it = Some(report.clone()));
             }
             JoinMessage::Declined { invitation } => {
-                if self.sealed_state().voters.iter().any(|voter| voter.public_key == key) {
+                if replica.sealed_state().voters.iter().any(|voter| voter.public_key == key) {
                     self.join_requests.declined_by(invitation, key);
                 }
             }
@@ -97,16 +92,23 @@ impl Node {
     }
 
     /// Asks new peers about our own admission, and tells those who have asked us what has changed.
-    pub(in crate::node) fn settle_join_reports(&mut self, ctx: &mut EventContext) {
-        let (reports, peers) = (&mut self.join_reports, &self.peers);
+    pub(in crate::node) fn settle(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        signing: &Signing,
+        monitoring: &Monitoring,
+        members: &Members,
+    ) {
+        let (reports, peers) = (&mut self.join_reports, &replica.peers);
         reports.sent.retain(|peer, _| peers.get(*peer).is_some());
         reports.received.retain(|peer, _| peers.get(*peer).is_some());
         reports.is_stale = false;
-        if self.is_newcomer() {
-            self.ask_for_reports(ctx);
+        if is_newcomer(replica) {
+            self.ask_for_reports(ctx, replica);
         } else {
             self.join_reports.received.clear();
-            self.send_reports(ctx);
+            self.send_reports(ctx, replica, signing, monitoring, members);
         }
     }
 
@@ -114,41 +116,42 @@ impl Node {
     pub(super) fn send_decline(
         &self,
         ctx: &mut EventContext,
+        replica: &Replica,
         invitation: PublicKey,
         mut to: Vec<PeerId>,
     ) {
         if self.join_requests.is_declined(&invitation) {
-            to.retain(|peer| self.knows_join_reports(*peer));
+            to.retain(|peer| knows_join_reports(replica, *peer));
             ctx.out.send_extension(to, Extension::Join(JoinMessage::Declined { invitation }));
         }
     }
 
-    fn is_newcomer(&self) -> bool {
-        self.takes_requests() && matches!(self.standing(), Standing::Observer | Standing::Former)
-    }
-
-    fn knows_join_reports(&self, peer: PeerId) -> bool {
-        self.peers.get(peer).is_some_and(|it| it.knows_extensions())
-    }
-
-    fn ask_for_reports(&mut self, ctx: &mut EventContext) {
-        for peer in self.ready_peers() {
-            if self.knows_join_reports(peer) && !self.join_reports.received.contains_key(&peer) {
+    fn ask_for_reports(&mut self, ctx: &mut EventContext, replica: &Replica) {
+        for peer in replica.peers.ready().map(|peer| peer.id) {
+            if knows_join_reports(replica, peer) && !self.join_reports.received.contains_key(&peer)
+            {
                 self.join_reports.received.insert(peer, None);
                 send(ctx, peer, JoinMessage::Ask);
             }
         }
     }
 
-    fn send_reports(&mut self, ctx: &mut EventContext) {
+    fn send_reports(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        signing: &Signing,
+        monitoring: &Monitoring,
+        members: &Members,
+    ) {
         let waiting = self.join_reports.sent.iter().filter_map(|(id, told)| {
-            let peer = self.peers.get(*id)?;
+            let peer = replica.peers.get(*id)?;
             let is_told = told.as_ref().is_some_and(|it| it.stage == JoinStage::Admitted);
             (!(is_told && peer.masternode)).then_some((*id, peer.key?))
         });
         let (peers, keys): (Vec<PeerId>, Vec<PublicKey>) = waiting.unzip();
         // While we lack sealed blocks, we would tell old news.
-        if peers.is_empty() || self.chain.is_behind() {
+        if peers.is_empty() || replica.chain().is_behind() {
             return;
         }
         if ctx.now.mono < self.join_reports.next_review {
@@ -156,7 +159,10 @@ impl Node {
             return;
         }
         self.join_reports.next_review = ctx.now.mono.plus(REVIEW_MS);
-        for (peer, report) in peers.into_iter().zip(self.reports_on(&keys, ctx.now)) {
+        for (peer, report) in peers
+            .into_iter()
+            .zip(self.reports_on(replica, signing, monitoring, members, &keys, ctx.now))
+        {
             let told = self.join_reports.sent.entry(peer).or_default();
             if told.as_ref() != Some(&report) {
                 *told = Some(report.clone());
@@ -165,33 +171,43 @@ impl Node {
         }
     }
 
-    fn reports_on(&self, keys: &[PublicKey], now: Now) -> Vec<JoinReport> {
-        let round = self.voting_round(now).max(self.network.first_round);
-        let (next, coming) = (self.next_sealed_round(round), self.coming_ballots(round, now));
-        let forecast = Forecast::new(&self.network, self.sealed_state(), next, &coming);
-        let can_seal = !self.lacks_voters();
-        let sealed_at = |round| can_seal.then(|| self.chain.finish_of(round));
-        let known = (&self.join_requests, &self.key.public());
+    /// Forecasts for each key whether and when it will be admitted.
+    pub(in crate::node) fn reports_on(
+        &self,
+        replica: &Replica,
+        signing: &Signing,
+        monitoring: &Monitoring,
+        members: &Members,
+        keys: &[PublicKey],
+        now: Now,
+    ) -> Vec<JoinReport> {
+        let round = replica.voting_round(now).max(replica.network.first_round);
+        let (next, coming) = (
+            next_sealed_round(replica, round),
+            self.coming_ballots(replica, signing, members, round, now),
+        );
+        let forecast = Forecast::new(&replica.network, replica.sealed_state(), next, &coming);
+        let can_seal = !monitoring.lacks_voters(replica);
+        let sealed_at = |round| can_seal.then(|| replica.chain().finish_of(round));
+        let known = (&self.join_requests, &replica.key.public());
         keys.iter().map(|key| forecast.report(key, known, sealed_at)).collect()
     }
 
-    /// The round that the next round seal will close. It is the one before the present `round` until the voters have agreed on that.
-    fn next_sealed_round(&self, round: Round) -> Round {
-        let sealed = &self.chain.sealed().checkpoint;
-        match self.chain.tip().at {
-            _ if sealed.closes(round) => round.next(),
-            Some((last, _)) if last.next() == round && !sealed.closes(last) => last,
-            _ => round,
-        }
-    }
-
     /// The ballots of the voters for this round and the one before, and what we will send next.
-    fn coming_ballots(&self, round: Round, now: Now) -> Vec<ComingBallot> {
-        let (sealed, own) = (self.chain.sealed(), self.key.public());
-        let next_block = if self.has_block_to_come(round, now) { round } else { round.next() };
+    fn coming_ballots(
+        &self,
+        replica: &Replica,
+        signing: &Signing,
+        members: &Members,
+        round: Round,
+        now: Now,
+    ) -> Vec<ComingBallot> {
+        let (sealed, own) = (replica.chain().sealed(), replica.key.public());
+        let next_block = if has_block_to_come(replica, round, now) { round } else { round.next() };
         let find = |member: PublicKey, of: Round| {
             let statement = Statement { round: of, sender: member, subject: Subject::Ballot };
-            let (tx, is_in_chain) = self.mempool.by_key(&TxKey::Statement(statement))?;
+            let (tx, is_in_chain) =
+                replica.blocks.mempool().by_key(&TxKey::Statement(statement))?;
             let Body::Ballot(decisions) = &tx.body else { return None };
             // A ballot that came too late for the seal of its round is sent again.
             let round = if is_in_chain { of } else { next_block };
@@ -201,29 +217,47 @@ impl Node {
         let voters = sealed.state.voters.iter().map(|voter| voter.public_key);
         let held = voters.flat_map(|it| [find(it, round.previous()), find(it, round)]);
         let mut coming: Vec<ComingBallot> = held.flatten().collect();
-        if self.is_signing_blocked() {
+        if signing.is_blocked(replica) {
             return coming;
         }
         // Blocks take one ballot of ours in a round, so what is not on that one follows in the next.
         if find(own, round).is_none() {
-            let decisions = self.ballot.whole(sealed, round, &self.network);
+            let decisions = members.ballot().whole(sealed, round, &replica.network);
             coming.push(ComingBallot { round: next_block, member: own, decisions });
         }
-        let decisions = self.ballot.decisions();
+        let decisions = members.ballot().decisions();
         coming.push(ComingBallot { round: round.next(), member: own, decisions });
         coming
-    }
-
-    /// Whether a block of this round can still take a message that waits now.
-    fn has_block_to_come(&self, round: Round, now: Now) -> bool {
-        let clock = &self.network.clock;
-        let last = Slot(clock.slots.saturating_sub(1));
-        let is_forged = self.chain.tip().at >= Some((round, last));
-        !is_forged
-            && now.wall < clock.start_of(round, last).plus(clock.slot_ms * UNTIL_PERCENT / 100)
     }
 }
 
 fn send(ctx: &mut EventContext, to: PeerId, message: JoinMessage) {
     ctx.out.send_extension(vec![to], Extension::Join(message));
+}
+
+fn is_newcomer(replica: &Replica) -> bool {
+    replica.members_decide()
+        && matches!(replica.blocks.standing(), Standing::Observer | Standing::Former)
+}
+
+fn knows_join_reports(replica: &Replica, peer: PeerId) -> bool {
+    replica.peers.get(peer).is_some_and(|it| it.knows_extensions())
+}
+
+/// The round that the next round seal will close. It is the one before the present `round` until the voters have agreed on that.
+fn next_sealed_round(replica: &Replica, round: Round) -> Round {
+    let sealed = &replica.chain().sealed().checkpoint;
+    match replica.chain().tip().at {
+        _ if sealed.closes(round) => round.next(),
+        Some((last, _)) if last.next() == round && !sealed.closes(last) => last,
+        _ => round,
+    }
+}
+
+/// Whether a block of this round can still take a message that waits now.
+fn has_block_to_come(replica: &Replica, round: Round, now: Now) -> bool {
+    let clock = &replica.network.clock;
+    let last = Slot(clock.slots.saturating_sub(1));
+    let is_forged = replica.chain().tip().at >= Some((round, last));
+    !is_forged && now.wall < clock.start_of(round, last).plus(clock.slot_ms * UNTIL_PERCENT / 100)
 }

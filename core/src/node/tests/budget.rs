@@ -48,9 +48,9 @@ impl Fixture {
     }
 
     fn handle(&mut self, event: Event) {
-        let before = self.node.verifier.checks();
+        let before = self.node.replica.verifier.checks();
         let effects = self.node.handle(now(&self.builder, self.now_ms), event, &self.disk);
-        self.most = self.most.max(self.node.verifier.checks() - before);
+        self.most = self.most.max(self.node.replica.verifier.checks() - before);
         for effect in effects {
             match effect {
                 Effect::Persist(batch) => self.disk.write(batch),
@@ -107,7 +107,8 @@ fn messages_with_many_signatures_are_taken_in_over_several_events() {
     }
     println!("{answered} answers, at most {} signatures in an event", test.most);
     assert_eq!(test.closed, None);
-    let held = all.iter().filter(|tx| test.node.mempool.contains(&tx.id())).count();
+    let held =
+        all.iter().filter(|tx| test.node.replica.blocks.mempool().contains(&tx.id())).count();
     assert_eq!(held, all.len());
     assert!(test.most <= SIGNATURES_PER_EVENT_MAX as u64, "{}", test.most);
 }
@@ -139,7 +140,7 @@ fn masternode_that_asks_for_much_more_than_it_sends_is_closed() {
     let evidence = test.evidence(0);
     test.say(Message::Have(vec![evidence.id()]));
     test.say(Message::Messages(vec![evidence.clone()]));
-    assert!(test.node.mempool.contains(&evidence.id()));
+    assert!(test.node.replica.blocks.mempool().contains(&evidence.id()));
     test.sent.clear();
     let asked = (0..2_000).take_while(|_| {
         test.say(Message::Want(vec![evidence.id(); 64]));

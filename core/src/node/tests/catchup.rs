@@ -209,7 +209,7 @@ impl World {
             }
         }
         assert!(
-            fixture::headers_ahead(&self.node.chain) <= WINDOW_MAX + 512,
+            fixture::headers_ahead(self.node.replica.chain()) <= WINDOW_MAX + 512,
             "a window, and what came with it"
         );
     }
@@ -285,7 +285,7 @@ impl World {
     }
 
     fn is_at(&self, tip: &Tip) -> bool {
-        let chain = &self.node.chain;
+        let chain = self.node.replica.chain();
         chain.tip().point == tip.point && chain.sealed().seal == tip.seal
     }
 
@@ -319,7 +319,7 @@ fn newcomer_catches_up_through_thirty_seals() {
     let verifier = &world.builder.verifier;
     assert!(!check(&third, 88, verifier) && check(&third, 91, verifier));
     assert!(world.disk.entries == third.disk.entries, "the same records");
-    assert!(!world.node.chain.awaits_seal());
+    assert!(!world.node.replica.chain().awaits_seal());
 }
 
 #[test]
@@ -330,7 +330,7 @@ fn node_restarted_while_catching_up_continues_where_it_was() {
     world.join(1, server);
     let mut restarts = 0;
     for goal in [0, 5, 20, 50, 89, 92] {
-        assert!(world.run(20_000, |world| world.node.chain.tip().point.height.0 >= goal));
+        assert!(world.run(20_000, |world| world.node.replica.chain().tip().point.height.0 >= goal));
         world.restart();
         restarts += 1;
     }
@@ -357,7 +357,7 @@ fn segment_longer_than_the_window_is_proven_from_its_end() {
     let tip = server.tip();
     world.join(1, server);
     // On the way the peer goes, and another takes its place.
-    assert!(world.run(20_000, |world| fixture::headers_ahead(&world.node.chain) > 600));
+    assert!(world.run(20_000, |world| fixture::headers_ahead(world.node.replica.chain()) > 600));
     world.leave(PeerId(1));
     world.join(2, Server::honest(stalled(800)));
     assert!(world.run(60_000, |world| world.is_at(&tip)));
@@ -417,12 +417,12 @@ fn messages_of_a_fork_that_a_seal_ends_return_to_the_mempool_and_are_announced()
     let (one, other, _) = parted();
     let tip = Server::honest(parted().0).tip();
     let mut world = World::new(other.disk);
-    assert_eq!(world.node.chain.tip().point, other.chain.tip().point);
+    assert_eq!(world.node.replica.chain().tip().point, other.chain.tip().point);
     assert_eq!(world.node.status(at(&network(), 0)).mempool.messages, 0);
     world.join(1, Server::honest(one));
     assert!(world.run(20_000, |world| world.is_at(&tip)));
     assert_eq!(world.blamed(), []);
-    assert_eq!(world.node.chain.tip_count(), 1);
+    assert_eq!(world.node.replica.chain().tip_count(), 1);
     let waiting: BTreeSet<TxId> = world.node.mempool(10).iter().map(|entry| entry.id).collect();
     assert_eq!(waiting.len(), 2, "{waiting:?}");
     // Who was never on that fork may not know them.

@@ -270,7 +270,7 @@ fn peer_with_a_forged_vote_of_ours_is_banned_and_its_forged_quorums_are_ignored(
     }
     // Of a quorum nobody knows by whose voters it is one.
     greet(&mut world, 11, 78);
-    let electorate = world.nodes[0].certificates.electorate().clone();
+    let electorate = world.nodes[0].replica.blocks.certificates().electorate().clone();
     let prepared = |world: &mut World, view: u32, is_good: bool| {
         let votes: Vec<_> = [1, 2]
             .map(|number| {
@@ -289,7 +289,8 @@ fn peer_with_a_forged_vote_of_ours_is_banned_and_its_forged_quorums_are_ignored(
     assert_eq!(closed(&prepared(&mut world, 51, true)), []);
     let seen = |world: &World| world.nodes[0].status(world.now()).sign_state;
     assert!(seen(&world).proven, "{:?}", seen(&world));
-    world.nodes[0].peers.peer_mut(PeerId(11)).expect("still there").shows_invalid_quorums = false;
+    world.nodes[0].replica.peers.peer_mut(PeerId(11)).expect("still there").shows_invalid_quorums =
+        false;
     prepared(&mut world, 51, true);
     assert!(!seen(&world).proven, "from others it would be heard");
 }
@@ -306,7 +307,7 @@ fn halt_first(world: &mut World) {
         out: Default::default(),
         budget: Default::default(),
     };
-    world.nodes[0].halt(&mut ctx, reason, &[]);
+    world.nodes[0].replica.blocks.halt_mut().halt(&mut ctx, reason, &[]);
     world.disks[0].write(ctx.db.into_batch());
 }
 
@@ -412,7 +413,8 @@ fn heartbeat_that_we_sent_with_the_clock_ahead_is_not_taken_for_that_of_a_second
         let mut it = Clocked { world, wall, mono };
         // Three rounds by a clock that is ahead, then it is set right.
         it.run_until(14);
-        let sent: Vec<Tx> = it.world.nodes[0].mempool.candidates().map(|it| it.tx).collect();
+        let sent: Vec<Tx> =
+            it.world.nodes[0].replica.blocks.mempool().candidates().map(|it| it.tx).collect();
         let last = sent.into_iter().find(|tx| tx.round == Round(13)).expect("it was sent");
         it.wall = network.clock.start_of(Round(11), Slot(1));
         if restarts {

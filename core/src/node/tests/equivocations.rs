@@ -74,13 +74,13 @@ impl Line {
     fn blocks_of_offender(&mut self, count: u64) -> Vec<SignedHeader> {
         let offender = self.network.address_of(&fixture::key(OFFENDER).public());
         let slots = (0..3).flat_map(|round| (1..5).map(move |slot| (Round(round), Slot(slot))));
-        let plan = |round| self.nodes[MIDDLE].chain.plan(round);
+        let plan = |round| self.nodes[MIDDLE].replica.chain().plan(round);
         let mut its = slots.filter(|(round, slot)| plan(*round).juror(*slot) == Some(&offender));
         let (round, slot) = its.next().expect("a fourth of the tickets are its");
         let start = self.network.clock.start_of(round, slot).0;
         self.run(start + 100 - self.now_ms);
         let builder = ChainBuilder::new(self.network.clone());
-        let chain = &self.nodes[MIDDLE].chain;
+        let chain = self.nodes[MIDDLE].replica.chain();
         let block = |ms| builder.block(chain.tip(), chain.state(), (round, slot), Vec::new(), ms);
         let mut headers: Vec<SignedHeader> = (1..=count).map(|ms| block(ms).header).collect();
         headers.sort_by_key(SignedHeader::hash);
@@ -190,7 +190,7 @@ impl Line {
         let address = self.network.address_of(&fixture::key(OFFENDER).public());
         for index in [0, MIDDLE, END] {
             assert_eq!(self.evidence(index), [(kind, true)], "node {index}");
-            let sealed = self.nodes[index].chain.sealed();
+            let sealed = self.nodes[index].replica.chain().sealed();
             assert!(sealed.seal.index > 0, "three of four are enough");
             assert!(sealed.state.penalties.iter().any(|it| it.address == address));
             assert_eq!(self.status(index).tip, self.status(0).tip);
@@ -238,7 +238,7 @@ fn second_block_of_a_slot_reaches_a_node_that_saw_only_the_first() {
     assert_eq!(told(&line), 1);
     line.say(shown[1].clone());
     assert_eq!(told(&line), 1, "once");
-    let seen = line.nodes[END].peers.peer_mut(PeerId(2)).and_then(|peer| peer.tip);
+    let seen = line.nodes[END].replica.peers.peer_mut(PeerId(2)).and_then(|peer| peer.tip);
     assert_eq!(seen.map(|seen| seen.point), Some(tip), "the other one is not the middle's tip");
     line.ends_in_a_penalty(OffenceKind::Blocks { round });
 }
@@ -270,9 +270,15 @@ fn surplus_block_is_not_stored_just_because_sync_has_taken_its_header() {
     let blocks = line.blocks_of_offender(3);
     blocks[..2].iter().for_each(|header| line.say(announcement(header)));
     let (now, db) = (line.now(), Overlay::new(&line.disks[MIDDLE]));
-    line.nodes[MIDDLE].chain.add_header(now, Rc::new(blocks[2].clone()), true, &db);
+    line.nodes[MIDDLE].replica.blocks.chain_mut().add_header(
+        now,
+        Rc::new(blocks[2].clone()),
+        true,
+        &db,
+    );
     line.say(announcement(&blocks[2]));
-    let stored = |it: &SignedHeader| Some(line.nodes[MIDDLE].chain.entry(&it.hash())?.stored);
+    let stored =
+        |it: &SignedHeader| Some(line.nodes[MIDDLE].replica.chain().entry(&it.hash())?.stored);
     assert_eq!(blocks.iter().map(stored).collect::<Vec<_>>(), [true, true, false].map(Some));
 }
 

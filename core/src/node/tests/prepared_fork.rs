@@ -153,7 +153,7 @@ impl Fixture {
         let slots = self.slots(length + 10);
         let better = self.chain(&slots, 1);
         self.announce(&[&better]);
-        assert_eq!(self.node.chain.tip().point, end(&better));
+        assert_eq!(self.node.replica.chain().tip().point, end(&better));
         self.chain(&slots[..length], 2)
     }
 
@@ -162,10 +162,15 @@ impl Fixture {
         let (db, state) = (Overlay::new(&self.disk), self.builder.state());
         let genesis = *self.builder.chain(&Disk::default()).tip();
         for at in slots {
-            let parent = self.node.chain.last_before(at.0, &db).unwrap_or(genesis);
+            let parent = self.node.replica.chain().last_before(at.0, &db).unwrap_or(genesis);
             for variant in 10..10 + for_each_slot {
                 let decoy = self.builder.block(&parent, &state, *at, Vec::new(), variant).header;
-                self.node.chain.add_header(self.now, Rc::new(decoy), true, &db);
+                self.node.replica.blocks.chain_mut().add_header(
+                    self.now,
+                    Rc::new(decoy),
+                    true,
+                    &db,
+                );
             }
         }
     }
@@ -182,7 +187,7 @@ impl Fixture {
             self.now.mono = self.now.mono.plus(100);
             heard.extend(self.handle(4, Event::Wake));
         }
-        self.node.chain.round_of_full(&end(fork), &self.disk).is_some()
+        self.node.replica.chain().round_of_full(&end(fork), &self.disk).is_some()
     }
 }
 
@@ -220,7 +225,7 @@ fn prepared_block_is_fetched_although_the_slot_of_an_ancestor_is_full() {
     let mut test = Fixture::new();
     let fork = test.miss_a_fork(20);
     test.add_decoys(&test.slots(3)[2..], 4);
-    assert!(test.node.chain.is_surplus(&fork[2].header));
+    assert!(test.node.replica.chain().is_surplus(&fork[2].header));
     assert!(test.offer(&fork, Some));
 }
 
@@ -229,7 +234,7 @@ fn prepared_block_is_fetched_although_heavier_forks_fill_the_tree() {
     let mut test = Fixture::new();
     let fork = test.miss_a_fork(ANCESTORS_MAX + 5);
     test.add_decoys(&test.slots(45)[10..], 2);
-    assert_eq!(test.node.chain.tip_count(), 64);
+    assert_eq!(test.node.replica.chain().tip_count(), 64);
     assert!(test.offer(&fork, Some));
 }
 
@@ -270,7 +275,7 @@ fn headers_that_do_not_lead_to_the_prepared_block_are_refused() {
             Some(Message::Headers { request, headers })
         }));
         assert_eq!(test.closed, [ByeReason::Invalid], "lie {lie}");
-        assert!(!test.node.chain.knows(&end(&other), &test.disk));
+        assert!(!test.node.replica.chain().knows(&end(&other), &test.disk));
     }
 }
 
@@ -280,7 +285,7 @@ fn fork_that_we_have_left_is_given_to_members_that_ask_for_it() {
     let slots = test.slots(ANCESTORS_MAX + 15);
     let (better, fork) = (test.chain(&slots, 1), test.chain(&slots[..ANCESTORS_MAX + 5], 2));
     test.announce(&[&better, &fork]);
-    assert_eq!(test.node.chain.tip().point, end(&better));
+    assert_eq!(test.node.replica.chain().tip().point, end(&better));
 
     let question = Message::WantAncestors { request: 7, of: end(&fork) };
     let expected = answer(&fork, &question).expect("the fork has that block");

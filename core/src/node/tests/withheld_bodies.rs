@@ -22,16 +22,25 @@ fn attacked(protection: ProtectionState) -> World {
     world.disks[0].signed.protection = protection;
     world.nodes = vec![world.open(0), world.open(1)];
     let builder = ChainBuilder::new(world.network.clone());
-    let blocks = builder.line(world.nodes[0].chain.tip(), 0, 1, HEAD_START + ATTACK_SECONDS);
+    let blocks =
+        builder.line(world.nodes[0].replica.chain().tip(), 0, 1, HEAD_START + ATTACK_SECONDS);
     let mut until_ms = OUTAGE_MS;
     for (index, block) in blocks.into_iter().enumerate() {
         let (now, db) = (world.now(), Overlay::new(&world.disks[0]));
-        let verdict = world.nodes[0].chain.add_header(now, Rc::new(block.header), false, &db);
+        let verdict = world.nodes[0].replica.blocks.chain_mut().add_header(
+            now,
+            Rc::new(block.header),
+            false,
+            &db,
+        );
         assert_eq!(verdict, HeaderVerdict::Added);
         if index >= HEAD_START {
             until_ms += 1_000;
             world.run_until(until_ms);
-            assert!(world.nodes[0].chain.expects_bodies(world.now().mono), "the attack has a gap");
+            assert!(
+                world.nodes[0].replica.chain().expects_bodies(world.now().mono),
+                "the attack has a gap"
+            );
         }
     }
     world

@@ -100,8 +100,8 @@ fn second_certificate_for_the_newest_seal_halts_the_node() {
     let HaltReason::Certificates { held, other } = reason else { panic!("{reason:?}") };
     assert_eq!((&*held, other.checkpoint), (&ours.certificate, theirs));
     // The other one does not replace ours.
-    assert_eq!(world.node.chain.sealed().checkpoint, ours.certificate.checkpoint);
-    assert!(!world.node.chain.knows(&blocks[0].header.point(), &world.disk));
+    assert_eq!(world.node.replica.chain().sealed().checkpoint, ours.certificate.checkpoint);
+    assert!(!world.node.replica.chain().knows(&blocks[0].header.point(), &world.disk));
     let mut again = SingleNode::on(network(), world.disk.clone()).expect("whole");
     assert_eq!(again.certify(&ours), SealVerdict::Known);
     // Who has signed both is known, and that there are two is said once.
@@ -169,8 +169,12 @@ fn sealed_block_that_our_rules_refuse_halts_the_node() {
     for block in [&first, &bad] {
         world.act(|node, ctx| {
             let header = Rc::new(block.header.clone());
-            node.chain.add_header(ctx.now, header, true, &ctx.db);
-            let stored = node.chain.add_body(&block.header.hash(), &block.messages, &mut ctx.db);
+            node.replica.blocks.chain_mut().add_header(ctx.now, header, true, &ctx.db);
+            let stored = node.replica.blocks.chain_mut().add_body(
+                &block.header.hash(),
+                &block.messages,
+                &mut ctx.db,
+            );
             stored.expect("the root fits");
         });
         world.handle(Event::Wake);
@@ -202,7 +206,7 @@ fn seal_whose_block_is_lost_gives_way_to_a_listed_checkpoint() {
     disk.entries.insert(lost.clone(), other.disk.entries[&lost].clone());
     let mut world = World::on(listing(listed), disk);
     world.join(1, Server::honest(one));
-    let is_adopted = |world: &World| world.node.chain.sealed().checkpoint == listed;
+    let is_adopted = |world: &World| world.node.replica.chain().sealed().checkpoint == listed;
     assert!(world.run(60_000, is_adopted), "{:?}", world.node.halted());
 }
 
@@ -225,10 +229,12 @@ fn second_certificate_for_an_older_seal_halts_nobody() {
     let mut world = World::new(one.disk);
     for _ in 0..3 {
         world.act(|node, ctx| {
-            let SealVerdict::Conflict(conflict) = node.certificates.add(ctx, theirs.clone()) else {
+            let SealVerdict::Conflict(conflict) =
+                node.replica.blocks.certificates_mut().add(ctx, theirs.clone())
+            else {
                 panic!("it is well certified")
             };
-            node.conflict(ctx, &conflict);
+            node.replica.blocks.on_conflict(ctx, &conflict);
         });
     }
     world.keeps(held, &theirs, Ruling::Older);

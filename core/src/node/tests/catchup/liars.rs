@@ -17,7 +17,7 @@ fn peer_that_serves_another_chain_than_its_tip_is_banned() {
             world.show(forger);
         }
         world.run(5_000, |_| false);
-        assert_eq!(world.node.chain.sealed().seal.index, 0, "nothing of it is taken");
+        assert_eq!(world.node.replica.chain().sealed().seal.index, 0, "nothing of it is taken");
         let blamed = if moves { vec![] } else { vec![(forger, ByeReason::Promise)] };
         assert_eq!(world.blamed(), blamed);
         world.join(2, Server::honest(single_node(30, 0)));
@@ -68,7 +68,7 @@ fn peer_that_shows_seals_and_blocks_that_it_lacks_does_not_stop_sync() {
     assert_eq!(world.blamed(), [], "perhaps its newest seals are listed ones");
     world.join(2, honest);
     assert!(world.run(60_000, |world| world.is_at(&goal)));
-    assert_eq!(world.node.certificates.last().index, 4);
+    assert_eq!(world.node.replica.blocks.certificates().last().index, 4);
     // Whether it is asked for the blocks of the fourth is a matter of lot.
     let lies = [(PeerId(1), ByeReason::Promise)];
     assert!(world.blamed().iter().all(|blamed| lies.contains(blamed)), "{:?}", world.blamed());

@@ -1,0 +1,97 @@
+//! Holds announced blocks that cannot be checked yet: their slot has not begun by our clock, or we lack a seal that they need.
+
+use std::collections::VecDeque;
+use std::rc::Rc;
+
+use crate::blocks::chain::Chain;
+use crate::contract::event::PeerId;
+use crate::p2p::peers::Peers;
+use crate::rules::validity::FUTURE_MS;
+use crate::types::clock::{Clock, Monotonic, Now, Round, Timestamp};
+use crate::types::hash::TxId;
+use crate::types::header::SignedHeader;
+use crate::types::point::Point;
+
+/// How many blocks may wait. They are unchecked, so only a few are kept.
+const BLOCKS_MAX: usize = 16;
+/// How many waiting blocks may be from one peer, so that no peer can crowd out the others.
+const BLOCKS_PER_PEER_MAX: usize = 2;
+
+/// A block that a peer has announced.
+pub(super) struct AnnouncedBlock {
+    pub(super) from: PeerId,
+    pub(super) header: Rc<SignedHeader>,
+    pub(super) point: Point,
+    /// The ids of the block's messages. They have been checked against the root in the header.
+    pub(super) ids: Vec<TxId>,
+    /// The index of the newest seal that we had adopted when we last looked at the block.
+    pub(super) seen_at_seal: u64,
+    /// Whether the block waits for the seal of its parent, as each block after the first of a slot does.
+    pub(super) awaits_parent: bool,
+}
+
+/// The announced blocks that cannot be checked yet.
+pub(super) struct EarlyBlocks {
+    clock: Clock,
+    /// Invariant: at most `BLOCKS_MAX`.
+    blocks: VecDeque<AnnouncedBlock>,
+}
+
+impl EarlyBlocks {
+    pub(super) fn new(clock: Clock) -> EarlyBlocks {
+        EarlyBlocks { clock, blocks: VecDeque::new() }
+    }
+
+    /// Lets a block wait, if there is space and the block is at most one slot ahead.
+    pub(super) fn keep(&mut self, now: Now, peers: &mut Peers, block: AnnouncedBlock) {
+        let of_peer = self.blocks.iter().filter(|it| it.from == block.from).count();
+        let is_near = self.slot_start(&block) <= now.wall.plus(FUTURE_MS + self.clock.slot_ms);
+        if let Some(peer) = peers.peer_mut(block.from).filter(|_| !is_near) {
+            peer.early_blocks = peer.early_blocks.saturating_add(1);
+        }
+        let is_kept = self.blocks.iter().any(|it| it.point == block.point);
+        if is_near && !is_kept && of_peer < BLOCKS_PER_PEER_MAX && self.blocks.len() < BLOCKS_MAX {
+            self.blocks.push_back(block);
+        }
+        debug_assert!(self.blocks.len() <= BLOCKS_MAX);
+    }
+
+    /// When the next block that waits only for its slot can be checked.
+    pub(super) fn due(&self, now: Now) -> Option<Monotonic> {
+        let has_seals = |it: &&AnnouncedBlock| {
+            it.header.header.seal.index <= it.seen_at_seal && !it.awaits_parent
+        };
+        let start = self.blocks.iter().filter(has_seals).map(|it| self.slot_start(it)).min()?;
+        Some(now.mono.plus(start.since(now.wall.plus(FUTURE_MS)).max(1)))
+    }
+
+    /// Removes and returns the blocks that are worth checking again.
+    pub(super) fn take_ready(
+        &mut self,
+        now: Now,
+        round: Round,
+        chain: &Chain,
+    ) -> VecDeque<AnnouncedBlock> {
+        // Blocks of rounds before the last one are not announced any more. If we still need one, sync fetches it.
+        self.blocks.retain(|it| it.header.header.round.next() >= round);
+        let (ready, waiting) = std::mem::take(&mut self.blocks).into_iter().partition(|block| {
+            let (header, seen) = (&block.header.header, block.seen_at_seal);
+            let lacks_parent = block.awaits_parent && header.height > chain.adopted().height.next();
+            let has_begun = self.slot_start(block) <= now.wall.plus(FUTURE_MS);
+            let may_have_seal = header.seal.index <= seen || chain.sealed().checkpoint.index > seen;
+            !lacks_parent && has_begun && may_have_seal
+        });
+        self.blocks = waiting;
+        ready
+    }
+
+    /// Takes back a block from `take_ready` that the event had no budget to check.
+    pub(super) fn put_back(&mut self, block: AnnouncedBlock) {
+        self.blocks.push_back(block);
+        debug_assert!(self.blocks.len() <= BLOCKS_MAX);
+    }
+
+    fn slot_start(&self, block: &AnnouncedBlock) -> Timestamp {
+        self.clock.start_of(block.header.header.round, block.header.header.slot)
+    }
+}

@@ -1,0 +1,154 @@
+//! Takes signed messages from peers, from clients and from this node into the mempool, where they wait for a block.
+
+use super::Blocks;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::note::Note;
+use crate::contract::tables::{self, Reader, Table};
+use crate::p2p::peers::Peers;
+use crate::rules::refusal::Refusal;
+use crate::types::clock::{Now, Round};
+use crate::types::hash::TxId;
+use crate::types::message::ByeReason;
+use crate::types::tx::{Body, Tx};
+
+/// Submitted messages that are kept on disk. One masternode can send far fewer in two rounds.
+const SUBMITTED_MAX: usize = 4_096;
+
+impl Blocks {
+    /// A peer announces messages that it holds. We ask for those that we lack.
+    pub(in crate::node) fn on_messages_announced(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        from: PeerId,
+        ids: &[TxId],
+    ) {
+        if peers.get(from).is_some_and(|peer| peer.masternode) {
+            self.relay.announced(ctx, from, ids, &self.mempool, peers);
+        }
+    }
+
+    /// A peer delivers messages that we have asked for. Those that this event may not verify any more are asked for again.
+    pub(in crate::node) fn on_messages_delivered(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        from: PeerId,
+        list: &[Tx],
+        bytes: u32,
+    ) {
+        let ids: Vec<TxId> = list.iter().map(Tx::id).collect();
+        if !self.relay.delivered(ctx, from, &ids, peers) {
+            peers.ban(ctx, from, ByeReason::Protocol);
+            return;
+        }
+        peers.answered(from, true, bytes);
+        for (at, (id, tx)) in ids.iter().copied().zip(list).enumerate() {
+            if ctx.budget.left_for(Consumer::Messages) < tx.signature_count() {
+                self.relay.put_off(ctx, &ids[at..]);
+                return;
+            }
+            match self.accept_message(ctx, peers, id, tx) {
+                Ok(()) => self.relay.accepted_from(id, from),
+                Err(why) => {
+                    // We may be behind the switch to rules 2.
+                    let is_of_rules_2 = why == Refusal::Record
+                        && matches!(&tx.body, Body::Record(it) if it.is_valid_by(true));
+                    let is_provable = why.is_provable() && !is_of_rules_2;
+                    if !is_provable {
+                        self.relay.keep_for_blocks(id, tx);
+                    }
+                    self.relay.refused(&id, why);
+                    self.sync.wake();
+                    if is_provable {
+                        peers.ban(ctx, from, ByeReason::Invalid);
+                        return;
+                    }
+                    // A useless message is charged to the peer although we asked for it. Otherwise one masternode could make us read a hundred
+                    // thousand variants of its heartbeat a second.
+                    if !peers.charge(ctx, from, 0) {
+                        return;
+                    }
+                }
+            }
+        }
+    }
+
+    /// Sends a peer those of the messages with these ids that the mempool has.
+    pub(in crate::node) fn serve_messages(
+        &mut self,
+        ctx: &mut EventContext,
+        to: PeerId,
+        ids: &[TxId],
+    ) {
+        self.relay.answer(ctx, to, ids, &self.mempool);
+    }
+
+    /// A client submits a message. It is refused, or it is written to disk and passed on to peers.
+    pub(in crate::node) fn submit(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &Peers,
+        tx: Tx,
+    ) -> Result<TxId, Refusal> {
+        let id = tx.id();
+        if self.submitted.len() >= SUBMITTED_MAX {
+            return Err(Refusal::PoolFull);
+        }
+        self.accept_message(ctx, peers, id, &tx)?;
+        ctx.db.put(Table::Pool, tables::pool_key(tx.round, &id), &tx);
+        self.submitted.insert(id, tx.round);
+        Ok(id)
+    }
+
+    /// Takes messages that were submitted before a restart back into the mempool. Those that it refuses now are in the chain
+    /// already, or too old.
+    pub(super) fn load_submitted(&mut self, now: Now, db: &dyn Reader) {
+        for (_, value) in tables::entries(db, Table::Pool, Vec::new()) {
+            if let Some(tx) = tables::parse::<Tx>(&value) {
+                let id = tx.id();
+                self.submitted.insert(id, tx.round);
+                let rules = self.chain.rules();
+                let _ = self.mempool.accept(id, tx, now.wall, self.chain.state(), &rules);
+            }
+        }
+    }
+
+    /// Forgets the messages that are too old for a block of this round.
+    pub(in crate::node) fn expire_messages(&mut self, ctx: &mut EventContext, round: Round) {
+        self.mempool.expire(round);
+        self.relay.retain(&self.mempool);
+        self.submitted.retain(|id, of| {
+            let keep = of.next() >= round;
+            if !keep {
+                ctx.db.delete(Table::Pool, tables::pool_key(*of, id));
+            }
+            keep
+        });
+    }
+
+    /// Verifies a message and takes it into the mempool, unless we hold it already. A masternode then announces it to peers.
+    pub(in crate::node) fn accept_message(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &Peers,
+        id: TxId,
+        tx: &Tx,
+    ) -> Result<(), Refusal> {
+        if self.mempool.contains(&id) {
+            return Ok(());
+        }
+        ctx.budget.spend(tx.signature_count());
+        let rules = self.chain.rules();
+        self.mempool.accept(id, tx.clone(), ctx.now.wall, self.chain.state(), &rules)?;
+        ctx.out.note(Note::MessageAccepted { id });
+        if self.is_masternode(peers) {
+            self.relay.accepted(ctx.now.mono, id);
+            if self.chain.is_paced() && matches!(tx.body, Body::Record(_)) {
+                self.relay.hurry(ctx.now.mono);
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,202 @@
+//! Keeps the certificates and the chain consistent with each other.
+//!
+//! `finality/certificates.rs` verifies certificates and knows nothing of blocks. `blocks/chain.rs` holds the blocks and verifies no
+//! certificate. Here a new certificate goes to the chain (`certify`). Certificates that lose against a checkpoint in the network file
+//! are forgotten and fetched again (`drop_discarded`). If certificates and chain cannot be reconciled, the node halts
+//! (`halt_if_inconsistent`).
+
+use std::rc::Rc;
+
+use super::Blocks;
+use crate::blocks::chain::{Breach, Discarded};
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::note::{Note, Ruling};
+use crate::contract::tables::{self, Reader};
+use crate::finality::certificates::{Checked, Conflict, SealVerdict};
+use crate::finality::conflicting_certificates::ConflictingCertificate;
+use crate::finality::halt::HaltReason;
+use crate::p2p::peers::Peers;
+use crate::rules::refusal::Refusal;
+use crate::rules::sealed::SealedState;
+use crate::types::evidence::Evidence;
+use crate::types::message::ByeReason;
+use crate::types::seal::{Quorum, Seal, Step, Vote};
+
+impl Blocks {
+    /// Queues the seals that a peer has sent for checking. Returns whether we have asked for them. An error is the peer's fault.
+    pub(in crate::node) fn on_seals(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+        from: PeerId,
+        request: u32,
+        seals: &[Seal],
+    ) -> Result<bool, ByeReason> {
+        self.certificates.receive(ctx, peers, (from, request), seals)
+    }
+
+    /// Verifies the seals that peers have sent.
+    pub(in crate::node) fn check_seals(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+        let Checked { blamed, conflict } = self.certificates.check(ctx, peers);
+        if let Some(conflict) = conflict {
+            self.on_conflict(ctx, &conflict);
+            self.chain.distrust_certificates();
+            self.drop_discarded(ctx, peers);
+        }
+        if let Some((peer, reason)) = blamed {
+            peers.ban(ctx, peer, reason);
+        }
+    }
+
+    /// Asks peers for the seals that we lack.
+    pub(in crate::node) fn fetch_seals(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+        self.certificates.tick(ctx, peers);
+    }
+
+    /// Makes a seal from the commits of more than two thirds of the voters. Returns whether a new seal was stored.
+    pub(in crate::node) fn add_decision(
+        &mut self,
+        ctx: &mut EventContext,
+        certificate: Quorum,
+        state: Option<Rc<SealedState>>,
+    ) -> bool {
+        let checkpoint = certificate.checkpoint;
+        let before = *self.chain.newest_certified();
+        if before == checkpoint || self.halt.is_halted() {
+            return false;
+        }
+        let (registry, voters) =
+            if (checkpoint.registry, checkpoint.voters) == (before.registry, before.voters) {
+                (None, None)
+            } else {
+                // The seal must contain the registry and the next voters if they have changed. They are in the state after the
+                // block. If we lack the block, we get the whole seal from peers that have it.
+                let computed = || self.chain.state_at(&checkpoint.point(), &ctx.db).map(Rc::new);
+                let state = state.or_else(computed);
+                let Some(state) = state.filter(|state| state.digest() == checkpoint.state) else {
+                    return false;
+                };
+                (
+                    (checkpoint.registry != before.registry).then(|| state.registry.clone()),
+                    (checkpoint.voters != before.voters).then(|| state.voters.clone()),
+                )
+            };
+        let seal = Seal { certificate, registry, voters };
+        match self.certificates.add(ctx, seal) {
+            SealVerdict::Added => return true,
+            SealVerdict::Conflict(conflict) => self.on_conflict(ctx, &conflict),
+            SealVerdict::Known | SealVerdict::Gap | SealVerdict::Refused(_) => {}
+        }
+        false
+    }
+
+    /// Tells the chain about the stored certificate with this index, and returns that certificate.
+    pub(in crate::node) fn certify(&mut self, index: u64, db: &dyn Reader) -> Option<Quorum> {
+        let stored = tables::seal(db, index)?;
+        self.chain.certified(stored.checkpoint(), db);
+        self.sync.wake();
+        Some(stored.seal.certificate)
+    }
+
+    /// Looks for our key in the registry of the newest certificate, if that registry has changed.
+    pub(in crate::node) fn read_certified_registry(&mut self, db: &dyn Reader) {
+        self.membership.read_registry(&self.network, self.certificates.last(), db);
+    }
+
+    /// Two checkpoints are certified for one index, or one is certified against the network file. Keeps the certificate and
+    /// the evidence against those who signed both, and halts if it is about our newest seal. Peers show the same conflict
+    /// again and again: it is reported only once.
+    pub(in crate::node) fn on_conflict(&mut self, ctx: &mut EventContext, conflict: &Conflict) {
+        let Conflict { held, ref other, mut ruling } = *conflict;
+        let other = &other.certificate;
+        let index = other.checkpoint.index;
+        if ruling == Ruling::Halts && self.chain.is_unconfirmed(index) {
+            // Only one of the two can lead to the listed checkpoint.
+            ruling = Ruling::Older;
+        }
+        let record =
+            ConflictingCertificate { at: ctx.now.wall, held, ruling, certificate: other.clone() };
+        if self.conflicts.keep(ctx, &record) {
+            ctx.out.note(Note::SealConflict { index, ruling });
+        }
+        // If the network file decides by a checkpoint of a later index, we may hold no seal of this one to compare with.
+        let Some(stored) = tables::seal(&ctx.db, index) else { return };
+        let ours = &stored.seal.certificate;
+        let voters = self.certificates.voters(index, &ctx.db);
+        if ours.view == other.view {
+            // A voter may commit to different blocks in different views, if a prepare quorum in between allowed it. So only
+            // two commits of the same view are evidence.
+            let key_at = |at: u16| voters.get(usize::from(at)).map(|voter| voter.public_key);
+            let theirs: Vec<Vote> = other.votes(Step::Commit, key_at).collect();
+            for vote in ours.votes(Step::Commit, key_at) {
+                let twice = theirs.iter().find(|it| it.voter == vote.voter);
+                let evidence = twice.and_then(|it| Evidence::of_votes(&vote, it));
+                evidence.map(|evidence| self.keep_evidence(ctx, evidence));
+            }
+        }
+        if ruling == Ruling::Halts {
+            let (held, other) = (Box::new(ours.clone()), Box::new(other.clone()));
+            self.halt.halt(ctx, HaltReason::Certificates { held, other }, &voters);
+        }
+    }
+
+    /// Halts the node if the chain cannot go on (`Breach`), or if a seal that we have adopted contradicts the network file.
+    pub(in crate::node) fn halt_if_inconsistent(
+        &mut self,
+        ctx: &mut EventContext,
+        peers: &mut Peers,
+    ) {
+        if self.halt.is_halted() {
+            return;
+        }
+        let contradiction = self.certificates.contradiction(&ctx.db);
+        if contradiction.is_some_and(|(_, held)| held.index > self.chain.adopted().index) {
+            // Nothing rests on the seal that we hold: its block may even be lost for good. So the network file decides, and we go on.
+            self.chain.discard(false);
+            self.drop_discarded(ctx, peers);
+            return;
+        }
+        let breach = self.chain.breach().copied();
+        let index = match (contradiction, breach) {
+            (Some((_, held)), _) => held.index,
+            (None, Some(Breach::Refused { index, .. } | Breach::State { index, .. })) => index,
+            (None, None) => return,
+        };
+        let stored = tables::seal(&ctx.db, index).map(|stored| stored.seal.certificate);
+        let listed = || Some(Quorum::new(self.network.listed(index)?.checkpoint, 0, &[]));
+        let Some(certificate) = stored.or_else(listed).map(Box::new) else { return };
+        let voters = self.certificates.voters(index, &ctx.db);
+        let reason = match (contradiction, breach) {
+            (Some((listed, _)), _) => HaltReason::Listed { held: certificate, listed },
+            (None, Some(Breach::State { ours, .. })) => HaltReason::State { certificate, ours },
+            (None, Some(Breach::Refused { why, .. })) => HaltReason::Refused { certificate, why },
+            (None, None) => return,
+        };
+        self.halt.halt(ctx, reason, &voters);
+    }
+
+    /// Halts the node, because the voters have sealed a history without a block that we hold as sealed.
+    pub(in crate::node) fn halt_on_other_history(
+        &mut self,
+        ctx: &mut EventContext,
+        certificate: Quorum,
+    ) {
+        let voters = self.certificates.voters(certificate.checkpoint.index, &ctx.db);
+        let reason = HaltReason::Refused {
+            certificate: Box::new(certificate),
+            why: Refusal::ConflictsWithSeal,
+        };
+        self.halt.halt(ctx, reason, &voters);
+    }
+
+    /// Forgets the seals that the chain has discarded (`chain/listed.rs`).
+    fn drop_discarded(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
+        let Some(Discarded { index, .. }) = self.chain.take_discarded() else { return };
+        if let Some(stored) = tables::seal(&ctx.db, index) {
+            let seal = stored.checkpoint().seal();
+            ctx.out.note(Note::SealDiscarded { seal });
+        }
+        self.certificates.discard(ctx, peers, index);
+    }
+}

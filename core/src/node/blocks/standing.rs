@@ -1,0 +1,87 @@
+//! Whether our own key is a member, or was one.
+//!
+//! The sealed state says so, but a private network sends a former member no blocks, so its state may be from before it was
+//! dropped. It still gets certificates, which bring the registry and the voters.
+
+use std::collections::BTreeMap;
+
+use crate::blocks::chain::Chain;
+use crate::contract::pruned;
+use crate::contract::status::Standing;
+use crate::contract::tables::Reader;
+use crate::finality::certificates::Certificates;
+use crate::membership::past;
+use crate::types::address::Address;
+use crate::types::checkpoint::Checkpoint;
+use crate::types::hash::Hash;
+use crate::types::key::PublicKey;
+use crate::types::name::Name;
+use crate::types::network::Network;
+
+/// What the seals that we hold say about our key.
+pub(in crate::node) struct OwnMembership {
+    key: PublicKey,
+    address: Address,
+    /// Whether our key was registered at any seal up to the adopted one. It never goes back to false.
+    was_member: bool,
+    /// The digest of the registry from which `certified` was read.
+    registry: Option<Hash>,
+    /// The members at the newest certificate, with their names. Empty if its registry could not be read.
+    certified: BTreeMap<Address, Option<Name>>,
+    /// Whether the registry of the newest certificate was read, and lacks our key.
+    is_unlisted: bool,
+}
+
+impl OwnMembership {
+    pub(super) fn open(network: &Network, chain: &Chain, key: PublicKey, db: &dyn Reader) -> Self {
+        let address = network.address_of(&key);
+        let was_member = past::was_member(db, network, chain.sealed().seal.index, &address);
+        let certified = BTreeMap::new();
+        Self { key, address, was_member, registry: None, certified, is_unlisted: false }
+    }
+
+    pub(super) fn address(&self) -> &Address {
+        &self.address
+    }
+
+    /// The members at the newest certificate, with their names.
+    pub(in crate::node) fn certified(&self) -> &BTreeMap<Address, Option<Name>> {
+        &self.certified
+    }
+
+    /// Looks for our key in all stored registries up to the adopted seal.
+    pub(super) fn search_history(&mut self, network: &Network, chain: &Chain, db: &dyn Reader) {
+        self.was_member |= past::was_member(db, network, chain.sealed().seal.index, &self.address);
+    }
+
+    /// Looks for our key in the registries of the seals from `first` to `last`.
+    pub(super) fn search_seals(&mut self, first: u64, last: u64, db: &dyn Reader) {
+        let seals = (first.saturating_sub(1), last);
+        self.was_member = self.was_member || past::was_registered(db, seals, &self.address);
+    }
+
+    /// Reads the registry of the newest certificate, if it has changed.
+    pub(super) fn read_registry(&mut self, network: &Network, last: &Checkpoint, db: &dyn Reader) {
+        if self.registry.replace(last.registry) == Some(last.registry) {
+            return;
+        }
+        let registry = pruned::registry_after(db, network, last.index);
+        let members = registry.iter().flat_map(|(_, all)| all);
+        self.certified = members.map(|it| (it.address, it.name)).collect();
+        self.is_unlisted = registry.is_some() && !self.certified.contains_key(&self.address);
+    }
+
+    pub(super) fn standing(&self, chain: &Chain, certificates: &Certificates) -> Standing {
+        let state = &chain.sealed().state;
+        let is_out = certificates.last().index > chain.sealed().seal.index
+            && self.is_unlisted
+            && certificates.electorate().position(&self.key).is_none();
+        match (state.registered(&self.address), state.member(&self.address)) {
+            (_, Some(_)) if is_out => Standing::Former,
+            (Some(_), _) => Standing::Member,
+            (None, Some(_)) => Standing::StillNeeded,
+            (None, None) if self.was_member => Standing::Former,
+            (None, None) => Standing::Observer,
+        }
+    }
+}

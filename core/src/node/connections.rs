@@ -1,0 +1,221 @@
+//! The part of the node with which members find each other. The plan says whom we dial, the address book says where, and
+//! `Reachability` says which addresses we publish for ourselves (`docs/protocol.md` §18).
+
+use super::replica::Replica;
+use super::setup::Setup;
+use super::signing::Signing;
+use crate::contract::discovery::Discovery;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::tables::Reader;
+use crate::monitor::presence::Presence;
+use crate::p2p::address_book::AddressBook;
+use crate::p2p::peers::Target;
+use crate::p2p::reachability::Reachability;
+use crate::rules::plan::dial_list;
+use crate::rules::sealed::SealedState;
+use crate::types::address::Address;
+use crate::types::clock::{Monotonic, Now, Round};
+use crate::types::host_port::HostPort;
+use crate::types::message::ByeReason;
+use crate::types::peer_record::AddressMessage;
+use crate::types::point::SealRef;
+
+/// Addresses are reviewed at most this often. Address records that arrive in between are forwarded together.
+const REVIEW_MS: u64 = 1_000;
+
+/// Owns the addresses of the members and our own, and chooses whom to dial.
+pub(super) struct Connections {
+    address_book: AddressBook,
+    reachability: Reachability,
+    /// The anchor of the plan from which the dial list was made. `None` only before the first event.
+    dial_anchor: Option<SealRef>,
+    /// When `review_addresses` has last run.
+    reviewed_at: Monotonic,
+    /// Whether we have heard something about addresses since the last review.
+    has_address_news: bool,
+}
+
+impl Connections {
+    pub(super) fn open(setup: &Setup, db: &dyn Reader) -> Connections {
+        Connections {
+            address_book: AddressBook::open(&setup.network, db),
+            reachability: Reachability::new(setup.listen, setup.public.clone()),
+            dial_anchor: None,
+            reviewed_at: Monotonic(0),
+            has_address_news: true,
+        }
+    }
+
+    pub(super) fn address_book(&self) -> &AddressBook {
+        &self.address_book
+    }
+
+    pub(super) fn reachability(&self) -> &Reachability {
+        &self.reachability
+    }
+
+    /// When to wake for `review_addresses`. Without news it can wait for the next event.
+    pub(super) fn due(&self) -> Option<Monotonic> {
+        self.has_address_news.then(|| self.reviewed_at.plus(REVIEW_MS))
+    }
+
+    /// Lets the next review of addresses skip its usual pause.
+    pub(super) fn review_at_once(&mut self) {
+        self.reviewed_at = Monotonic(0);
+    }
+
+    pub(super) fn on_seal_adopted(&mut self, ctx: &mut EventContext, replica: &Replica) {
+        self.address_book.retain(ctx, replica.sealed_state());
+    }
+
+    /// The hosts at which this node can be reached, as far as it knows.
+    pub(super) fn own_hosts(&self, replica: &Replica) -> Vec<HostPort> {
+        self.reachability.hosts(&replica.peers, self.address_book.hosts_of(&replica.key.public()))
+    }
+
+    /// Whether the plan of this round has changed since the dial list was made.
+    pub(super) fn is_dial_list_stale(&self, replica: &Replica, round: Round) -> bool {
+        self.dial_anchor != Some(replica.chain().state().anchor_of(round))
+    }
+
+    /// Sets which members we dial in a round.
+    pub(super) fn update_dial_list(&mut self, replica: &mut Replica, round: Round, now: Now) {
+        let anchor = replica.blocks.chain().anchor_of(round);
+        self.dial_anchor = Some(anchor.seal);
+        let state = &anchor.state;
+        let plan = replica.blocks.chain().plan(round);
+        let list = dial_list(state, &plan, &replica.own);
+        let list: Vec<Target> = list.iter().filter_map(|it| self.dial_target(state, it)).collect();
+        let count = state.member(&replica.own).map(|_| state.members().count());
+        let absentees = if replica.peers.set_member_count(count) {
+            let unlisted = state.active().filter(|it| it.address != replica.own);
+            let unlisted = unlisted.filter(|it| list.iter().all(|on| on.key != it.public_key));
+            let unlisted = unlisted.filter_map(|it| self.dial_target(state, &it.address));
+            unlisted.chain(self.inactive_members(replica, state)).collect()
+        } else {
+            // If the list is full, a member that returns finds somebody who has not moved.
+            let room = (state.parameters.dial_count as usize).saturating_sub(list.len());
+            self.inactive_members(replica, state).take(room).collect()
+        };
+        // Connections of the round before stay open for one more slot, so that nobody is without peers in between.
+        replica.peers.set_targets(list, absentees, now.mono.plus(replica.network.clock.slot_ms));
+        replica.peers.set_member_ips(state.members().flat_map(|it| self.address_book.ips_of(it)));
+        replica.peers.set_round(anchor, plan);
+    }
+
+    /// The key and hosts of a member, for the dialler. Nothing if the member is not active.
+    pub(super) fn dial_target(&self, state: &SealedState, address: &Address) -> Option<Target> {
+        Some(self.address_book.target(state.member(address)?, state.active_at(address)?.public_key))
+    }
+
+    /// The members that are not active, and of which we know an address.
+    fn inactive_members(
+        &self,
+        replica: &Replica,
+        state: &SealedState,
+    ) -> impl Iterator<Item = Target> {
+        let others =
+            self.address_book.keys().iter().filter(|(address, _)| **address != replica.own);
+        let absent = others.filter(|(address, _)| state.active_at(address).is_none());
+        absent.filter_map(|(address, key)| {
+            Some(self.address_book.target(state.member(address)?, *key))
+        })
+    }
+
+    /// Signs and checks our own addresses, passes new records on, and tells the dialler of them.
+    pub(super) fn review_addresses(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        signing: &Signing,
+        presence: &Presence,
+    ) {
+        let Some(round) =
+            replica.blocks.round().filter(|_| ctx.now.mono >= self.reviewed_at.plus(REVIEW_MS))
+        else {
+            return;
+        };
+        (self.reviewed_at, self.has_address_news) = (ctx.now.mono, false);
+        if replica.sealed_state().member(&replica.own).is_some() {
+            let hosts = self.own_hosts(replica);
+            self.reachability.check(ctx, &hosts, &replica.peers, &self.address_book);
+            replica.peers.set_port(self.reachability.is_open());
+            if signing.is_clock_trusted() {
+                let identity = replica.identity();
+                self.address_book.announce(ctx, hosts, self.reachability.opened_at(), identity);
+            }
+        }
+        replica.peers.set_split(presence.is_split(&replica.peers, replica.sealed_state()));
+        if self.address_book.tick(ctx, &replica.peers) {
+            let (state, book) =
+                (&replica.blocks.chain().anchor_of(round).state, &self.address_book);
+            let find =
+                |key| Some(book.target(state.member(&replica.network.address_of(&key))?, key));
+            replica.peers.update_targets(find);
+            replica.peers.set_member_ips(state.members().flat_map(|it| book.ips_of(it)));
+        }
+    }
+
+    /// Handles what the driver has found out: the addresses of a name, a node in the local network, or a change of our uplink.
+    pub(super) fn on_discovery(&mut self, replica: &mut Replica, now: Now, discovery: &Discovery) {
+        match discovery {
+            Discovery::Resolved { name, ips } => {
+                replica.peers.resolved(name, ips);
+                self.reachability.resolved(name, ips, &replica.peers);
+            }
+            Discovery::Neighbour(endpoint) => replica.peers.add_neighbour(*endpoint, now.mono),
+            Discovery::Uplink(family, uplink) => {
+                if self.reachability.set_uplink(*family, *uplink) {
+                    self.has_address_news = true;
+                    replica.peers.line_changed();
+                }
+            }
+        }
+    }
+
+    /// Handles a peer's message about addresses. Only those of members count.
+    pub(super) fn on_address_message(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        from: PeerId,
+        message: &AddressMessage,
+    ) {
+        // A node that is catching up takes members for strangers. What they see counts as soon as it knows better.
+        if let AddressMessage::Summary { yours, .. } = message {
+            if let Some(peer) = replica.peers.peer_mut(from) {
+                peer.sees_us_at = Some(*yours);
+            }
+        }
+        if !replica.is_masternode_peer(from) {
+            return;
+        }
+        self.has_address_news = true;
+        match message {
+            AddressMessage::Summary { digests, .. } => {
+                self.address_book.compare(ctx, from, digests)
+            }
+            AddressMessage::Want { buckets } => {
+                // The question has three bytes, and the answer may have half a megabyte. A byte of it costs more than one of a block,
+                // because an honest member asks once in a round.
+                let before = ctx.out.count();
+                self.address_book.send_buckets(ctx, from, *buckets);
+                replica.peers.charge(ctx, from, 16 * ctx.out.bytes_after(before));
+            }
+            AddressMessage::Records(records) => {
+                let (state, known) = (
+                    &replica.blocks.chain().sealed().state,
+                    (&replica.peers, &*replica.network, &replica.verifier),
+                );
+                if !self.address_book.received(ctx, from, records, state, known) {
+                    replica.peers.ban(ctx, from, ByeReason::Invalid);
+                }
+            }
+            AddressMessage::Probe(endpoint) => replica.peers.probe(ctx, from, *endpoint),
+            AddressMessage::Probed(endpoint, found) => {
+                self.reachability.probed(from, *endpoint, *found)
+            }
+        }
+    }
+}

@@ -1,0 +1,167 @@
+//! The part of the node that takes part in decisions. It follows the PoW ledger and sends our ballot. Besides our operator's votes,
+//! the ballot has those that cold keys ask for (`members/cold_keys.rs`), and those for new rules (`members/upgrade.rs`).
+
+mod cold_keys;
+mod upgrade;
+
+use super::replica::Replica;
+use super::signing::Signing;
+use super::storage::Storage;
+use crate::blocks::chain::Change;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::ledger_news::LedgerNews;
+use crate::contract::note::Note;
+use crate::contract::tables::Reader;
+use crate::membership::ballot::BallotKeeper;
+use crate::membership::ledger::LedgerFollower;
+use crate::membership::versions::Versions;
+use crate::records::index::RecordIndex;
+use crate::rules::refusal::Refusal;
+use crate::types::block::BlockBody;
+use crate::types::clock::Monotonic;
+use crate::types::decision::Decision;
+use crate::types::key::PublicKey;
+use crate::types::network::{PRIVATE, Setting};
+use crate::types::tx::Body;
+use cold_keys::ColdKeyReader;
+pub use upgrade::SwitchStatus;
+
+/// Owns our ballot, and what we know of the PoW ledger, of cold keys and of the members' versions.
+pub(super) struct Members {
+    ledger: LedgerFollower,
+    ballot: BallotKeeper,
+    versions: Versions,
+    cold_keys: ColdKeyReader,
+}
+
+impl Members {
+    pub(super) fn open(replica: &Replica, recent: &[BlockBody], db: &dyn Reader) -> Members {
+        Members {
+            ledger: LedgerFollower::new(replica.network.clone()),
+            ballot: BallotKeeper::open(replica.key.public(), db),
+            versions: Versions::after(recent, replica.started),
+            cold_keys: ColdKeyReader::default(),
+        }
+    }
+
+    pub(super) fn ledger(&self) -> &LedgerFollower {
+        &self.ledger
+    }
+
+    pub(super) fn ballot(&self) -> &BallotKeeper {
+        &self.ballot
+    }
+
+    pub(super) fn versions(&self) -> &Versions {
+        &self.versions
+    }
+
+    /// When this part has work again: at once, while there are orders of cold keys to read.
+    pub(super) fn due(
+        &self,
+        replica: &Replica,
+        record_index: &RecordIndex,
+        now: Monotonic,
+    ) -> Option<Monotonic> {
+        self.has_cold_orders_to_read(replica, record_index).then_some(now)
+    }
+
+    /// Takes in what the driver has read from the PoW ledger, and reports faults and rollbacks.
+    pub(super) fn on_ledger_news(&mut self, ctx: &mut EventContext, news: &LedgerNews) {
+        let is_whole =
+            |ledger: &LedgerFollower| ledger.fault().is_none() && ledger.damage().is_none();
+        let before = is_whole(&self.ledger);
+        self.ledger.receive(news);
+        let after = is_whole(&self.ledger);
+        let height = self.ledger.tip().map_or(0, |tip| tip.height);
+        if before != after {
+            ctx.out.note(Note::LedgerState { height, readable: after });
+        }
+        if let Some(blocks) = self.ledger.take_undone() {
+            ctx.out.note(Note::LedgerRolledBack { height, blocks });
+        }
+    }
+
+    /// Continues following the PoW ledger from a summary that an earlier run has stored.
+    pub(super) fn resume_ledger(&mut self, summary: &[u8]) {
+        self.ledger.resume(summary);
+    }
+
+    /// Reads the members' versions from the heartbeats in blocks that have joined the chain.
+    pub(super) fn note_versions(&mut self, now: Monotonic, change: &Change) {
+        for block in &change.applied {
+            self.versions.applied(now, &block.body.messages);
+        }
+    }
+
+    /// Puts our operator's vote for a decision on our ballot, or takes it off.
+    pub(super) fn vote_on(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        decision: Decision,
+        is_for: bool,
+    ) -> Result<(), Refusal> {
+        let round = replica.voting_round(ctx.now);
+        if !replica.may_send() {
+            return Err(Refusal::Unregistered);
+        }
+        self.ballot.vote(ctx, (decision, is_for), round, replica.network.source)
+    }
+
+    /// The decision on our ballot that would admit this key, if there is one.
+    pub(super) fn admission_vote(&self, replica: &Replica, key: &PublicKey) -> Option<Decision> {
+        let address = replica.network.address_of(key);
+        let admits = |decision: &Decision| match decision {
+            Decision::Admit { member, .. } => *member == address,
+            Decision::Drop { .. }
+            | Decision::Set(_)
+            | Decision::Void { .. }
+            | Decision::Unvoid { .. } => false,
+        };
+        self.ballot.decisions().into_iter().find(admits)
+    }
+
+    /// Sends our ballot as long as the sealed state does not show it.
+    pub(super) fn send_ballot(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        storage: &Storage,
+        signing: &Signing,
+    ) {
+        let Some((round, _)) = replica.network.clock.at(ctx.now.wall) else { return };
+        if !self.follow_seats(ctx, replica, storage) {
+            return;
+        }
+        let sealed = replica.chain().sealed().clone();
+        self.ballot.follow(ctx, &sealed, round, &replica.network);
+        if !signing.may_sign_message(replica, round) || !replica.may_send() {
+            return;
+        }
+        self.check_switch_readiness(replica, ctx.now, round);
+        let whole = self.ballot.whole(&sealed, round, &replica.network);
+        if let Some(decisions) = self.ballot.due_as(ctx, &sealed.state, round, whole) {
+            // If the chain or the mempool has another ballot of ours for this round, the next round has room for this one.
+            let _ = replica.publish(ctx, round, Body::Ballot(decisions));
+        }
+    }
+
+    /// Whether only members may read records. If we have voted for that, we act as if it were decided.
+    fn is_private(&self, replica: &Replica) -> bool {
+        let (state, round) = (replica.sealed_state(), replica.blocks.round().unwrap_or_default());
+        let is_for_it =
+            |it: &Decision| matches!(it, Decision::Set(Setting { parameter: PRIVATE, value: 1.. }));
+        state.is_private()
+            || self.ballot.decisions().iter().any(is_for_it)
+            || self.ballot.upgrade.wants_private(state, round, &replica.network)
+    }
+
+    /// Whether a peer is served messages, bodies and states.
+    pub(super) fn may_read(&self, replica: &Replica, peer: PeerId) -> bool {
+        let state = replica.sealed_state();
+        let key = || replica.peers.get(peer).and_then(|peer| peer.key);
+        key().is_some_and(|key| state.may_read(&key, &replica.network)) || !self.is_private(replica)
+    }
+}

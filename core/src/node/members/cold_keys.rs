@@ -1,0 +1,210 @@
+//! Reads the orders of cold keys from sealed records, and writes those that a new board brings (`membership/cold_keys.rs`).
+
+use std::collections::{BTreeMap, VecDeque};
+
+use super::Members;
+use crate::contract::event::WriteOrder;
+use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::{pruned, tables};
+use crate::membership::cold_keys::{ColdKeys, admission};
+use crate::node::records::Records;
+use crate::node::replica::Replica;
+use crate::node::signing::Signing;
+use crate::node::storage::Storage;
+use crate::records::filter::Filter;
+use crate::records::index::RecordIndex;
+use crate::types::address::Address;
+use crate::types::clock::{Height, Round};
+use crate::types::cold_key::{ColdAnswer, ColdKey, ColdMessage, ColdOrder, ColdRefusal, TOPIC};
+use crate::types::key::PublicKey;
+use crate::types::network::Source;
+use crate::types::tx::Body;
+
+/// How many blocks one event reads at most.
+const STEP_BLOCKS: usize = 8;
+
+/// The cold keys that sealed records name, and how far those records have been read.
+#[derive(Default)]
+pub(super) struct ColdKeyReader {
+    keys: ColdKeys,
+    /// The blocks up to this height have been read.
+    read: Height,
+    /// Orders from the block read last whose signatures are not checked yet, each with its writer and round.
+    orders: VecDeque<(ColdOrder, (PublicKey, Round))>,
+    /// The index of the last seal up to which all records have been read.
+    seal: Option<u64>,
+    /// The cold key of each member at `seal`.
+    of_members: BTreeMap<Address, ColdKey>,
+    /// The last order that we have written for each seat, so that a repeated request writes nothing.
+    written: BTreeMap<usize, ColdOrder>,
+}
+
+impl Members {
+    pub(in crate::node) fn cold_key_of(&self, member: &Address) -> Option<&ColdKey> {
+        self.cold_keys.of_members.get(member)
+    }
+
+    pub(super) fn has_cold_orders_to_read(
+        &self,
+        replica: &Replica,
+        record_index: &RecordIndex,
+    ) -> bool {
+        replica.network.source == Source::Members
+            && (self.cold_keys.read < record_index.end() || !self.cold_keys.orders.is_empty())
+    }
+
+    /// Reads the orders in a few more indexed blocks. Once it has reached the newest seal, it votes as the cold keys ask.
+    pub(in crate::node) fn read_cold_orders(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        record_index: &RecordIndex,
+    ) {
+        if self.cold_keys.read > record_index.end() {
+            // A checkpoint in the network file has taken seals back.
+            self.cold_keys = ColdKeyReader::default();
+        }
+        for _ in 0..STEP_BLOCKS {
+            if !self.has_cold_orders_to_read(replica, record_index)
+                || !self.apply_cold_orders(ctx, replica)
+            {
+                break;
+            }
+            self.read_cold_block(ctx, record_index);
+        }
+        let (sealed, reader) = (replica.chain().sealed(), &mut self.cold_keys);
+        let is_read = reader.read == sealed.checkpoint.height && reader.orders.is_empty();
+        if !is_read || reader.seal.replace(sealed.seal.index) == Some(sealed.seal.index) {
+            return;
+        }
+        let all: Vec<_> = reader.keys.of_members(&sealed.state, &replica.network).collect();
+        let vote = |(cold, member): &(ColdKey, &_)| {
+            admission(cold, member, &replica.network).map(|it| (member.address, it))
+        };
+        self.ballot.replacements = all.iter().filter_map(vote).collect();
+        reader.of_members = all.iter().map(|(cold, member)| (member.address, *cold)).collect();
+    }
+
+    /// Lets our votes about a member follow its seat to a new key. Otherwise a member could shake off the first votes against it
+    /// with its cold key, again and again. Returns false while we cannot tell yet, because orders are still being read.
+    pub(super) fn follow_seats(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        storage: &Storage,
+    ) -> bool {
+        let sealed = replica.chain().sealed();
+        let departed = self.ballot.departed(sealed);
+        if departed.is_empty() || replica.network.source != Source::Members {
+            return true;
+        }
+        // Older records may never arrive, and our ballot cannot wait for that.
+        if self.cold_keys.seal != Some(sealed.seal.index) && !storage.backfill().lacks_records() {
+            return false;
+        }
+        for former in departed {
+            let present = self.cold_keys.keys.successor(&former, &sealed.state, &replica.network);
+            present.into_iter().for_each(|it| self.ballot.move_vote(ctx, &former, it));
+        }
+        true
+    }
+
+    /// Verifies and applies waiting orders as far as the event's budget allows. Returns whether all are done.
+    fn apply_cold_orders(&mut self, ctx: &mut EventContext, replica: &Replica) -> bool {
+        while ctx.budget.left_for(Consumer::Messages) >= 2 {
+            let Some((order, by)) = self.cold_keys.orders.pop_front() else { return true };
+            ctx.budget.spend(2);
+            self.cold_keys.keys.apply(&order, by, &replica.network, &replica.verifier);
+        }
+        false
+    }
+
+    fn read_cold_block(&mut self, ctx: &EventContext, record_index: &RecordIndex) {
+        let filter = Filter { topic: Some(TOPIC.to_owned()), ..Filter::default() };
+        let (reader, end) = (&mut self.cold_keys, record_index.end());
+        let next = record_index.select(&ctx.db, &filter).at_or_above(&ctx.db, reader.read.next());
+        let block = pruned::block_from(&ctx.db, next).filter(|it| it.height <= end);
+        reader.read = block.map_or(end, |it| it.height);
+        for tx in block.and_then(|it| tables::body(&ctx.db, &it)).unwrap_or_default() {
+            let Body::Record(record) = &tx.body else { continue };
+            let order = (record.topic == TOPIC).then(|| ColdOrder::parse(&record.content));
+            reader.orders.extend(order.flatten().map(|it| (it, (tx.sender, tx.round))));
+        }
+    }
+
+    /// Answers a new board that wants to take over a member's seat with its cold key.
+    pub(in crate::node) fn answer_cold(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        storage: &Storage,
+        signing: &Signing,
+        records: &mut Records,
+        asked: &ColdMessage,
+    ) -> Option<ColdMessage> {
+        let answer = match asked {
+            ColdMessage::Ask(key) => self.find_cold_key(replica, records, key),
+            ColdMessage::Order(order) => {
+                self.write_cold_order(ctx, replica, storage, signing, records, order)
+            }
+            ColdMessage::Answer(_) => return None,
+        };
+        let answer = answer.map(|cold| describe_seat(replica, cold));
+        Some(ColdMessage::Answer(answer))
+    }
+
+    fn find_cold_key(
+        &self,
+        replica: &Replica,
+        records: &Records,
+        key: &PublicKey,
+    ) -> Result<ColdKey, ColdRefusal> {
+        let found = self.cold_keys.of_members.values().find(|it| it.key == *key);
+        let is_read = self.cold_keys.seal == Some(replica.chain().sealed().seal.index);
+        let why = if is_read && records.has_caught_up() {
+            ColdRefusal::Unknown
+        } else {
+            ColdRefusal::Later
+        };
+        found.copied().ok_or(why)
+    }
+
+    fn write_cold_order(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        storage: &Storage,
+        signing: &Signing,
+        records: &mut Records,
+        order: &ColdOrder,
+    ) -> Result<ColdKey, ColdRefusal> {
+        let (cold, seat) =
+            (self.find_cold_key(replica, records, &order.cold)?, self.cold_keys.keys.check(order)?);
+        if replica.sealed_state().registered(&replica.network.address_of(&order.named)).is_some() {
+            return Err(ColdRefusal::Used);
+        }
+        if let Some(last) = self.cold_keys.written.get(&seat).filter(|it| it.number == order.number)
+        {
+            return if last == order { Ok(cold) } else { Err(ColdRefusal::Later) };
+        }
+        ctx.budget.spend(2);
+        if !order.is_signed(&replica.network.id(), &replica.verifier) {
+            return Err(ColdRefusal::Invalid);
+        }
+        let (topic, content) = (TOPIC.to_owned(), order.to_text());
+        let record = WriteOrder { topic, content, number: None, key: None };
+        records
+            .write(ctx, replica, storage, signing, vec![record])
+            .map_err(|_| ColdRefusal::Later)?;
+        self.cold_keys.written.insert(seat, *order);
+        Ok(cold)
+    }
+}
+
+fn describe_seat(replica: &Replica, cold: ColdKey) -> ColdAnswer {
+    let is_connected = replica.peers.ready().any(|peer| peer.key == Some(cold.board));
+    let voters = replica.blocks.certificates().electorate();
+    let weight = voters.position(&cold.board).map_or(0, |at| voters.weight(at));
+    let is_needed = !voters.is_quorum(voters.total() - weight);
+    ColdAnswer { cold, is_running: is_connected || cold.board == replica.key.public(), is_needed }
+}

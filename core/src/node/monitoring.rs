@@ -1,0 +1,384 @@
+//! The part of the node that watches the other members: who is present and who alerts the owner of a missing member
+//! (`docs/protocol.md` §15), the tests between members (§17), and the record of outages (§21). It also watches our own progress.
+
+use super::connections::Connections;
+use super::replica::Replica;
+use super::setup::Setup;
+use super::signing::Signing;
+use super::storage::Storage;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::tables::Reader;
+use crate::membership::ledger::LedgerFollower;
+use crate::monitor::member_tests::{LocalData, MemberTests};
+use crate::monitor::outages::{Loss, Outages, Sight, Sights};
+use crate::monitor::presence::{Away, Presence};
+use crate::monitor::watchers::Watchers;
+use crate::p2p::address_book::AddressBook;
+use crate::p2p::peers::{ClosedPeer, Peer};
+use crate::rules::quorum::is_two_thirds;
+use crate::types::address::Address;
+use crate::types::checkpoint::{Registered, Voter};
+use crate::types::clock::{Monotonic, Now, Round, Timestamp};
+use crate::types::extension::outage::OutageMessage;
+use crate::types::key::PublicKey;
+use crate::types::member_test::TestMessage;
+use crate::types::message::ByeReason;
+use crate::types::point::Point;
+use crate::types::tx::Body;
+use crate::types::watch::{Notice, Sending, SendingReport, WatchCall, WatchMessage};
+
+/// Owns presence, alerts, the record of outages and the tests between members.
+pub(super) struct Monitoring {
+    presence: Presence,
+    watchers: Watchers,
+    outages: Outages,
+    member_tests: MemberTests,
+    progress: Progress,
+}
+
+/// When the node has last made progress, and since when its tip differs from that of its peers. `monitor/health.rs` judges from this whether
+/// the node is stuck or on a fork of its own.
+pub(super) struct Progress {
+    /// Our tip, the index of our newest certificate, and whether we lack blocks.
+    position: (Point, u64, bool),
+    /// When `position` has last changed.
+    pub(super) moved_at: Monotonic,
+    /// Since when at most half of the connected masternodes on our dial list share our tip.
+    pub(super) apart_since: Option<Monotonic>,
+    /// The value of `Peers::changes` when we last compared our tip with those of our peers. It saves a comparison after most events.
+    compared: Option<u64>,
+    /// The round of the first block that we have held without a seal.
+    pub(super) unsealed_since: Option<Round>,
+}
+
+impl Monitoring {
+    pub(super) fn open(setup: &Setup, replica: &Replica, db: &dyn Reader) -> Monitoring {
+        let (chain, now) = (replica.blocks.chain(), replica.started);
+        let start_of = |(round, slot)| replica.network.clock.start_of(round, slot);
+        let newest_block_at = chain.tip().at.map_or(Timestamp(0), start_of);
+        Monitoring {
+            presence: Presence::default(),
+            watchers: Watchers::open(replica.key.public(), setup.contact.clone(), now, db),
+            outages: Outages::open(replica.own, now, newest_block_at, db),
+            member_tests: MemberTests::new(replica.own, setup.is_metered, setup.seed),
+            progress: Progress {
+                position: (chain.tip().point, chain.certified_index(), false),
+                moved_at: now,
+                apart_since: None,
+                compared: None,
+                unsealed_since: None,
+            },
+        }
+    }
+
+    pub(super) fn presence(&self) -> &Presence {
+        &self.presence
+    }
+
+    pub(super) fn watchers(&self) -> &Watchers {
+        &self.watchers
+    }
+
+    pub(super) fn outages(&self) -> &Outages {
+        &self.outages
+    }
+
+    pub(super) fn progress(&self) -> &Progress {
+        &self.progress
+    }
+
+    /// When this part has work again.
+    pub(super) fn due(&self, replica: &Replica, signing: &Signing, now: Now) -> Option<Monotonic> {
+        let presence = is_watching(replica).then(|| self.presence.due(&replica.peers));
+        let outages = self.outages.due().filter(|_| records_outages(replica, signing));
+        let test = self.member_tests.due(now.wall).map(|at| now.mono.plus(at.since(now.wall)));
+        [presence, outages, test].into_iter().flatten().min()
+    }
+
+    pub(super) fn on_seal_adopted(&mut self, ctx: &mut EventContext, replica: &Replica) {
+        self.presence.sealed(ctx, replica.sealed_state(), &replica.network);
+        self.watchers.sealed(ctx, replica.sealed_state(), &replica.network);
+    }
+
+    pub(super) fn on_disconnected(&mut self, now: Now, closed: &ClosedPeer) {
+        let ClosedPeer { peer, is_rotated } = closed;
+        self.presence.disconnected(now, peer);
+        let loss = member_at(peer).map(|member| Loss {
+            member,
+            heard_at: Timestamp(now.wall.0.saturating_sub(now.mono.since(peer.heard_at))),
+            was_link: peer.relayed.is_none() && !is_rotated,
+        });
+        self.outages.disconnected(peer.id, loss);
+    }
+
+    /// Records that the node stops on purpose, so that this is not taken for a power cut later.
+    pub(super) fn on_stopping(&mut self, ctx: &mut EventContext) {
+        self.outages.stop(ctx);
+    }
+
+    /// Tells a member that has connected that we are there, and whether it watches us.
+    pub(super) fn greet(&mut self, ctx: &mut EventContext, replica: &Replica, peer: PeerId) {
+        if !replica.is_masternode() {
+            return;
+        }
+        self.presence.greet(ctx, peer, replica.identity());
+        if let Some(key) = replica.peers.get(peer).and_then(|peer| peer.key) {
+            self.watchers.greet(ctx, &replica.peers, &key);
+        }
+    }
+
+    /// Handles a peer's message about who is present. Only those of members count.
+    pub(super) fn on_watch_message(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        from: PeerId,
+        message: &WatchMessage,
+    ) {
+        let Some(peer) = replica.peers.get(from).filter(|peer| peer.masternode) else { return };
+        let Some(key) = peer.key.filter(|_| replica.is_masternode()) else { return };
+        let sealed = replica.blocks.chain().sealed().clone();
+        let known = (&replica.peers, replica.identity());
+        let is_right = match message {
+            WatchMessage::Search { member, lost_at } => {
+                self.presence.sought(ctx, from, (*member, *lost_at), &sealed.state, known);
+                true
+            }
+            WatchMessage::LifeSign(sign) => {
+                self.presence.heard_of(ctx, from, sign, &sealed.state, known)
+            }
+            WatchMessage::Entrust(order) => {
+                self.watchers.entrusted(key, order);
+                true
+            }
+            WatchMessage::Told(told) => self.watchers.told(ctx, from, told, &sealed.state, known),
+        };
+        if !is_right {
+            replica.peers.ban(ctx, from, ByeReason::Invalid);
+        }
+    }
+
+    /// Notes through which channels a member can send alerts to our owner.
+    pub(super) fn on_peer_channels(&mut self, replica: &Replica, from: PeerId, sending: Sending) {
+        if let Some(member) = replica.member_key(from) {
+            self.watchers.heard_sending(member, sending);
+        }
+    }
+
+    /// Notes through which channels our own `hypernode watch` can send alerts.
+    pub(super) fn on_own_channels(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        report: SendingReport,
+    ) {
+        self.watchers.report(ctx, report, &replica.peers);
+    }
+
+    /// Returns the alerts that our `hypernode watch` has to send.
+    pub(super) fn poll_alerts(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        call: &WatchCall,
+    ) -> Vec<Notice> {
+        let known = (&replica.peers, replica.identity());
+        self.watchers.call(ctx, call, &self.presence, known)
+    }
+
+    /// Finds out which members are missing, and whose owners we must alert.
+    pub(super) fn watch_members(&mut self, ctx: &mut EventContext, replica: &Replica) {
+        if !is_watching(replica) {
+            return;
+        }
+        let sealed = replica.chain().sealed().clone();
+        self.presence.tick(ctx, &replica.peers, &sealed.state);
+        let can_tell = self.watchers.tick(ctx, &self.presence, &replica.peers);
+        let known = (&replica.peers, replica.identity());
+        self.presence.set_can_tell(ctx, can_tell, known);
+    }
+
+    /// Whether so many voters are known to be missing that the others could not seal.
+    pub(super) fn lacks_voters(&self, replica: &Replica) -> bool {
+        let is_connected = |key| replica.peers.ready().any(|peer| peer.key == Some(key));
+        let (mut here, mut all) = (0, 0);
+        for &Voter { public_key: key, weight } in &replica.sealed_state().voters {
+            let is_missing = self.presence.away(&key).is_some()
+                || self.presence.is_stranded(&key)
+                || self.presence.cut_off().is_some()
+                    && key != replica.key.public()
+                    && !is_connected(key);
+            all += u64::from(weight);
+            here += u64::from(weight) * u64::from(!is_missing);
+        }
+        !is_two_thirds(here, all)
+    }
+
+    pub(super) fn on_outage_message(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        from: PeerId,
+        message: &OutageMessage,
+    ) {
+        let member = replica.peers.get(from).and_then(member_at);
+        self.outages.receive(ctx, (from, member), message);
+    }
+
+    /// Brings the record of outages up to date.
+    pub(super) fn record_outages(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        signing: &Signing,
+        address_book: &AddressBook,
+    ) {
+        let changes = replica.peers.changes();
+        if records_outages(replica, signing) && self.outages.wants_look(ctx.now.mono, changes) {
+            let connected = replica.peers.ready().filter_map(|it| Some((it.id, member_at(it)?)));
+            let connected: Vec<(PeerId, Address)> = connected.collect();
+            let sights = self.observe_members(replica, address_book, ctx.now, &connected);
+            self.outages.look(ctx, changes, &connected, &sights);
+        }
+    }
+
+    /// What we know at this moment about whether each other member is up.
+    fn observe_members(
+        &self,
+        replica: &Replica,
+        address_book: &AddressBook,
+        now: Now,
+        connected: &[(PeerId, Address)],
+    ) -> Sights {
+        let state = replica.sealed_state();
+        let unheard = Sight::Missing { since: now.wall, said_goodbye: false, is_away: false };
+        let others = state.members().filter(|member| member.address != replica.own);
+        let sights = others.map(|Registered { address, .. }| {
+            let active = state.active_at(address).map(|it| &it.public_key);
+            let key = active.or_else(|| address_book.keys().get(address));
+            let usual = if active.is_some() { Sight::NotMissed } else { unheard };
+            let sight = match is_watching(replica) {
+                true => key.and_then(|key| self.observe(key)).unwrap_or(usual),
+                false => Sight::Unwatched,
+            };
+            (*address, sight)
+        });
+        let mut sights: Sights = sights.collect();
+        for (_, member) in connected {
+            sights.entry(*member).and_modify(|sight| *sight = Sight::There);
+        }
+        sights
+    }
+
+    /// What we know about whether a member is up. `None` if it is neither known to be present nor missed.
+    fn observe(&self, member: &PublicKey) -> Option<Sight> {
+        if self.presence.is_there(member) {
+            return Some(Sight::There);
+        }
+        let Away { since, is_leaving } = self.presence.missing(member)?;
+        let is_away = self.presence.away(member).or(self.presence.suspected(member)).is_some();
+        Some(Sight::Missing { since, said_goodbye: is_leaving, is_away })
+    }
+
+    /// Dials our partners when a slot has begun, and asks the questions that are due.
+    pub(super) fn run_member_tests(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        connections: &Connections,
+        ledger: &LedgerFollower,
+    ) {
+        let data = LocalData { chain: replica.blocks.chain(), ledger };
+        if self.member_tests.follow_clock(ctx.now.wall, &replica.peers, data) {
+            let state = &replica.blocks.chain().sealed().state;
+            let partners =
+                self.member_tests.partners().filter_map(|it| connections.dial_target(state, it));
+            replica.peers.set_test_partners(partners.collect());
+        }
+        self.member_tests.ask(ctx, &replica.peers, data);
+    }
+
+    /// A peer sends the question of a test, or the answer to ours.
+    pub(super) fn on_test_message(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        connections: &Connections,
+        ledger: &LedgerFollower,
+        from: PeerId,
+        message: &TestMessage,
+    ) {
+        // This may be our first event in the slot.
+        self.run_member_tests(ctx, replica, connections, ledger);
+        let Some(peer) = replica.peers.get(from) else { return };
+        match message {
+            TestMessage::Question(question) => {
+                let data = LocalData { chain: replica.blocks.chain(), ledger };
+                self.member_tests.answer(ctx, peer, question, data);
+            }
+            TestMessage::Answer { nonce, answer } => {
+                self.member_tests.judge(ctx.now.mono, from, *nonce, answer);
+            }
+        }
+    }
+
+    /// Sends our reports on the round before the present one.
+    pub(super) fn send_test_reports(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        present: Round,
+    ) {
+        let Some(round) = present.0.checked_sub(1).map(Round) else { return };
+        let anchor = replica.chain().state().anchor_of(round);
+        let Some(reports) = self.member_tests.take_reports(round, anchor) else { return };
+        // If the mempool is full, the reports are lost. Nothing depends on them but the figures.
+        let _ = replica.publish(ctx, round, Body::TestReports(reports));
+    }
+
+    /// Keeps track of when our chain has last moved, and since when half of the others or more have been on another tip. Runs
+    /// after each event.
+    pub(super) fn track_progress(&mut self, replica: &Replica, storage: &Storage, now: Monotonic) {
+        let chain = replica.chain();
+        let tip = chain.tip().point;
+        let round = chain
+            .tip()
+            .at
+            .map(|(round, _)| round)
+            .filter(|_| tip.height > chain.sealed().checkpoint.height);
+        let is_open = |since: &Round| round.is_some() && !chain.sealed().checkpoint.closes(*since);
+        self.progress.unsealed_since = self.progress.unsealed_since.filter(is_open).or(round);
+        let position = (tip, chain.certified_index(), storage.is_behind(replica, now));
+        if self.progress.position != position {
+            (self.progress.position, self.progress.moved_at) = (position, now);
+            self.progress.compared = None;
+        }
+        let changes = Some(replica.peers.changes());
+        if self.progress.compared == changes {
+            return;
+        }
+        self.progress.compared = changes;
+        let (connected, sharing) = replica.peers.dial_list_sharing(&tip);
+        // A newcomer to a private network cannot have the others' tip. That time must not count against it once it is in.
+        let is_served = !replica.blocks.sync().is_refused || replica.is_masternode();
+        let is_apart = is_served && connected > 0 && sharing * 2 <= connected;
+        let since = self.progress.apart_since.unwrap_or(now);
+        self.progress.apart_since = is_apart.then_some(since);
+    }
+}
+
+/// The member at the other end of a connection, if it is one.
+fn member_at(peer: &Peer) -> Option<Address> {
+    peer.address.filter(|_| peer.masternode)
+}
+
+/// Whether we look for missing members. While we catch up with the seals, we do not know whom to expect.
+fn is_watching(replica: &Replica) -> bool {
+    replica.is_masternode() && !replica.chain().is_behind()
+}
+
+/// Whether we record outages. Only members do, and a board without a clock chip must first wait for the right time.
+fn records_outages(replica: &Replica, signing: &Signing) -> bool {
+    replica.is_masternode() && signing.is_clock_trusted()
+}

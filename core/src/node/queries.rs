@@ -1,0 +1,354 @@
+//! What drivers can ask a node, apart from its status. Nothing here changes the node.
+
+use std::collections::BTreeSet;
+use std::net::IpAddr;
+use std::rc::Rc;
+
+use super::Node;
+use crate::contract::event::PeerId;
+use crate::contract::pruned;
+use crate::contract::status::{BannedPeer, EndedPeer, PeerStatus, PoolEntry, UnreachedMember};
+use crate::contract::tables::{self, Reader};
+use crate::finality::halt::HaltRecord;
+use crate::membership::admission::Admission;
+use crate::membership::join_requests::Invited;
+use crate::membership::ledger::LedgerFollower;
+use crate::monitor::outages::History;
+use crate::monitor::presence::Presence;
+use crate::monitor::watchers::Watchers;
+use crate::p2p::peers::{MemberAddresses, Peer};
+use crate::records::index::RecordIndex;
+use crate::records::{own_records, proofs};
+use crate::rules::decisions::{self, Ballots};
+use crate::rules::names::Names;
+use crate::rules::plan::Plan;
+use crate::rules::proof::Proof;
+use crate::rules::sealed::{Heard, SealedState};
+use crate::types::address::Address;
+use crate::types::checkpoint::Registered;
+use crate::types::clock::{Height, Now, Round, Slot, Timestamp};
+use crate::types::cold_key::ColdKey;
+use crate::types::hash::TxId;
+use crate::types::host_port::HostPort;
+use crate::types::invitation::{INVITATION_MS, OpenInvitation, Voucher};
+use crate::types::key::PublicKey;
+use crate::types::message::Message;
+use crate::types::name::title;
+use crate::types::network::{Listed, Parameter};
+use crate::types::point::{Point, SealRef};
+use crate::types::tx::Tx;
+use crate::types::watch::WatchMessage;
+
+/// The longest definition of a network that is told to somebody who joins, in bytes. It must fit into a frame of the usual size.
+/// More than 1,000 founders do not fit.
+const DEFINITION_MAX: usize = 60_000;
+
+impl Node {
+    /// Our public key.
+    pub fn public_key(&self) -> PublicKey {
+        self.replica.key.public()
+    }
+
+    /// The address of our key.
+    pub fn address(&self) -> Address {
+        self.replica.own
+    }
+
+    /// The names of the members, for output that people read.
+    pub fn names(&self) -> Names<'_> {
+        self.replica.names()
+    }
+
+    /// The state of the newest seal whose block our chain has.
+    pub fn sealed_state(&self) -> &SealedState {
+        self.replica.sealed_state()
+    }
+
+    /// The height of the newest adopted seal. Blocks up to this height are final.
+    pub fn sealed_height(&self) -> Height {
+        self.replica.sealed_height()
+    }
+
+    /// The newest round seal whose block our chain has.
+    pub fn newest_seal(&self) -> SealRef {
+        self.replica.chain().sealed().seal
+    }
+
+    /// Why we have halted, with the evidence.
+    pub fn halted(&self) -> Option<&HaltRecord> {
+        self.replica.blocks.halt().record()
+    }
+
+    /// The plan of a round, if this seal is its anchor. Nothing if we do not have the state at that seal, or no longer.
+    pub fn plan(&self, seal: &SealRef, round: Round) -> Option<Rc<Plan>> {
+        self.replica.chain().plan_from(seal, round)
+    }
+
+    /// Whether a round is a beat, if this seal is its anchor. Nothing if that is not known any more.
+    pub fn is_beat(&self, anchor: &SealRef, round: Round) -> Option<bool> {
+        self.replica.chain().is_beat(anchor, round)
+    }
+
+    /// Whether a slot that is over needed a block. Nothing unless this node was connected at the time, and has run since.
+    pub fn was_block_needed(&self, round: Round, slot: Slot) -> Option<bool> {
+        self.signing.duty().was_block_needed(self.replica.network.clock.start_of(round, slot))
+    }
+
+    /// When the vote on the seal of a round begins, by the present rules.
+    pub fn voting_starts_at(&self, round: Round) -> Timestamp {
+        self.replica.chain().finish_of(round)
+    }
+
+    /// Messages waiting for a block, at most `limit`.
+    pub fn mempool(&self, limit: usize) -> Vec<PoolEntry> {
+        self.replica.blocks.mempool().list(self.replica.names(), limit)
+    }
+
+    /// A message that waits for a block, by its id.
+    pub fn waiting(&self, id: &TxId) -> Option<&Tx> {
+        self.replica.blocks.mempool().waiting_tx(id)
+    }
+
+    /// Proves that the block of a height holds a message. Nothing when it does not, or when no seal covers it yet.
+    pub fn prove(&self, db: &dyn Reader, height: Height, id: &TxId) -> Option<Proof> {
+        proofs::prove(db, &self.replica.network, self.replica.chain().adopted(), (height, id))
+    }
+
+    /// Like [`Node::prove`], but uses the first seal above the block if its voters vouch for a time.
+    pub fn prove_with_time(&self, db: &dyn Reader, height: Height, id: &TxId) -> Option<Proof> {
+        let first = proofs::first_seal_over(db, height, self.replica.chain().adopted().index);
+        let timed = first.filter(|seal| seal.vouched_time().is_some());
+        let proof =
+            timed.and_then(|seal| proofs::prove(db, &self.replica.network, &seal, (height, id)));
+        proof.or_else(|| self.prove(db, height, id))
+    }
+
+    /// The index that says which blocks hold records.
+    pub fn record_index(&self) -> &RecordIndex {
+        self.storage.record_index()
+    }
+
+    /// Topic and content of a record of ours that no seal covers yet.
+    pub fn ordered_record(&self, number: u64) -> Option<&(String, String)> {
+        self.records.own_records().text_of(number)
+    }
+
+    /// Whether the record of ours with this number is final.
+    pub fn is_sealed_record(&self, db: &dyn Reader, number: u64) -> bool {
+        number <= self.records.last_own_record(&self.replica)
+            && own_records::height_of(db, number)
+                .is_some_and(|it| it <= self.replica.sealed_height())
+    }
+
+    /// Whether the records of this node wait because disk space is short, here or at other members.
+    pub fn are_own_records_refused(&self) -> bool {
+        self.reserve.are_own_records_refused(&self.replica)
+    }
+
+    /// Whether older records or blocks are being fetched.
+    pub fn is_fetching_past(&self) -> bool {
+        self.storage.backfill().status() != (None, None)
+    }
+
+    /// The connected members that say they have all blocks from a height on, as people call them.
+    pub fn holders(&self, height: Height) -> impl Iterator<Item = String> {
+        let has = move |peer: &&Peer| {
+            peer.masternode && peer.floor.is_none_or(|floor| !pruned::is_above(floor, height))
+        };
+        let keys: BTreeSet<_> =
+            self.replica.peers.ready().filter(has).filter_map(|peer| peer.key).collect();
+        keys.into_iter().map(|key| self.replica.display_name(&key))
+    }
+
+    /// A checkpoint for the network file, with which operators can go on when too many voters are gone for good (§2). It is
+    /// about the last block up to `round`. Its voters are the masternodes that were heard since `seen_since`.
+    pub fn listing(
+        &self,
+        round: Round,
+        seen_since: Round,
+        settings: &[(Parameter, u32)],
+        db: &dyn Reader,
+    ) -> Option<Listed> {
+        self.replica.chain().listing(round, seen_since, settings, db)
+    }
+
+    /// The checkpoint with which all members but these go on, when these are gone for good. Every node computes the same one, whenever it
+    /// is asked: it seals the first round with blocks after the last seal. Nothing until that round is over.
+    pub fn listing_without(&self, gone: &[Address], now: Now, db: &dyn Reader) -> Option<Listed> {
+        let height = self.replica.chain().sealed().checkpoint.height.next();
+        let first = tables::header(db, &Point { height, hash: tables::main_hash(db, height)? })?;
+        let round = first.header.header.round;
+        let state = self.replica.sealed_state();
+        let stays = |hn: &Heard| {
+            !gone.contains(&hn.address) && state.may_send(&hn.address, &self.replica.network)
+        };
+        let is_over = now.wall >= self.replica.chain().finish_of(round);
+        is_over.then(|| self.replica.chain().listing_of(round, stays, &[], db)).flatten()
+    }
+
+    /// All connections, in the order of their numbers.
+    pub fn peers(&self, now: Now) -> Vec<PeerStatus> {
+        self.replica.peers.all().map(|peer| peer.status(now, self.replica.names())).collect()
+    }
+
+    /// The members that we dial and are not connected with, and why not.
+    pub fn unreached(&self) -> Vec<UnreachedMember> {
+        self.replica.peers.unreached(self.replica.names())
+    }
+
+    /// The peers that have proven who they are.
+    pub fn ready_peers(&self) -> Vec<PeerId> {
+        self.replica.peers.ready().map(|peer| peer.id).collect()
+    }
+
+    /// Whether a peer has proven to be a masternode.
+    pub fn is_masternode_peer(&self, peer: PeerId) -> bool {
+        self.replica.is_masternode_peer(peer)
+    }
+
+    /// The IP addresses of the members.
+    pub fn member_addresses(&self) -> &MemberAddresses {
+        self.replica.peers.member_addresses()
+    }
+
+    /// The last connections that have ended, and why, the newest first.
+    pub fn ended(&self, now: Now) -> Vec<EndedPeer> {
+        self.replica.peers.disconnects().status(now.mono, self.replica.names())
+    }
+
+    /// The peers banned last, the newest ban first.
+    pub fn banned(&self, now: Now) -> Vec<BannedPeer> {
+        self.replica.peers.banned(now.mono, self.replica.names())
+    }
+
+    /// The hosts at which this node can be reached, as far as it knows.
+    pub fn own_hosts(&self) -> Vec<HostPort> {
+        self.connections.own_hosts(&self.replica)
+    }
+
+    /// One host of each connected member.
+    pub fn other_hosts(&self) -> Vec<HostPort> {
+        let keys = self.replica.member_peers().filter_map(|peer| peer.key);
+        keys.filter_map(|key| self.connections.address_book().hosts_of(&key).first().cloned())
+            .collect()
+    }
+
+    /// The present IP addresses of a member. The one at which it is connected replaces what it says for that family.
+    pub fn ips_of(&self, member: &Registered) -> Vec<IpAddr> {
+        let mut ips = self.connections.address_book().ips_of(member);
+        let peer = self.replica.peers.ready().find(|peer| peer.address == Some(member.address));
+        if let Some(endpoint) = peer.and_then(Peer::direct_endpoint) {
+            ips.retain(|ip| ip.is_ipv4() != endpoint.ip.is_ipv4());
+            ips.insert(0, endpoint.ip);
+        }
+        ips
+    }
+
+    /// Which members are up, as far as this node knows.
+    pub fn presence(&self) -> &Presence {
+        self.monitoring.presence()
+    }
+
+    /// The members that alert our owner when this node is down.
+    pub fn watchers(&self) -> &Watchers {
+        self.monitoring.watchers()
+    }
+
+    /// What the driver sends to all peers before the node ends, so that nobody takes it for a failure. Nothing if we are no member.
+    pub fn farewell(&self, now: Now) -> Option<Message> {
+        let sign = || self.monitoring.presence().farewell(now, self.replica.identity());
+        self.replica
+            .is_masternode()
+            .then(|| Message::Watch(Box::new(WatchMessage::LifeSign(sign()))))
+    }
+
+    /// The history of outages of each of these members. A node that was never a member knows none.
+    pub fn outages<'a>(
+        &'a self,
+        now: Now,
+        members: impl Iterator<Item = &'a Registered>,
+    ) -> impl Iterator<Item = (&'a Registered, History)> {
+        let (review, state) = (self.monitoring.outages().review(now), self.replica.sealed_state());
+        members.map(move |member| {
+            let joined = state.figures.of(&member.address).map_or(state.round, |it| it.since);
+            (
+                member,
+                review
+                    .history(&member.address, self.replica.network.clock.start_of(joined, Slot(0))),
+            )
+        })
+    }
+
+    /// What is known of the PoW ledger.
+    pub fn ledger(&self) -> &LedgerFollower {
+        self.members.ledger()
+    }
+
+    /// The ballots of all members in the newest sealed state, and our own as it is now.
+    pub fn ballots(&self, now: Now) -> Ballots {
+        let Node { replica, members, .. } = self;
+        let state = replica.sealed_state();
+        let mut ballots: Ballots =
+            state.ballots.iter().map(|ballot| (ballot.member, ballot.choices.clone())).collect();
+        let round = replica.network.clock.at(now.wall).map_or(state.round, |(round, _)| round);
+        let mut own = members.ballot().decisions();
+        own.extend(members.ballot().whole(replica.chain().sealed(), round, &replica.network));
+        own.sort_unstable();
+        own.dedup();
+        decisions::cast(&mut ballots, replica.key.public(), round, &own);
+        ballots
+    }
+
+    /// A member's cold key. `None` if the member has none, or if we lack old records.
+    pub fn cold_key_of(&self, member: &Address) -> Option<&ColdKey> {
+        self.members.cold_key_of(member)
+    }
+
+    /// Invites whoever gets the secret half of this one-time key. Nothing if we are no member, or if a PoW ledger says who
+    /// is one.
+    pub fn invite(&self, invitation: &PublicKey, now: Now) -> Option<Voucher> {
+        let until = now.wall.plus(INVITATION_MS);
+        let may_invite = self.replica.members_decide()
+            && self.replica.sealed_state().registered(&self.replica.own).is_some()
+            && self.replica.network.definition().len() <= DEFINITION_MAX;
+        let id = self.replica.network.id();
+        may_invite.then(|| {
+            Voucher::sign(&self.replica.key, invitation, until, &id, &self.replica.verifier)
+        })
+    }
+
+    /// Our own invitations that can still be used, or whose requests are open.
+    pub fn open_invitations(&self, db: &dyn Reader, now: Now) -> Vec<OpenInvitation> {
+        self.joining.join_requests().open_of(&self.replica.key.public(), db, now.wall)
+    }
+
+    /// The open requests to join.
+    pub fn join_requests(&self) -> impl Iterator<Item = &Invited> {
+        self.joining.join_requests().list()
+    }
+
+    /// Who has asked to join with an invitation.
+    pub fn applicant_of(&self, invitation: &PublicKey) -> Option<PublicKey> {
+        self.joining.join_requests().applicant(invitation)
+    }
+
+    /// Whether our operator has voted to admit the owner of a key.
+    pub fn is_for_admitting(&self, key: &PublicKey) -> bool {
+        self.members.admission_vote(&self.replica, key).is_some()
+    }
+
+    /// Where our own admission stands. Nothing for a member, or if a PoW ledger says who is one.
+    pub fn own_admission(&self) -> Option<Admission> {
+        self.joining.own_admission(&self.replica)
+    }
+
+    /// Where the admissions of these keys stand, as we would tell their owners.
+    pub fn admissions(&self, keys: &[PublicKey], now: Now) -> Vec<Admission> {
+        let Node { replica, signing, monitoring, members, .. } = self;
+        let title = |it: &Address| title(replica.names().at(it), &it.to_string());
+        let reports = keys
+            .iter()
+            .zip(self.joining.reports_on(replica, signing, monitoring, members, keys, now));
+        reports.map(|(key, report)| Admission::new(*key, &report, title)).collect()
+    }
+}

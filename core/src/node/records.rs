@@ -1,0 +1,323 @@
+//! The part of the node that serves clients and programs. It sends their records until the chain has them
+//! (`records/own_records.rs`), confirms that a read is fresh (`fetch/fresh.rs`), and fetches snapshots (`fetch/parts.rs`).
+
+use super::replica::Replica;
+use super::signing::Signing;
+use super::storage::Storage;
+use crate::blocks::chain::Change;
+use crate::contract::event::{PeerId, RequestId, WriteOrder, WriteRefusal};
+use crate::contract::event_context::{Consumer, EventContext};
+use crate::contract::tables::{self, Reader};
+use crate::fetch::fresh::{self, FreshReads};
+use crate::fetch::parts::Parts;
+use crate::records::own_records::{self, OwnRecords};
+use crate::rules::beats::Beats;
+use crate::rules::written::number_of;
+use crate::types::clock::{Monotonic, Now, Round};
+use crate::types::message::Message;
+use crate::types::message::past::OldBlock;
+use crate::types::message::space::{SnapshotPart, SpaceMessage};
+use crate::types::point::Point;
+use crate::types::tx::{Body, Tx, TxKey};
+use crate::validator::duty::seals_alone;
+
+/// A chain whose last block is more than this many rounds old may lack records of ours.
+const ROUNDS_BEHIND_MAX: u64 = 2;
+
+/// Owns the writes and reads of clients that are not finished yet.
+pub(super) struct Records {
+    own_records: OwnRecords,
+    reads: FreshReads,
+    parts: Parts,
+    /// Whether we have had all blocks at some time since the start. It never goes back to false.
+    has_caught_up: bool,
+}
+
+impl Records {
+    pub(super) fn open(db: &dyn Reader) -> Records {
+        Records {
+            own_records: OwnRecords::open(db),
+            reads: FreshReads::default(),
+            parts: Parts::default(),
+            has_caught_up: false,
+        }
+    }
+
+    pub(super) fn own_records(&self) -> &OwnRecords {
+        &self.own_records
+    }
+
+    pub(super) fn reads(&self) -> &FreshReads {
+        &self.reads
+    }
+
+    pub(super) fn has_caught_up(&self) -> bool {
+        self.has_caught_up
+    }
+
+    /// When this part has work again.
+    pub(super) fn due(&self, replica: &Replica, signing: &Signing, now: Now) -> Option<Monotonic> {
+        let sending = self.has_records_to_send(replica, signing, now).then_some(now.mono);
+        [sending, self.reads.due(), self.parts.due()].into_iter().flatten().min()
+    }
+
+    /// Accepts all of a client's records or none, and returns their numbers.
+    pub(super) fn write(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        storage: &Storage,
+        signing: &Signing,
+        orders: Vec<WriteOrder>,
+    ) -> Result<Vec<u64>, WriteRefusal> {
+        // If the first order of a list is unknown to the chain, so are the others.
+        for order in &orders {
+            self.recover_from_chain(ctx, replica, order);
+            if self.own_records.repeated(order).is_none() {
+                break;
+            }
+        }
+        // What was accepted stays accepted, whatever has happened to the node since.
+        let repeated: Option<_> = orders.iter().map(|it| self.own_records.repeated(it)).collect();
+        if let Some(answer) = repeated {
+            return answer;
+        }
+        let is_catching_up = !self.has_caught_up && storage.is_behind(replica, ctx.now.mono);
+        if replica.blocks.is_shut_out() || !replica.may_send() && !is_catching_up {
+            return Err(WriteRefusal::NoMember);
+        }
+        // A record that has not been fetched yet may have been written for this very order.
+        let lacks_own = storage.backfill().missing_after(&replica.key.public()).is_some();
+        if is_catching_up || lacks_own || !self.knows_own_numbers(replica, signing, ctx.now) {
+            return Err(WriteRefusal::NotReady);
+        }
+        let share = replica.sealed_state().record_share(&replica.own);
+        self.own_records.has_rules_2 = replica.chain().has_rules_2();
+        self.own_records.order_all(ctx, orders, (self.last_own_record(replica), share))
+    }
+
+    /// Looks in the chain for the record of a repeated write that our database has lost.
+    fn recover_from_chain(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        order: &WriteOrder,
+    ) {
+        let is_new = self.own_records.repeated(order).is_none();
+        let Some(key) = order.key.filter(|_| is_new) else { return };
+        let marked = self.own_records.candidates(order).into_iter().find_map(|number| {
+            let tx = own_record_in_chain(ctx, replica, number)?;
+            let again = Tx::sign_marked((tx.round, tx.body), &key, replica.identity());
+            (again.signature == tx.signature).then_some(again.body)
+        });
+        if let Some(Body::Record(record)) = marked {
+            self.own_records.recognised(ctx, record, key);
+        }
+    }
+
+    /// Signs the waiting records of clients and puts them into the mempool, as far as our quota for this round allows.
+    pub(super) fn send_records(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        storage: &Storage,
+        signing: &Signing,
+    ) {
+        if !self.has_caught_up {
+            self.has_caught_up = self.knows_own_numbers(replica, signing, ctx.now)
+                && !storage.is_behind(replica, ctx.now.mono);
+        }
+        let Some((round, _)) = replica.network.clock.at(ctx.now.wall) else { return };
+        let last = self.last_own_record(replica);
+        if !self.own_records.is_due(round, last)
+            || !self.knows_own_numbers(replica, signing, ctx.now)
+        {
+            return;
+        }
+        let sender = replica.key.public();
+        for number in self.own_records.numbers_after(last) {
+            if replica.blocks.mempool().holds(&TxKey::Record { sender, number }) {
+                continue;
+            }
+            if ctx.budget.left_for(Consumer::Messages) == 0 {
+                return;
+            }
+            let (mark, body) =
+                (self.own_records.order_key(number), Body::Record(self.own_records.record(number)));
+            let tx = match mark {
+                Some(mark) => Tx::sign_marked((round, body), &mark, replica.identity()),
+                None => Tx::sign(round, body, &replica.key, &replica.network, &replica.verifier),
+            };
+            if replica.blocks.accept_message(ctx, &replica.peers, tx.id(), &tx).is_err() {
+                // Our share is used up, or the mempool is full. There is room when blocks have taken something.
+                break;
+            }
+        }
+        self.own_records.sent(round, last);
+    }
+
+    /// Whether there is more to send than one event may sign.
+    fn has_records_to_send(&self, replica: &Replica, signing: &Signing, now: Now) -> bool {
+        let round = replica.network.clock.at(now.wall).map(|(round, _)| round);
+        let is_due =
+            round.is_some_and(|it| self.own_records.is_due(it, self.last_own_record(replica)));
+        is_due && self.knows_own_numbers(replica, signing, now)
+    }
+
+    /// Looks for our own records in the blocks that have joined the chain.
+    pub(super) fn find_own_records(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        storage: &Storage,
+        change: &Change,
+    ) {
+        let own = replica.key.public();
+        let is_own = |tx: &Tx| tx.sender == own && matches!(tx.body, Body::Record(_));
+        for block in change.applied.iter().filter(|block| block.body.messages.iter().any(is_own)) {
+            let stored = tables::header(&ctx.db, &block.point);
+            let at = stored.map_or(ctx.now.wall, |stored| stored.header.header.timestamp);
+            self.own_records.look_into(ctx, &own, (block.point.height, at), &block.body.messages);
+            // A quick seal writes nothing. So what it has made final is forgotten with the next block.
+            if replica.chain().adopted().is_quick()
+                && block.point.height <= replica.sealed_height().next()
+            {
+                let first =
+                    block.body.messages.iter().filter(|it| is_own(it)).filter_map(number_of).min();
+                self.forget_records(ctx, replica, storage, first.unwrap_or(0).saturating_sub(1));
+            }
+        }
+    }
+
+    /// Looks for our own records in older blocks that were fetched after a jump.
+    pub(super) fn find_older_records(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        blocks: &[OldBlock],
+    ) {
+        for block in blocks {
+            let at = (block.header.header.height, block.header.header.timestamp);
+            self.own_records.look_into(ctx, &replica.key.public(), at, &block.messages);
+        }
+    }
+
+    /// Forgets the records that the seal covers. After a jump each record is kept until its block is fetched, because that block may have another text under its number.
+    pub(super) fn on_seal_adopted(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        storage: &Storage,
+    ) {
+        self.forget_records(
+            ctx,
+            replica,
+            storage,
+            replica.sealed_state().last_record(&replica.key.public()),
+        );
+    }
+
+    fn forget_records(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        storage: &Storage,
+        sealed: u64,
+    ) {
+        let last = storage.backfill().missing_after(&replica.key.public()).unwrap_or(sealed);
+        self.own_records.sealed(ctx, last, self.last_own_record(replica));
+    }
+
+    /// The number of our last record in the chain.
+    pub(super) fn last_own_record(&self, replica: &Replica) -> u64 {
+        replica.chain().state().last_record(&replica.key.public())
+    }
+
+    /// Whether our chain has all records that we have signed. A node that was restored from a backup has to catch up first.
+    fn knows_own_numbers(&self, replica: &Replica, signing: &Signing, now: Now) -> bool {
+        let present = replica.network.clock.at(now.wall).map_or(Round(0), |(round, _)| round);
+        let start = Round(replica.network.first_round.0.saturating_sub(1));
+        let last = replica.chain().tip().at.map_or(start, |(round, _)| round);
+        let beats = replica.chain().beats(present);
+        // A beat has no block if the network is split during it. Then no member has a recent one until somebody writes.
+        let is_recent = present.0 < beats.from(last.next()).0.saturating_add(ROUNDS_BEHIND_MAX)
+            || self.has_caught_up && beats != Beats::ALWAYS && has_common_tip(replica);
+        signing.may_sign_message(replica, present)
+            && is_recent
+            && (self.has_caught_up || beats == Beats::ALWAYS || has_common_tip(replica))
+    }
+
+    /// Begins to find out which seal a client must wait for, so that it reads all finished writes.
+    pub(super) fn begin_fresh_read(&mut self, ctx: &mut EventContext, id: RequestId) {
+        self.reads.add(ctx, id);
+    }
+
+    /// Asks a member for a part of a program's snapshot, on behalf of a client.
+    pub(super) fn fetch_snapshot_part(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        id: RequestId,
+        part: SnapshotPart,
+        source: usize,
+    ) {
+        self.parts.ask(ctx, id, (part, source), &replica.peers);
+    }
+
+    /// Handles a peer's message about a fresh read or a snapshot. Only members run programs, so others are ignored.
+    pub(super) fn on_space_message(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        signing: &Signing,
+        from: PeerId,
+        message: &SpaceMessage,
+        bytes: u32,
+    ) {
+        let Some(member) = replica.member_key(from) else {
+            return;
+        };
+        match *message {
+            SpaceMessage::WantIndex { request } => {
+                if let Some(index) = fresh::committed_index(signing.signed()) {
+                    // A sign state that was lost and made anew may lack an old commit.
+                    let index = index.max(replica.blocks.certificates().last().index);
+                    ctx.out.send(from, Message::Space(SpaceMessage::Index { request, index }));
+                }
+            }
+            SpaceMessage::Index { request, index } => self.reads.answered(member, request, index),
+            // A request for a part goes through the queue of requests instead.
+            SpaceMessage::WantPart { .. } => {}
+            SpaceMessage::Part { request, bytes: ref part } => {
+                let was_asked = self.parts.answered(ctx, (from, request), part);
+                replica.peers.answered(from, was_asked, bytes);
+            }
+        }
+    }
+
+    /// Sends the questions of fresh reads, and answers the clients whose reads are confirmed or have timed out.
+    pub(super) fn settle_reads(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        signing: &Signing,
+    ) {
+        let newest =
+            (replica.blocks.certificates().last(), &**replica.blocks.certificates().electorate());
+        self.reads.tick(ctx, newest, &replica.peers, (replica.key.public(), signing.signed()));
+        self.parts.tick(ctx);
+    }
+}
+
+fn own_record_in_chain(ctx: &EventContext, replica: &Replica, number: u64) -> Option<Tx> {
+    let height = own_records::height_of(&ctx.db, number)?;
+    let body = ctx.db.body(&Point { height, hash: tables::main_hash(&ctx.db, height)? })?;
+    let wanted = TxKey::Record { sender: replica.key.public(), number };
+    body.messages.iter().find(|tx| tx.key() == wanted).cloned()
+}
+
+/// Whether most of our peers share our tip. On an idle network the age of our last block does not show whether we are up to date.
+fn has_common_tip(replica: &Replica) -> bool {
+    let (connected, sharing) = replica.peers.dial_list_sharing(&replica.chain().tip().point);
+    2 * sharing > connected || seals_alone(replica.sealed_state(), &replica.key.public())
+}

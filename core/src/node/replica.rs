@@ -1,0 +1,127 @@
+//! What every part of the node works on: who we are, our peers, and our copy of the chain.
+
+use std::rc::Rc;
+
+use super::blocks::Blocks;
+use super::setup::Setup;
+use crate::blocks::chain::Chain;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::{EventContext, Identity};
+use crate::p2p::peers::{Peer, Peers};
+use crate::rules::names::Names;
+use crate::rules::refusal::Refusal;
+use crate::rules::sealed::SealedState;
+use crate::types::address::Address;
+use crate::types::clock::{Height, Monotonic, Now, Round};
+use crate::types::key::{PublicKey, SecretKey, Verifier};
+use crate::types::name::title;
+use crate::types::network::{Network, Source};
+use crate::types::tx::{Body, Tx};
+
+/// Our identity, peers and chain. Only `peers` and `blocks` change while the node runs.
+pub(super) struct Replica {
+    pub(super) network: Rc<Network>,
+    pub(super) key: SecretKey,
+    /// The address of `key`.
+    pub(super) own: Address,
+    pub(super) verifier: Verifier,
+    /// When the node was opened.
+    pub(super) started: Monotonic,
+    pub(super) peers: Peers,
+    pub(super) blocks: Blocks,
+}
+
+impl Replica {
+    pub(super) fn new(setup: &Setup, blocks: Blocks, started: Monotonic) -> Replica {
+        Replica {
+            network: setup.network.clone(),
+            key: setup.key.clone(),
+            own: setup.network.address_of(&setup.key.public()),
+            verifier: setup.verifier.clone(),
+            started,
+            peers: setup.peers(),
+            blocks,
+        }
+    }
+
+    pub(super) fn identity(&self) -> Identity<'_> {
+        (&self.key, &self.network, &self.verifier)
+    }
+
+    pub(super) fn chain(&self) -> &Chain {
+        self.blocks.chain()
+    }
+
+    /// The state of the newest seal whose block our chain has.
+    pub(super) fn sealed_state(&self) -> &SealedState {
+        &self.blocks.chain().sealed().state
+    }
+
+    /// The height of the newest adopted seal. Blocks up to this height are final.
+    pub(super) fn sealed_height(&self) -> Height {
+        self.blocks.chain().adopted().height
+    }
+
+    /// The names of the members, for output that people read.
+    pub(super) fn names(&self) -> Names<'_> {
+        Names { network: &self.network, state: Some(self.sealed_state()) }
+    }
+
+    /// The name of a key's owner, or the key's address if the owner has no name.
+    pub(super) fn display_name(&self, key: &PublicKey) -> String {
+        let (address, name) = self.names().of(key);
+        title(name, &address)
+    }
+
+    /// Whether we act as a member towards peers.
+    pub(super) fn is_masternode(&self) -> bool {
+        self.blocks.is_masternode(&self.peers)
+    }
+
+    /// Whether blocks may contain messages that our key has signed.
+    pub(super) fn may_send(&self) -> bool {
+        self.blocks.chain().sealed().state.may_send(&self.own, &self.network)
+    }
+
+    /// Whether the members decide who joins, rather than a PoW ledger.
+    pub(super) fn members_decide(&self) -> bool {
+        self.network.source == Source::Members
+    }
+
+    /// Whether this version knows all parameters that a round has. If not, it signs nothing for it.
+    pub(super) fn knows_rules_of(&self, round: Round) -> bool {
+        let anchor = self.blocks.chain().anchor_of(round);
+        anchor.state.unknown_parameter(&self.network).is_none()
+    }
+
+    /// The present round by our clock, or the first round if the network has not started yet.
+    pub(super) fn voting_round(&self, now: Now) -> Round {
+        self.network.clock.at(now.wall).map_or(self.network.first_round, |(round, _)| round)
+    }
+
+    /// The connected peers that have proven to be members.
+    pub(super) fn member_peers(&self) -> impl Iterator<Item = &Peer> {
+        self.peers.ready().filter(|peer| peer.masternode)
+    }
+
+    /// The key of a peer that has proven to be a member.
+    pub(super) fn member_key(&self, peer: PeerId) -> Option<PublicKey> {
+        self.peers.get(peer).filter(|peer| peer.masternode)?.key
+    }
+
+    /// Whether a peer has proven to be a masternode.
+    pub(super) fn is_masternode_peer(&self, peer: PeerId) -> bool {
+        self.peers.get(peer).is_some_and(|peer| peer.masternode)
+    }
+
+    /// Signs a message of our own, and puts it into the mempool.
+    pub(super) fn publish(
+        &mut self,
+        ctx: &mut EventContext,
+        round: Round,
+        body: Body,
+    ) -> Result<(), Refusal> {
+        let tx = Tx::sign(round, body, &self.key, &self.network, &self.verifier);
+        self.blocks.accept_message(ctx, &self.peers, tx.id(), &tx)
+    }
+}

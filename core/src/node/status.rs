@@ -1,0 +1,227 @@
+//! Collects the status of the node from its parts, for commands and the API.
+
+use std::collections::BTreeSet;
+
+use super::Node;
+use super::members::SwitchStatus;
+use crate::contract::status::{
+    BeatStatus, ClockStatus, EndedPeer, FreshReadFailure, PeerCounts, RulesStatus, Status,
+    TipStatus, UpdateStatus,
+};
+use crate::fetch::fresh;
+use crate::monitor::health::Verdict;
+use crate::rules::beats::Beats;
+use crate::types::clock::{Monotonic, Now, Slot};
+use crate::types::key::PublicKey;
+use crate::types::message::ByeReason;
+use crate::types::name::{Name, title};
+use crate::validator::duty;
+
+/// How many pieces of evidence a status lists.
+const EVIDENCE_SHOWN_MAX: usize = 64;
+/// How many leaving members a status names.
+const LEAVING_SHOWN_MAX: usize = 16;
+/// For this long after a start, connections are still being made.
+const CONNECTING_MS: u64 = 20_000;
+/// For this long after its connection has ended, a voter may be down without being reported as away yet.
+const UNDECIDED_MS: u64 = 6 * 60_000;
+
+impl Node {
+    /// The state of the node at this moment.
+    pub fn status(&self, now: Now) -> Status {
+        let Node { replica, storage, signing, connections, monitoring, members, .. } = self;
+        let at = replica.network.clock.at(now.wall);
+        let distrust = signing.timekeeper().distrust();
+        Status {
+            network: replica.network.name.clone(),
+            address: replica.own.to_string(),
+            name: replica.names().at(&replica.own),
+            public_key: replica.key.public(),
+            applicants: self.applicants(),
+            masternode: replica.is_masternode(),
+            standing: Some(replica.blocks.standing()),
+            leaving: self.leaving_members(),
+            alerts: Some(monitoring.watchers().status(now, monitoring.presence(), replica.names())),
+            time: now.wall,
+            uptime_ms: now.mono.since(replica.started),
+            slot_ms: replica.network.clock.slot_ms,
+            round_ms: replica.network.clock.round_ms(),
+            round: at.map(|(round, _)| round),
+            slot: at.map(|(_, slot)| slot),
+            seal_slot: at.is_some_and(|(_, slot)| !replica.network.clock.is_forging(slot)),
+            juror: replica.blocks.present_juror(now),
+            tip: self.tip_status(),
+            seal: signing.consensus().status(now, replica.chain()),
+            ledger: members
+                .ledger()
+                .status(at.map(|(round, _)| round), signing.consensus().registry_mismatch()),
+            sync: replica.blocks.sync().status(
+                replica.chain(),
+                storage.is_behind(replica, now.mono),
+                now.mono.since(monitoring.progress().moved_at),
+            ),
+            rules: self.rules_status(now),
+            beats: self.beat_status(),
+            kept: Some(storage.status(replica)),
+            disk: None,
+            peers: self.peer_counts(now.mono),
+            ports: connections.reachability().status(),
+            wrong_name: connections.reachability().wrong_name(),
+            unreached: self.unreached(),
+            unreached_peers: replica.peers.unreached_entry_points(),
+            mempool: replica.blocks.mempool().status(),
+            duties: signing.duty().status(now.wall, &replica.network, replica.chain()),
+            clock: ClockStatus {
+                trusted: distrust.is_none(),
+                distrust,
+                synchronised: now.synchronised,
+                peers_offset_ms: replica.peers.clock_offset_ms(now),
+                behind: replica.peers.is_clock_behind(now),
+            },
+            sign_state: signing.double_sign().status(signing.signed()),
+            halt: replica.blocks.halt().status(),
+            update: self.update_status(now),
+            refused_signature: signing.duty().refused_signature(),
+            evidence: replica.blocks.evidence().list(
+                replica.chain().state(),
+                replica.names(),
+                EVIDENCE_SHOWN_MAX,
+            ),
+            evidence_count: u64::try_from(replica.blocks.evidence().count()).unwrap_or(u64::MAX),
+            seal_conflicts: replica.blocks.conflicts().list(),
+            chain_tips: u32::try_from(replica.chain().tip_count()).unwrap_or(u32::MAX),
+            refused_blocks: replica
+                .blocks
+                .refused_blocks()
+                .iter()
+                .map(|(code, count)| ((*code).to_owned(), *count))
+                .collect(),
+        }
+    }
+
+    /// Which rules hold. Nothing if this node is a stranger that is not served, and so has only an old state.
+    pub fn rules_status(&self, now: Now) -> Option<RulesStatus> {
+        self.members.rules_status(&self.replica, &self.storage, now)
+    }
+
+    /// How far the network is on its way to the rules of release 0.3.0. `None` under rules 1.
+    pub fn switch_status(&self, now: Now) -> Option<SwitchStatus> {
+        self.members.switch_status(&self.replica, now)
+    }
+
+    /// Adds a reason if this node refuses records, for its own disk or for those of others.
+    pub fn explain_reserve(&self, verdict: &mut Verdict) {
+        self.reserve.explain(&self.replica, verdict)
+    }
+
+    /// Why a fresh read has just failed.
+    pub fn fresh_read_failure(&self, now: Now) -> FreshReadFailure {
+        let replica = &self.replica;
+        let voters = replica.blocks.certificates().electorate();
+        let members = replica.member_peers().filter_map(|peer| peer.key);
+        let connected: BTreeSet<PublicKey> = members.chain([replica.key.public()]).collect();
+        if fresh::is_quorum(voters, connected.iter()) {
+            return FreshReadFailure::NoAnswer;
+        }
+        if now.mono.since(replica.started) < CONNECTING_MS {
+            return FreshReadFailure::Connecting;
+        }
+        if self.status(now).beats.is_some_and(|beats| beats.lacks_voters) {
+            return FreshReadFailure::VotersAway;
+        }
+        // These end connections between nodes that both go on running.
+        let routine = [ByeReason::Rotation.code(), ByeReason::Full.code()];
+        let is_lost = |it: &EndedPeer| it.ended_ms < UNDECIDED_MS && !routine.contains(&&*it.code);
+        let lost: BTreeSet<PublicKey> =
+            self.ended(now).into_iter().filter(is_lost).filter_map(|it| it.public_key).collect();
+        let may_run = |key: &&PublicKey| {
+            let is_silent = self.monitoring.presence().away(key).is_some()
+                || self.monitoring.presence().is_unknown(key);
+            connected.contains(key) || !lost.contains(key) && !is_silent
+        };
+        let keys = voters.voters().iter().map(|voter| &voter.public_key);
+        match fresh::is_quorum(voters, keys.filter(may_run)) {
+            true => FreshReadFailure::NotConnected,
+            false => FreshReadFailure::Connecting,
+        }
+    }
+
+    /// The names of those who want to join, if we can vote on them and have not done so.
+    fn applicants(&self) -> Vec<Name> {
+        if !self.replica.may_send() {
+            return Vec::new();
+        }
+        let requests = self.join_requests().map(|invited| &invited.request);
+        requests.filter(|it| !self.is_for_admitting(&it.applicant)).map(|it| it.name).collect()
+    }
+
+    fn leaving_members(&self) -> Vec<String> {
+        let leaving = self.replica.sealed_state().leaving.iter().take(LEAVING_SHOWN_MAX);
+        leaving
+            .map(|hn| title(self.replica.names().at(&hn.address), &hn.address.to_string()))
+            .collect()
+    }
+
+    /// Whether this version is too old for the rounds to come.
+    fn update_status(&self, now: Now) -> Option<UpdateStatus> {
+        let state = self.replica.sealed_state();
+        if let Some(parameter) = state.unknown_parameter(&self.replica.network) {
+            let (round, _) = self.replica.network.clock.at(now.wall)?;
+            // The next round has the parameter as soon as a block of this one names the seal.
+            let first = if self.replica.knows_rules_of(round) { round.next() } else { round };
+            let since = Some(self.replica.network.clock.start_of(first, Slot(0)));
+            return Some(UpdateStatus { parameter, since });
+        }
+        let parameter = state.unknown_parameter_wanted(&self.replica.network)?;
+        Some(UpdateStatus { parameter, since: None })
+    }
+
+    fn tip_status(&self) -> TipStatus {
+        let tip = self.replica.chain().tip();
+        TipStatus {
+            point: tip.point,
+            round: tip.at.map(|(round, _)| round),
+            slot: tip.at.map(|(_, slot)| slot),
+            weight: tip.weight,
+            seal: tip.seal.index,
+        }
+    }
+
+    fn beat_status(&self) -> Option<BeatStatus> {
+        let Node { replica, signing, monitoring, .. } = self;
+        let beat_rounds = Beats::decided(replica.sealed_state(), &replica.network)?.rounds();
+        let waiting = replica
+            .blocks
+            .mempool()
+            .waiting()
+            .filter_map(|id| Some(replica.blocks.mempool().get(&id)?.round));
+        let unsealed = monitoring.progress().unsealed_since;
+        let waiting_since = waiting.chain(unsealed).min();
+        Some(BeatStatus {
+            beat_rounds,
+            waiting_since,
+            awaits_vote: signing.waking().awaits_vote(signing.signed().vote),
+            lacks_voters: monitoring.lacks_voters(replica),
+        })
+    }
+
+    fn peer_counts(&self, now: Monotonic) -> PeerCounts {
+        let replica = &self.replica;
+        let count = |number: usize| u32::try_from(number).unwrap_or(u32::MAX);
+        let (dial_list, sharing_tip) =
+            replica.peers.dial_list_sharing(&replica.chain().tip().point);
+        let seals_alone = duty::seals_alone(replica.sealed_state(), &replica.key.public());
+        PeerCounts {
+            dialled: count(replica.peers.ready().filter(|peer| peer.dialled).count()),
+            accepted: count(replica.peers.ready().filter(|peer| !peer.dialled).count()),
+            masternodes: count(replica.member_peers().count()),
+            to_dial: replica.peers.dial_list_len(),
+            dial_list,
+            sharing_tip,
+            needed: if seals_alone { 0 } else { replica.network.constants.forge_peers_min },
+            apart_ms: self.monitoring.progress().apart_since.map(|since| now.since(since)),
+            banned: count(replica.peers.ban_count()),
+            other_network: replica.peers.has_met_incompatible(),
+        }
+    }
+}

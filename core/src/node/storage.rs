@@ -1,0 +1,268 @@
+//! The part of the node that decides which blocks are on disk. It prunes old blocks, jumps ahead when the node is far behind, fetches
+//! older blocks afterwards (`retention.rs`), and indexes the records in them.
+
+use super::replica::Replica;
+use crate::contract::event::PeerId;
+use crate::contract::event_context::EventContext;
+use crate::contract::pruned::Floor;
+use crate::contract::status::KeptStatus;
+use crate::contract::tables::{self, Reader};
+use crate::finality::certificates::Certificates;
+use crate::membership::versions::Versions;
+use crate::records::index::RecordIndex;
+use crate::retention::backfill::{Backfill, Outcome};
+use crate::retention::jump::Jump;
+use crate::retention::policy::{Keep, Retention};
+use crate::retention::pruner::Pruner;
+use crate::retention::serve::Sources;
+use crate::types::clock::{Monotonic, Now};
+use crate::types::message::Message;
+use crate::types::message::past::{OldBlock, PastAnswer, PastQuestion};
+use crate::types::seal::Seal;
+
+/// Owns pruning, the jump, the fetching of older blocks, and the index of records.
+pub(super) struct Storage {
+    /// The oldest block and seal from which our chain is complete, as last announced to peers.
+    floor: Floor,
+    pruner: Pruner,
+    jump: Jump,
+    backfill: Backfill,
+    /// Fetches the seals below the floor, for an archive node.
+    older_seals: Option<Certificates>,
+    record_index: RecordIndex,
+}
+
+impl Storage {
+    pub(super) fn open(replica: &Replica, db: &dyn Reader) -> Storage {
+        Storage {
+            floor: Floor::of(db),
+            pruner: Pruner::default(),
+            jump: Jump::new(replica.network.clone(), replica.verifier.clone()),
+            backfill: Backfill::open(&replica.network, db),
+            older_seals: None,
+            record_index: RecordIndex::open(db),
+        }
+    }
+
+    pub(super) fn floor(&self) -> &Floor {
+        &self.floor
+    }
+
+    pub(super) fn backfill(&self) -> &Backfill {
+        &self.backfill
+    }
+
+    pub(super) fn record_index(&self) -> &RecordIndex {
+        &self.record_index
+    }
+
+    /// When this part has work again.
+    pub(super) fn due(&self, replica: &Replica, now: Monotonic) -> Option<Monotonic> {
+        let older = self.older_seals.as_ref().map(|it| if it.has_work() { now } else { it.due() });
+        let index = self.record_index.due(replica.chain().sealed());
+        let times = [self.pruner.due(), self.jump.due(), self.backfill.due(), older, index];
+        times.into_iter().flatten().min()
+    }
+
+    /// Sets how long blocks are kept, and returns when pruning has work next.
+    pub(super) fn set_retention(
+        &mut self,
+        retention: Retention,
+        is_paused: bool,
+    ) -> Option<Monotonic> {
+        self.pruner.set(retention, is_paused);
+        self.pruner.due()
+    }
+
+    /// Whether we lack blocks that others have.
+    pub(super) fn is_behind(&self, replica: &Replica, now: Monotonic) -> bool {
+        let is_jumping = self.jump.is_proven_behind();
+        is_jumping
+            || replica.chain().is_behind()
+            || replica.chain().expects_bodies(now)
+            || replica.blocks.sync().is_running()
+    }
+
+    /// Until when seals are not fetched one by one, because a jump may make that unnecessary.
+    pub(super) fn seals_wait_until(&self, replica: &Replica, now: Now) -> Option<Monotonic> {
+        self.jump.holds_walk_until(now, replica.chain())
+    }
+
+    /// Takes the next step of a jump to a recent seal. Returns whether the jump is complete and has replaced the chain.
+    pub(super) fn try_jump(&mut self, ctx: &mut EventContext, replica: &mut Replica) -> bool {
+        if replica.blocks.halt().is_halted() || replica.blocks.chain().needs_update() {
+            self.jump.stop();
+            return false;
+        }
+        let is_archive = self.pruner.retention().keep == Keep::All;
+        let landing = self.jump.tick(ctx, replica.blocks.chain(), &mut replica.peers, is_archive);
+        let Some(landing) =
+            landing.filter(|it| it.is_above(replica.blocks.chain().adopted().index))
+        else {
+            return false;
+        };
+        if let Some(certificate) = landing.contradiction(&ctx.db, replica.blocks.chain().sealed()) {
+            replica.blocks.halt_on_other_history(ctx, certificate.clone());
+            return false;
+        }
+        landing.store(&mut ctx.db, replica.blocks.chain().sealed(), &self.record_index);
+        if !replica.blocks.reopen(ctx, &replica.verifier) {
+            return false;
+        }
+        self.backfill = Backfill::open(&replica.network, &ctx.db);
+        self.older_seals = None;
+        self.pruner.restart();
+        true
+    }
+
+    /// Fetches older blocks, prunes and indexes, and tells peers when our oldest block has changed.
+    pub(super) fn settle(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        versions: &Versions,
+    ) {
+        self.backfill.set_archive(self.pruner.retention().keep == Keep::All, &ctx.db);
+        let (chain, index) = (replica.blocks.chain(), &mut self.record_index);
+        self.backfill.tick(ctx, (&replica.network, chain.sealed()), &mut replica.peers, index);
+        let has_pruned = self.pruner.tick(ctx, chain, (&replica.peers, versions), index);
+        let has_all_seals = self.fetch_older_seals(ctx, replica);
+        if has_pruned || has_all_seals {
+            self.announce_floor(ctx, replica);
+        }
+        self.record_index.set_waiting(self.backfill.lacks_records());
+        let sealed = replica.blocks.chain().sealed();
+        self.record_index.tick(&mut ctx.db, &replica.network, sealed, ctx.now.mono);
+    }
+
+    /// Handles a peer's answer `Past`, `State` or `Gone`. Returns the older blocks that were stored.
+    pub(super) fn on_answer<'a>(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        from: PeerId,
+        request: u32,
+        message: &'a Message,
+        bytes: u32,
+    ) -> &'a [OldBlock] {
+        if self.jump.receive(ctx.now.mono, (from, request), message, &mut replica.peers) {
+            replica.peers.answered(from, true, bytes);
+            return &[];
+        }
+        let past = if let Message::Past { answer, .. } = message { Some(&**answer) } else { None };
+        let page = if let Some(PastAnswer::Blocks { blocks, next }) = past {
+            Some((&blocks[..], *next))
+        } else {
+            None
+        };
+        match self.backfill.receive(
+            ctx,
+            (from, request),
+            page,
+            (&replica.network, &mut replica.peers),
+        ) {
+            Outcome::Unasked => {}
+            Outcome::Stored(count) => {
+                replica.peers.answered(from, true, bytes);
+                return page.map_or(&[], |(blocks, _)| &blocks[..count.min(blocks.len())]);
+            }
+            Outcome::Contradicts => {
+                if let Some(stored) =
+                    tables::seal(&ctx.db, replica.blocks.chain().sealed().seal.index)
+                {
+                    replica.blocks.halt_on_other_history(ctx, stored.seal.certificate);
+                }
+            }
+        }
+        &[]
+    }
+
+    /// Hands the seals that a peer has sent to whoever has asked for them: the chain, or the fetching of older seals.
+    pub(super) fn on_seals(
+        &mut self,
+        ctx: &mut EventContext,
+        replica: &mut Replica,
+        from: PeerId,
+        request: u32,
+        seals: &[Seal],
+        bytes: u32,
+    ) {
+        let mut result = replica.blocks.on_seals(ctx, &mut replica.peers, from, request, seals);
+        if let (Ok(was_asked), Some(older)) = (result, &mut self.older_seals) {
+            let received = older.receive(ctx, &mut replica.peers, (from, request), seals);
+            result = received.map(|it| it || was_asked);
+        }
+        match result {
+            Ok(was_asked) => replica.peers.answered(from, was_asked, bytes),
+            Err(reason) => replica.peers.ban(ctx, from, reason),
+        }
+    }
+
+    pub(super) fn on_peer_tip(&mut self) {
+        self.older_seals.iter_mut().for_each(Certificates::tip_moved);
+    }
+
+    pub(super) fn on_disconnected(&mut self, peer: PeerId) {
+        if let Some(older) = &mut self.older_seals {
+            older.disconnected(peer);
+        }
+    }
+
+    /// Answers a peer's question about the past.
+    pub(super) fn answer_past(
+        &self,
+        ctx: &mut EventContext,
+        replica: &Replica,
+        to: PeerId,
+        request: u32,
+        question: &PastQuestion,
+    ) {
+        let sealed = &replica.chain().sealed().checkpoint;
+        let sources =
+            Sources { db: &ctx.db, network: &replica.network, sealed, index: &self.record_index };
+        let answer = sources
+            .answer(question)
+            .map(|answer| Message::Past { request, answer: Box::new(answer) });
+        ctx.out.send(to, answer.unwrap_or(Message::Gone { request }));
+    }
+
+    pub(super) fn status(&self, replica: &Replica) -> KeptStatus {
+        let (fetching_records, fetching_blocks) = self.backfill.status();
+        KeptStatus {
+            first_height: self.floor.height,
+            first_seal: self.floor.seal,
+            keep_ms: self.pruner.retention().keep_ms(),
+            pruning: self.pruner.is_running(),
+            pruning_waits_for: self.pruner.waits_for().map(|key| replica.display_name(&key)),
+            jump: self.jump.state(),
+            fetching_records,
+            fetching_blocks,
+        }
+    }
+
+    /// Fetches the seals below the floor, and returns whether the last missing one has just arrived.
+    fn fetch_older_seals(&mut self, ctx: &mut EventContext, replica: &mut Replica) -> bool {
+        let Some(missing) = self.backfill.missing_seals() else {
+            self.older_seals = None;
+            return false;
+        };
+        let open = || {
+            Certificates::older(replica.network.clone(), replica.verifier.clone(), &ctx.db, missing)
+        };
+        let older = self.older_seals.get_or_insert_with(open);
+        if let Some((peer, reason)) = older.check(ctx, &mut replica.peers).blamed {
+            replica.peers.ban(ctx, peer, reason);
+        }
+        if older.last().index < missing.1 {
+            older.tick(ctx, &mut replica.peers);
+        }
+        self.backfill.seals_came(&mut ctx.db, older.last().index)
+    }
+
+    /// Tells all peers from which height on we have every block.
+    pub(super) fn announce_floor(&mut self, ctx: &mut EventContext, replica: &Replica) {
+        self.floor = Floor::of(&ctx.db);
+        let peers = replica.peers.ready().map(|peer| peer.id).collect();
+        ctx.out.broadcast(peers, Message::Floor(self.floor.height));
+    }
+}
