@@ -1,9 +1,10 @@
-//! Catching up, and helping others to. It owns our requests for headers and bodies, and the queue
-//! of those that peers have sent us.
+//! Fetching blocks from peers, and serving theirs. It owns our requests for headers and bodies, and
+//! the queue of requests that peers have sent us.
 //!
-//! May import: `types`, `rules`, `contract`, `p2p`, `blocks`.
+//! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `finality`.
 
 pub(crate) mod fresh;
 pub(crate) mod parts;
+mod queries;
 pub(crate) mod serve;
 pub mod sync;

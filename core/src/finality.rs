@@ -1,8 +1,9 @@
-//! Which seals hold. It owns the certificates, which seal is the newest certified and the newest
-//! adopted one, and the halt when two of them conflict. How voters come to a certificate is in `consensus`.
+//! Which seals are final. It owns the certificates, the newest certified and adopted seals, and the
+//! halt when two seals conflict. How voters produce a certificate is in `consensus`.
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`.
 
+pub(crate) mod backoff;
 pub mod certificates;
 pub mod conflicting_certificates;
 pub mod halt;

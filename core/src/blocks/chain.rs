@@ -11,23 +11,21 @@
 //!    has its body there, and all its ancestors.
 //! 3. If the full block ends a better chain than ours, it becomes the target, and `advance` (`advance.rs`) goes there step
 //!    by step. Only now are the messages checked, because the state that decides whether they are valid exists only now.
-//! 4. When voters have sealed a block, the best chain must go through it, and what conflicts with it leaves (`finality.rs`,
-//!    then `adopt.rs`).
+//! 4. When voters have sealed a block, the best chain must go through it, and what conflicts with it leaves (`finality.rs`).
 //!
-//! Beside that: `path.rs` compares chains and finds ways between blocks; `sealed.rs` computes the state that a seal of a block
-//! would have; `listed.rs` forgets certificates that lose against the network file; `early.rs` takes back blocks
-//! from the future; `surplus.rs` limits the blocks of one slot; `quick.rs` has what quick seals need; `load.rs` reads all of it at start.
+//! The other files: `path.rs` compares chains and walks between blocks; `sealed.rs` computes sealed
+//! states; `early.rs` takes back blocks from the future; `surplus.rs` limits the blocks of one
+//! slot; `quick.rs` supports quick seals; `load.rs` opens the chain. What to fetch is decided in
+//! `fetch`, which marks the headers that it still needs (`pins.rs`).
 
-mod adopt;
 mod advance;
-mod conflicts;
 mod declined;
 mod demand;
 mod early;
 mod finality;
-mod listed;
 mod load;
 mod path;
+mod pins;
 mod quick;
 mod sealed;
 mod surplus;
@@ -57,26 +55,26 @@ use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
 
-use declined::Declined;
-use early::Early;
-pub use finality::Breach;
+use declined::DeclinedBlocks;
+use early::EarlyBlocks;
 use finality::Finality;
-pub use listed::Discarded;
+pub use finality::{Breach, Discarded};
 pub use path::previous_of;
+use pins::Pins;
 use sealed::CachedBuilder;
 use surplus::FirstHeaders;
 pub use surplus::Unvouched;
 use tree::Tree;
 pub use tree::{Entry, INCOMPLETE_BYTES, INCOMPLETE_MAX};
 
-/// Invalid blocks that are remembered, so that the same one is not fetched twice in a round.
+/// How many invalid blocks are remembered, so that they are not fetched again.
 const INVALID_MAX: usize = 1024;
 
 /// The tip of a chain, mostly of the best one: its last block, and what the next block depends on.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ChainTip {
     pub point: Point,
-    /// Round and slot of the block. Nothing for genesis.
+    /// Round and slot of the block. `None` for genesis.
     pub at: Option<(Round, Slot)>,
     /// Weight of the chain: for each round the number of different forgers, added up.
     pub weight: u64,
@@ -86,21 +84,21 @@ pub struct ChainTip {
     pub anchor: SealRef,
 }
 
-/// What became of a header.
+/// The result of offering a header to the chain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HeaderVerdict {
-    /// New, valid, in the tree.
+    /// The header is valid, and was added to the tree.
     Added,
-    /// In the tree already.
+    /// The header is already in the tree or in the database.
     Known,
-    /// Its parent is missing here; or a sealed block is, and we cannot tell yet whether this one conflicts with it; or it is a
-    /// further block (§19), and its parent is not sealed here.
+    /// The header cannot be checked yet. Its parent is missing, or a sealed block with which it may
+    /// conflict is missing, or it is a further block (§19) whose parent is not sealed here.
     Orphan,
-    /// Its slot has not begun by our clock.
+    /// The header's slot has not begun by our clock.
     Future,
     /// We have taken two other blocks of this forger for this slot; or the chain is too long without a seal (§19).
     Surplus,
-    /// We had it before, and its messages were not valid.
+    /// We have rejected this block before, because it or an ancestor has an invalid message.
     Invalid,
     Refused(Refusal),
 }
@@ -132,36 +130,25 @@ pub struct Chain {
     state: ChainState,
     /// The end of a full chain that is better than ours: `advance` goes there.
     target: Option<Point>,
-    /// The last blocks whose messages were not valid, and why.
+    /// The most recently rejected blocks, oldest first. There are at most `INVALID_MAX`.
     invalid: VecDeque<(BlockHash, Refusal)>,
     /// Which seals are certified and adopted.
     seals: NewestSeals,
-    /// What they still require of the tree.
     finality: Finality,
-    /// Builds the state that the next seal would have. It has taken in the blocks about which somebody has asked.
+    /// Builds the state of the next seal, and keeps its progress between calls of `state_with`.
     cached_builder: RefCell<CachedBuilder>,
     /// Evidence of jurors that forged two blocks for one slot. It waits here until the node takes it.
     equivocations: Vec<Evidence>,
-    /// Tells which further blocks of a slot are too many (`surplus.rs`).
     first_headers: FirstHeaders,
-    /// See `revision()`.
+    /// Counts the headers and bodies added, so that cached results can be invalidated.
     revision: u64,
-    /// The block that has the highest prepare quorum. It is kept and fetched, however light its chain is.
-    wanted: Option<Point>,
-    /// The header that `add_ancestor` was given last. It is kept, too, because the way to the wanted block goes on from it.
-    last_ancestor: Option<BlockHash>,
-    /// The header that `add_fetched` tried to add last. It is kept, because a better chain is light while only its first headers are here.
-    last_fetched: Option<BlockHash>,
-    /// See `set_member_tips`.
-    member_tips: BTreeSet<BlockHash>,
-    /// The index of our newest certificate when `trim` last had to drop one of these.
-    overfull_at: Option<u64>,
+    pins: Pins,
     /// Bodies to be deleted from the database: they came before the blocks below them, and then their headers, which were in
     /// memory only, left the tree.
     orphan_bodies: BTreeSet<Point>,
     /// Blocks that we hold although their slots have not begun. They are in the database only, and come back in time (`early.rs`).
-    early: Option<Early>,
-    declined: Declined,
+    early: Option<EarlyBlocks>,
+    declined: DeclinedBlocks,
 }
 
 impl ChainTip {
@@ -182,17 +169,17 @@ impl Chain {
         &self.tip
     }
 
-    /// The state at its end.
+    /// The state after the last block of the best chain.
     pub fn state(&self) -> &ChainState {
         &self.state
     }
 
-    /// The checks of headers and messages, with what they read.
+    /// The validity rules for headers and messages on this network.
     pub fn rules(&self) -> Rules<'_> {
         Rules { network: &self.network, plans: &self.plans, verifier: &self.verifier }
     }
 
-    /// A block in memory.
+    /// The tree's entry for a block, if the block is in memory.
     pub fn entry(&self, hash: &BlockHash) -> Option<&Entry> {
         self.tree.get(hash)
     }
@@ -209,8 +196,8 @@ impl Chain {
         &self.network
     }
 
-    /// Grows whenever a header or a body is taken in. With `tip()` it tells whether anything has changed that an answer was
-    /// made of.
+    /// A counter that grows whenever a header or body is added. A result that was computed from the
+    /// chain stays valid while this counter and `tip()` are unchanged.
     pub fn revision(&self) -> u64 {
         self.revision
     }
@@ -226,9 +213,17 @@ impl Chain {
         self.is_rolling_back() || !has_breach && (self.target.is_some() || self.is_adoption_due())
     }
 
-    /// The header that promises the best chain, better than ours, and still waits for bodies.
+    /// The tip of the heaviest chain that outweighs ours and still lacks bodies.
     pub fn best_incomplete(&self) -> Option<&Entry> {
-        self.tree.best_incomplete(self.tip.chain_weight())
+        self.incomplete_tips()
+            .filter(|entry| entry.chain_weight() > self.tip.chain_weight())
+            .max_by_key(|entry| (entry.chain_weight(), std::cmp::Reverse(entry.point.hash)))
+    }
+
+    /// Ends of chains that lack bodies. Each is heavier and newer than the incomplete blocks below it, so questions that come
+    /// with every event look only here. A peer can fill the tree with thousands of headers, but with few tips.
+    pub(crate) fn incomplete_tips(&self) -> impl Iterator<Item = &Entry> {
+        self.tree.tips().filter(|entry| !entry.full)
     }
 
     /// How many blocks up to this one are still to be fetched or applied. Full blocks count only while we are going over to a better
@@ -256,7 +251,7 @@ impl Chain {
     /// Never wait for this without a deadline. A juror can keep the bodies back, and show a new header in every slot.
     pub fn expects_bodies(&self, now: Monotonic) -> bool {
         let weight = self.tip.chain_weight();
-        self.tree.incomplete_tips().any(|entry| {
+        self.incomplete_tips().any(|entry| {
             entry.chain_weight() > weight && now.since(entry.seen) < self.network.clock.slot_ms
         })
     }
@@ -289,10 +284,10 @@ impl Chain {
         let Some(parent) = self.parent_of(fields, db) else {
             return HeaderVerdict::Orphan;
         };
-        if let Some(verdict) = self.check_final(&point, fields, &parent.point, db) {
+        if let Some(verdict) = self.check_against_seals(&point, fields, &parent.point, db) {
             return verdict;
         }
-        if self.is_beyond_bound(point.height) && self.last_ancestor != Some(point.hash) {
+        if self.is_beyond_bound(point.height) && !self.pins.is_last_ancestor(point.hash) {
             return HeaderVerdict::Surplus;
         }
         if let Err(why) = self.rules().check_header(&header, &parent.as_parent()) {
@@ -306,7 +301,7 @@ impl Chain {
         }
         let slot = self.forged_slot(fields);
         self.first_headers.note(slot, point.hash);
-        let same_slot = self.tree.of_slot(&fields.forger, fields.round, fields.slot);
+        let same_slot = self.tree.forged_in_slot(&fields.forger, fields.round, fields.slot);
         let same_slot: Vec<&Entry> =
             same_slot.filter(|entry| self.forged_slot(&entry.header.header) == slot).collect();
         if let [first] = same_slot[..] {
@@ -314,21 +309,9 @@ impl Chain {
         }
         self.insert(point, header, &parent, false, now.mono, db);
         if self.awaits_seal() {
-            self.show(&point, db);
+            self.enforce_if_sealed(&point, db);
         }
         HeaderVerdict::Added
-    }
-
-    /// Like `add_header`, for a block that has a prepare quorum or is an ancestor of such a block. It is taken however many blocks
-    /// its slot has, and however many heavier forks there are.
-    pub fn add_ancestor(
-        &mut self,
-        now: Now,
-        header: Rc<SignedHeader>,
-        db: &Overlay,
-    ) -> HeaderVerdict {
-        self.last_ancestor = Some(header.hash());
-        self.add_header(now, header, true, db)
     }
 
     /// Takes a header into the tree. `proven` says that it is an ancestor of a certified block, or that block itself.
@@ -353,43 +336,22 @@ impl Chain {
         self.trim();
     }
 
-    /// Notes which tips the connected members show. These are the last to leave a tree that is too full. A hostile juror can make many
-    /// heavy forks, but it can show only one at a time.
-    pub fn set_member_tips(&mut self, tips: BTreeSet<BlockHash>) {
-        self.member_tips = tips;
-    }
-
     /// Drops headers when the tree holds too many. The wanted block and the chains that are being fetched stay, however light they are.
-    pub(in crate::blocks::chain) fn trim(&mut self) {
-        let wanted = self.wanted.map(|point| point.hash);
-        let tip = self.tip.point.hash;
-        // A new block on our tip, even our own, comes as a header first. If heavier headers could push it out before its body is
-        // stored, the best chain would never grow again.
-        let next = self.tree.newest_child(&tip);
-        let kept = [Some(tip), next, wanted, self.last_ancestor, self.last_fetched];
-        let gone = self.tree.trim(&kept, &self.member_tips);
-        if gone.iter().any(|entry| self.member_tips.contains(&entry.point.hash)) {
-            self.overfull_at = Some(self.certified_index());
-        }
-        self.left_memory(gone);
-    }
-
-    /// Whether the chains that members show have not all fitted into the tree, at some time since our newest certificate came. It stays
-    /// so when there is room again, because a hostile juror can fill the tree again within seconds.
-    pub fn was_overfull(&self) -> bool {
-        self.overfull_at == Some(self.certified_index())
+    fn trim(&mut self) {
+        let gone = self.pins.trim(&mut self.tree, self.tip.point.hash, self.seals.certified());
+        self.note_orphan_bodies(gone);
     }
 
     /// Drops a block and all its descendants from memory.
     fn forget_branch(&mut self, hash: &BlockHash) {
         let gone = self.tree.remove_branch(hash);
-        self.left_memory(gone);
+        self.note_orphan_bodies(gone);
     }
 
-    /// Full blocks that leave the memory stay in the database, header and body, until the next seal is adopted: voters may have
-    /// signed one of them, and when others show these votes later, it may be sealed after all. Of other blocks only the body is
-    /// there, and `advance` deletes it.
-    fn left_memory(&mut self, gone: Vec<Entry>) {
+    /// Schedules the deletion of bodies whose headers were only in memory and have been dropped.
+    /// Full blocks stay in the database until the next seal is adopted: voters may have signed one
+    /// of them, so it may still be sealed.
+    fn note_orphan_bodies(&mut self, gone: Vec<Entry>) {
         let orphans = gone.into_iter().filter(|entry| entry.stored && !entry.full);
         self.orphan_bodies.extend(orphans.map(|entry| entry.point));
     }
@@ -417,11 +379,11 @@ impl Chain {
         Ok(())
     }
 
-    /// The same for messages that need no check, because they were put together by the ids that the header names.
+    /// Like `add_body`, but unchecked: the caller assembled the body from the ids in the header.
     pub fn store_body(&mut self, hash: &BlockHash, body: BlockBody, db: &mut Overlay) {
         let Some(entry) = self.tree.get(hash).filter(|entry| !entry.stored) else { return };
         let (point, parent_is_full) = (entry.point, self.parent_is_full(&entry.header.header, db));
-        self.screen(point, &body.messages);
+        self.declined.screen_block(point, &body.messages, self.seals.awaited().height);
         db.put_body(&point, body);
         self.orphan_bodies.remove(&point);
         self.revision += 1;
@@ -431,7 +393,7 @@ impl Chain {
             let (header, weight, anchor) = ((**header).clone(), *weight, *anchor);
             let stored = tables::StoredHeader { header, weight, anchor };
             db.put(Table::Headers, tables::point_key(&entry.point), &stored);
-            self.consider(entry.point, db);
+            self.consider_as_target(entry.point, db);
         }
     }
 }

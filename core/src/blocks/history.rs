@@ -1,10 +1,10 @@
-//! The tree over all blocks: shows that a block is below a seal with some twenty hashes (`docs/protocol.md` §14).
+//! The Merkle tree over all blocks, which proves that a seal covers a block (§14).
 //!
-//! Each checkpoint has the root of a Merkle tree whose leaves are the hashes of all blocks up to its own. To show that block 7 is among
-//! a million others, one needs the roots of the parts beside it. To hash a million blocks for that would hold up the node for seconds.
-//! So the roots of all full parts are stored as soon as their last block has joined the best chain: one for each block on average.
+//! Each checkpoint has the root of a tree whose leaves are the hashes of all blocks up to its own.
+//! A proof for one block needs the roots of the sibling subtrees. Hashing a million blocks for that
+//! would take seconds, so the root of each complete subtree is stored when its last block joins.
 //!
-//! Where blocks are pruned, a part stays if it is beside the way from a kept block to the root. A single block is then a part of level 0.
+//! Pruning keeps the siblings on each kept block's path. A single block is a subtree of level 0.
 
 use crate::contract::pruned;
 use crate::contract::tables::{self, Overlay, Reader, Table};
@@ -13,11 +13,11 @@ use crate::types::hash::Hash;
 use crate::types::merkle::{GrowingTree, Inclusion, join, left_part};
 use crate::types::point::Point;
 
-/// Stores the roots of all parts that end with this block. It has just joined the best chain.
+/// Stores the roots of all subtrees that end with a block which has just joined the best chain.
 pub fn add(db: &mut Overlay, height: Height) {
     for level in 1..=height.0.trailing_zeros() {
         let size = 1 << level;
-        let Some(root) = halves(db, height.0 - size, size) else { return };
+        let Some(root) = root_from_children(db, height.0 - size, size) else { return };
         db.put(Table::History, key(height.0, level), &root);
     }
 }
@@ -29,9 +29,9 @@ pub fn remove(db: &mut Overlay, height: Height) {
     }
 }
 
-/// The path from a block to the root over the first `size` blocks. Nothing when the chain is not so long.
+/// The path from a block to the root over the first `size` blocks. `None` when the chain is not so long.
 pub fn inclusion(db: &dyn Reader, height: Height, size: u64) -> Option<Inclusion> {
-    Inclusion::find(height.0.checked_sub(1)?, size, |from, size| part(db, from, size))
+    Inclusion::find(height.0.checked_sub(1)?, size, |from, size| subtree_root(db, from, size))
 }
 
 /// Stores the hash of a block that is being deleted.
@@ -39,7 +39,7 @@ pub(crate) fn keep_leaf(db: &mut Overlay, block: &Point) {
     store_node(db, block.height, 0, &block.hash.0);
 }
 
-/// Deletes the halves of each part that ends at this height and has no block any more.
+/// Deletes the child nodes of each subtree that ends at this height and has no block left.
 pub(crate) fn prune(db: &mut Overlay, height: Height) {
     for level in 1..=height.0.trailing_zeros().min(u64::BITS - 1) {
         let (from, half) = (Height(height.0 - (1 << level)).next(), 1 << (level - 1));
@@ -51,13 +51,13 @@ pub(crate) fn prune(db: &mut Overlay, height: Height) {
     }
 }
 
-/// The same for all parts around a block that is deleted later than its neighbours. Only those that end below `limit` count.
+/// Collapses each empty subtree around a deleted block to its root, if it ends below `limit`.
 pub(crate) fn prune_around(db: &mut Overlay, height: Height, limit: Height) {
     for level in 1..u64::BITS - 1 {
         let (last, size) = (height.0.next_multiple_of(1 << level), 1 << level);
         let is_used =
             pruned::block_from(db, Height(last - size + 1)).is_some_and(|it| it.height.0 <= last);
-        let root = (last < limit.0 && !is_used).then(|| part(db, last - size, size));
+        let root = (last < limit.0 && !is_used).then(|| subtree_root(db, last - size, size));
         let Some(root) = root.flatten() else { return };
         db.put(Table::History, key(last, level), &root);
         db.delete(Table::History, key(last - size / 2, level - 1));
@@ -65,17 +65,17 @@ pub(crate) fn prune_around(db: &mut Overlay, height: Height, limit: Height) {
     }
 }
 
-/// Stores the full parts of a verified path. The others are made of the peaks.
+/// Stores the complete subtrees of a verified path. The others can be computed from the peaks.
 pub(crate) fn store_path(db: &mut Overlay, path: &Inclusion) {
-    store_parts(db, path.parts().into_iter().filter(|(_, size, _)| size.is_power_of_two()));
+    store_subtrees(db, path.parts().into_iter().filter(|(_, size, _)| size.is_power_of_two()));
 }
 
-/// Stores the largest full parts of a tree, with which it can grow on.
+/// Stores the roots of the largest complete subtrees, which are needed to append more blocks.
 pub(crate) fn store_peaks(db: &mut Overlay, tree: &GrowingTree) {
-    store_parts(db, tree.peaks());
+    store_subtrees(db, tree.peaks());
 }
 
-fn store_parts(db: &mut Overlay, parts: impl Iterator<Item = (u64, u64, Hash)>) {
+fn store_subtrees(db: &mut Overlay, parts: impl Iterator<Item = (u64, u64, Hash)>) {
     for (last, size, root) in parts {
         let key = key(last, size.trailing_zeros());
         if db.get(Table::History, &key).is_none_or(|stored| stored != root.0) {
@@ -89,7 +89,7 @@ pub(crate) fn store_node(db: &mut Overlay, last: Height, level: u8, root: &Hash)
     db.put(Table::History, key(last.0, u32::from(level)), root);
 }
 
-/// The stored parts that end at a height or above, as `store_node` takes them.
+/// The stored subtree roots that end at a height or above: last height, level and hash.
 pub(crate) fn nodes(db: &dyn Reader, from: Height) -> impl Iterator<Item = (Height, u8, Hash)> {
     tables::entries(db, Table::History, tables::height_key(from)).filter_map(|(key, value)| {
         let (last, [level]) = key.split_first_chunk()? else { return None };
@@ -98,22 +98,22 @@ pub(crate) fn nodes(db: &dyn Reader, from: Height) -> impl Iterator<Item = (Heig
 }
 
 /// The root over the `size` blocks above the height `from`.
-fn part(db: &dyn Reader, from: u64, size: u64) -> Option<Hash> {
+fn subtree_root(db: &dyn Reader, from: u64, size: u64) -> Option<Hash> {
     if let Some(hash) = (size == 1).then(|| tables::main_hash(db, Height(from + 1))).flatten() {
         return Some(hash.0);
     }
     let is_full = size.is_power_of_two();
     let stored = is_full.then(|| db.get(Table::History, &key(from + size, size.trailing_zeros())));
     let stored = stored.flatten().and_then(|value| tables::parse(&value));
-    stored.or_else(|| (size > 1).then(|| halves(db, from, size))?)
+    stored.or_else(|| (size > 1).then(|| root_from_children(db, from, size))?)
 }
 
-fn halves(db: &dyn Reader, from: u64, size: u64) -> Option<Hash> {
+fn root_from_children(db: &dyn Reader, from: u64, size: u64) -> Option<Hash> {
     let left = left_part(size);
-    Some(join(&part(db, from, left)?, &part(db, from + left, size - left)?))
+    Some(join(&subtree_root(db, from, left)?, &subtree_root(db, from + left, size - left)?))
 }
 
-/// Height of the last block ‖ level: the part has 2^level blocks.
+/// The key of a subtree of 2^level blocks: the height of its last block, then the level.
 fn key(last: u64, level: u32) -> Vec<u8> {
     let mut key = tables::height_key(Height(last));
     key.extend(u8::try_from(level));

@@ -31,7 +31,7 @@ use crate::types::tx::{Body, Tx, TxKey};
 use waiting_records::WaitingRecords;
 
 #[derive(Debug, Clone)]
-struct Held {
+struct PooledTx {
     tx: Rc<Tx>,
     bytes: usize,
     in_chain: bool,
@@ -46,18 +46,18 @@ struct Waiting {
 
 /// Groups of messages, the most important first. When there is no room, messages of a later group are dropped for those of an earlier one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Group {
+enum Priority {
     Heartbeats,
     Others,
     Records,
 }
 
-fn group_of(tx: &Tx) -> Group {
+fn priority_of(tx: &Tx) -> Priority {
     match tx.body {
-        // A ballot, too: each member has one for a round at most, and nobody may keep it out of the blocks.
-        Body::Heartbeat { .. } | Body::Ballot(_) => Group::Heartbeats,
-        Body::TestReports(_) | Body::Equivocation(_) => Group::Others,
-        Body::Record(_) => Group::Records,
+        // Ballots rank with heartbeats: a member has at most one per round, and it must get in.
+        Body::Heartbeat { .. } | Body::Ballot(_) => Priority::Heartbeats,
+        Body::TestReports(_) | Body::Equivocation(_) => Priority::Others,
+        Body::Record(_) => Priority::Records,
     }
 }
 
@@ -65,8 +65,10 @@ fn group_of(tx: &Tx) -> Group {
 #[derive(Debug, Default)]
 pub struct Mempool {
     limits: Limits,
-    held: BTreeMap<TxId, Held>,
+    held: BTreeMap<TxId, PooledTx>,
+    /// Has exactly one entry for each message in `held`.
     keys: BTreeMap<TxKey, TxId>,
+    /// The encoded size of all messages in `held`. At most `limits.message_bytes` between calls.
     bytes: usize,
     /// Messages that a block of the best chain holds, by their round.
     in_chain: BTreeSet<(Round, TxId)>,
@@ -74,8 +76,8 @@ pub struct Mempool {
     heartbeats: Waiting,
     others: Waiting,
     records: WaitingRecords,
-    /// Messages of rounds before this one are over.
-    rounds_before: Round,
+    /// Messages of rounds before this one have expired.
+    expired_before: Round,
 }
 
 impl Waiting {
@@ -91,12 +93,12 @@ impl Waiting {
 }
 
 impl Mempool {
-    /// An empty one.
+    /// Creates an empty mempool.
     pub fn new(limits: Limits) -> Mempool {
         Mempool { limits, ..Mempool::default() }
     }
 
-    /// One that knows the messages of the last blocks.
+    /// Creates a mempool that holds the messages of the recent blocks, marked as in the chain.
     pub fn after(recent: &[BlockBody], limits: Limits) -> Mempool {
         let mut mempool = Mempool::new(limits);
         recent.iter().for_each(|body| mempool.joined(body));
@@ -133,7 +135,7 @@ impl Mempool {
         self.held.get(self.keys.get(key)?).map(|held| (held.tx.as_ref(), held.in_chain))
     }
 
-    /// Takes in a new message if a block could hold it now or in the next two seconds.
+    /// Adds a new message if a block could hold it now or in the next two seconds.
     pub fn accept(
         &mut self,
         id: TxId,
@@ -159,12 +161,12 @@ impl Mempool {
             return Err(Refusal::InChain);
         }
         let bytes = codec::encode(&tx).len();
-        // Only waiting messages count here. Those in the chain are dropped to make room, since the database has them. And of the
-        // waiting ones only those that do not give way to this one.
-        let (count, waiting_bytes) = self.waiting_size(group_of(&tx));
+        // Only waiting messages of this group or a more important one count. All others can be
+        // evicted to make room.
+        let (count, waiting_bytes) = self.waiting_size(priority_of(&tx));
         let is_full =
             count >= self.limits.messages || waiting_bytes + bytes > self.limits.message_bytes;
-        if group_of(&tx) == Group::Records {
+        if priority_of(&tx) == Priority::Records {
             let of_sender = self.records.bytes_of(&tx.sender) + bytes;
             if of_sender as u64 > rules.record_share(&tx, state)? {
                 return Err(Refusal::RecordShare);
@@ -182,7 +184,7 @@ impl Mempool {
         Ok(())
     }
 
-    /// A block with these messages joined the best chain.
+    /// Marks the messages of a block that has joined the best chain as in the chain.
     pub fn joined(&mut self, body: &BlockBody) {
         for (at, tx) in body.messages.iter().enumerate() {
             // We hold this message, or another one with the same key. The chain can hold only one of them, so the other will
@@ -190,7 +192,7 @@ impl Mempool {
             if let Some(id) = self.keys.get(&tx.key()).copied() {
                 self.remove(&id);
             }
-            if tx.round >= self.rounds_before {
+            if tx.round >= self.expired_before {
                 self.insert(body.ids()[at], tx.clone(), codec::encode(tx).len(), true);
                 self.make_room();
             }
@@ -203,7 +205,7 @@ impl Mempool {
             if self.in_chain.contains(&(tx.round, *id)) {
                 self.remove(id);
             }
-            if tx.round >= self.rounds_before && !self.keys.contains_key(&tx.key()) {
+            if tx.round >= self.expired_before && !self.keys.contains_key(&tx.key()) {
                 self.insert(*id, tx.clone(), codec::encode(tx).len(), false);
                 self.make_room();
             }
@@ -218,12 +220,12 @@ impl Mempool {
             if held.in_chain {
                 self.in_chain.remove(&(held.tx.round, *id));
             } else {
-                match (group_of(&held.tx), held.tx.key()) {
+                match (priority_of(&held.tx), held.tx.key()) {
                     (_, TxKey::Record { sender, number }) => {
-                        self.records.remove((sender, number), held.bytes);
+                        self.records.remove(sender, number, held.bytes);
                     }
-                    (Group::Heartbeats, _) => self.heartbeats.remove(&held.tx, held.bytes),
-                    (Group::Others | Group::Records, _) => {
+                    (Priority::Heartbeats, _) => self.heartbeats.remove(&held.tx, held.bytes),
+                    (Priority::Others | Priority::Records, _) => {
                         self.others.remove(&held.tx, held.bytes);
                     }
                 }
@@ -234,8 +236,8 @@ impl Mempool {
     /// A round has begun: drops the messages that no block of this round or a later one may hold.
     pub fn expire(&mut self, round: Round) {
         let first = Round(round.0.saturating_sub(1));
-        // This can go back: when our clock was ahead and has been set right.
-        self.rounds_before = first;
+        // The round can decrease, when a clock that was ahead is corrected.
+        self.expired_before = first;
         let waiting = [&self.heartbeats, &self.others].into_iter().flat_map(|group| {
             let ids = group.ids.iter().map(|((round, _), id)| (*round, *id));
             ids.take_while(|(round, _)| *round < first)
@@ -244,7 +246,7 @@ impl Mempool {
         let over = waiting.chain(in_chain).map(|(_, id)| id);
         // Records that were signed for later rounds have to go, too: our clock was ahead then. They would keep the same records from being
         // sent now, because a record has its number whatever the round.
-        let over: Vec<TxId> = over.chain(self.records.out_of_time(round)).collect();
+        let over: Vec<TxId> = over.chain(self.records.expired_or_early(round)).collect();
         for id in over {
             self.remove(&id);
         }
@@ -258,20 +260,20 @@ impl Mempool {
         })
     }
 
-    /// The ids of the messages that wait for a block, in the same order.
+    /// The ids of the messages that wait for a block: heartbeats first, and records last.
     pub fn waiting(&self) -> impl Iterator<Item = TxId> + '_ {
         let first = self.heartbeats.ids.values().chain(self.others.ids.values());
-        first.copied().chain(self.records.in_turn())
+        first.copied().chain(self.records.round_robin())
     }
 
-    /// How many messages wait that do not give way to those of a group, and their bytes.
-    fn waiting_size(&self, group: Group) -> (usize, usize) {
+    /// Number and bytes of the waiting messages in this group and all more important ones.
+    fn waiting_size(&self, group: Priority) -> (usize, usize) {
         let (heartbeats, others) = (&self.heartbeats, &self.others);
         let (mut count, mut bytes) = (heartbeats.ids.len(), heartbeats.bytes);
-        if group != Group::Heartbeats {
+        if group != Priority::Heartbeats {
             (count, bytes) = (count + others.ids.len(), bytes + others.bytes);
         }
-        if group == Group::Records {
+        if group == Priority::Records {
             let (records, record_bytes) = self.records.size();
             (count, bytes) = (count + records, bytes + record_bytes);
         }
@@ -283,14 +285,13 @@ impl Mempool {
         self.records.refused = writers;
     }
 
-    /// Whether a record waits for a block.
     pub(crate) fn has_waiting_record(&self) -> bool {
         !self.records.is_empty()
     }
 
     /// Number and bytes of the messages that wait for a block.
     pub fn status(&self) -> PoolStatus {
-        let (messages, bytes) = self.waiting_size(Group::Records);
+        let (messages, bytes) = self.waiting_size(Priority::Records);
         PoolStatus { messages: u32::try_from(messages).expect("bounded"), bytes: bytes as u64 }
     }
 
@@ -312,24 +313,26 @@ impl Mempool {
         if in_chain {
             self.in_chain.insert((tx.round, id));
         } else {
-            match (group_of(&tx), tx.key()) {
+            match (priority_of(&tx), tx.key()) {
                 (_, TxKey::Record { sender, number }) => {
-                    self.records.insert((sender, number), (tx.round, id), bytes);
+                    self.records.insert(sender, number, tx.round, id, bytes);
                 }
-                (Group::Heartbeats, _) => self.heartbeats.insert(&tx, id, bytes),
-                (Group::Others | Group::Records, _) => self.others.insert(&tx, id, bytes),
+                (Priority::Heartbeats, _) => self.heartbeats.insert(&tx, id, bytes),
+                (Priority::Others | Priority::Records, _) => self.others.insert(&tx, id, bytes),
             }
         }
-        self.held.insert(id, Held { tx: Rc::new(tx), bytes, in_chain });
+        self.held.insert(id, PooledTx { tx: Rc::new(tx), bytes, in_chain });
     }
 
     /// Drops messages until the bounds are kept: first those in the chain, then records, then others than heartbeats, those that have
     /// waited longest first, and heartbeats last.
     fn make_room(&mut self) {
+        debug_assert_eq!(self.keys.len(), self.held.len(), "one message for each key");
         while self.held.len() > self.limits.messages || self.bytes > self.limits.message_bytes {
             let in_chain = self.in_chain.first().map(|(_, id)| *id);
             let mut others = self.others.ids.values().chain(self.heartbeats.ids.values());
-            match in_chain.or_else(|| self.records.surplus()).or_else(|| others.next().copied()) {
+            let evicted = in_chain.or_else(|| self.records.next_to_evict());
+            match evicted.or_else(|| others.next().copied()) {
                 Some(id) => self.remove(&id),
                 None => break,
             }

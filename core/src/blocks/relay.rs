@@ -35,11 +35,11 @@ use crate::types::tx::{Body, TX_BYTES_MAX, Tx};
 
 use inbound::Inbound;
 
-/// Questions to one peer that may be unanswered at a time (§11).
+/// The most requests to one peer that may be unanswered at a time (§11).
 pub const UNANSWERED_MAX: usize = 10;
-/// Messages in one question (§11). While the node handles one event, such as an answer from a peer, it verifies at most 64
-/// signatures, and keeps some of them for blocks and votes. That is enough for 32 messages with one signature each. A message
-/// with evidence has three, so a part of such an answer may have to be asked for again (`put_off`).
+/// The most messages in one request (§11). One event verifies at most 64 signatures, some of them
+/// reserved for blocks and votes. That is enough for 32 messages with one signature each. Evidence
+/// has three, so a part of an answer may have to be requested again (`request_again`).
 pub const WANT_IDS_MAX: usize = 32;
 /// How many announcements of missing messages are remembered, from all peers together. That is enough for a hundred peers
 /// with as many messages as each may be asked for at once. An announcement takes up to 200 bytes.
@@ -54,18 +54,19 @@ const HOLDERS_MAX: usize = 64;
 
 /// An announced block whose messages are not all here yet.
 #[derive(Debug)]
-pub struct Pending {
+pub struct PendingBlock {
     pub point: Point,
     pub ids: Vec<TxId>,
     missing: BTreeSet<TxId>,
-    /// Messages of the block that the mempool has not taken, and how long they are.
-    apart: BTreeMap<TxId, Tx>,
-    apart_bytes: usize,
-    /// The block waits for its messages until then.
-    until: Monotonic,
+    /// Messages of the block that the mempool has not accepted.
+    outside_pool: BTreeMap<TxId, Tx>,
+    outside_pool_bytes: usize,
+    /// When the block stops waiting, and is left to sync.
+    deadline: Monotonic,
 }
 
 /// The announcements to send, the messages to ask for, and the blocks that wait for messages.
+#[derive(Default)]
 pub struct Relay {
     /// How long the id of a new message waits for others, so that they go out together.
     batch_ms: u64,
@@ -73,13 +74,12 @@ pub struct Relay {
     answer_ms: u64,
     /// For each message of the mempool, the peers known to have it: they need no announcement.
     holders: BTreeMap<TxId, Vec<PeerId>>,
-    /// Messages that are not announced yet.
-    fresh: Vec<TxId>,
-    /// When they will be announced.
+    unannounced: Vec<TxId>,
+    /// When the next batch of announcements is sent.
     flush_at: Option<Monotonic>,
     /// Messages that we lack, and whom we have asked for them.
     inbound: Inbound,
-    pending: BTreeMap<BlockHash, Pending>,
+    pending: BTreeMap<BlockHash, PendingBlock>,
     refused: VecDeque<TxId>,
 }
 
@@ -88,26 +88,18 @@ impl Relay {
     /// and many ids fit into one frame.
     pub fn new(slot_ms: u64) -> Relay {
         let answer_ms = (slot_ms / 4).clamp(500, 2_000);
-        Relay {
-            batch_ms: (slot_ms / 100).clamp(20, 1_000),
-            answer_ms,
-            holders: BTreeMap::new(),
-            fresh: Vec::new(),
-            flush_at: None,
-            inbound: Inbound::new(answer_ms),
-            pending: BTreeMap::new(),
-            refused: VecDeque::new(),
-        }
+        let batch_ms = (slot_ms / 100).clamp(20, 1_000);
+        Relay { batch_ms, answer_ms, inbound: Inbound::new(answer_ms), ..Relay::default() }
     }
 
     /// A message has come into the mempool. It will be announced to all peers that do not have it.
     pub fn accepted(&mut self, now: Monotonic, id: TxId) {
         self.inbound.forget(&id);
-        self.fresh.push(id);
+        self.unannounced.push(id);
         self.flush_at.get_or_insert(now.plus(self.batch_ms));
     }
 
-    /// New messages are announced at the end of this event.
+    /// Announces new messages at the end of this event, without waiting for a batch.
     pub(crate) fn hurry(&mut self, now: Monotonic) {
         self.flush_at = Some(now);
     }
@@ -120,7 +112,6 @@ impl Relay {
         }
     }
 
-    /// A connection has ended.
     pub fn disconnected(&mut self, now: Monotonic, peer: PeerId) {
         self.inbound.disconnected(now, peer);
     }
@@ -145,7 +136,7 @@ impl Relay {
         self.inbound.announced(ctx, from, &unknown, peers);
     }
 
-    /// A peer answers with these messages. False if it was not asked for them.
+    /// Handles a peer's answer to our request for messages. False if we did not ask for them.
     pub fn delivered(
         &mut self,
         ctx: &EventContext,
@@ -177,9 +168,9 @@ impl Relay {
             return;
         }
         for pending in self.pending.values_mut() {
-            if pending.apart_bytes + bytes <= BODY_BYTES_MAX && pending.missing.remove(&id) {
-                pending.apart.insert(id, tx.clone());
-                pending.apart_bytes += bytes;
+            if pending.outside_pool_bytes + bytes <= BODY_BYTES_MAX && pending.missing.remove(&id) {
+                pending.outside_pool.insert(id, tx.clone());
+                pending.outside_pool_bytes += bytes;
             }
         }
     }
@@ -192,8 +183,8 @@ impl Relay {
         // `sync`. They are not refused: the mempool has judged the message by our chain, and they may belong to another fork, on
         // which the message is valid.
         self.pending.retain(|_, pending| !pending.missing.contains(id));
-        let passing = matches!(why, Refusal::TooEarly | Refusal::PoolFull);
-        if passing || self.refused.contains(id) {
+        let is_transient = matches!(why, Refusal::TooEarly | Refusal::PoolFull);
+        if is_transient || self.refused.contains(id) {
             return;
         }
         if self.refused.len() >= REFUSED_MAX {
@@ -213,7 +204,7 @@ impl Relay {
             self.flush(ctx, mempool, peers);
         }
         self.inbound.tick(ctx, peers);
-        self.pending.retain(|_, pending| pending.until > ctx.now.mono);
+        self.pending.retain(|_, pending| pending.deadline > ctx.now.mono);
     }
 
     /// When `tick` has to send announcements, or to ask another peer because an answer is late. Blocks whose time runs out are
@@ -267,13 +258,14 @@ impl Relay {
         let missing: BTreeSet<TxId> =
             ids.iter().filter(|id| !mempool.contains(id)).copied().collect();
         if missing.is_empty() {
-            return collect(&ids, mempool, &BTreeMap::new());
+            return collect_messages(&ids, mempool, &BTreeMap::new());
         }
         if self.pending.len() < PENDING_MAX {
             let unknown: Vec<TxId> = missing.iter().copied().collect();
-            let until = ctx.now.mono.plus(2 * self.answer_ms);
-            let (apart, apart_bytes) = (BTreeMap::new(), 0);
-            let pending = Pending { point, ids, missing, apart, apart_bytes, until };
+            let deadline = ctx.now.mono.plus(2 * self.answer_ms);
+            let (outside_pool, outside_pool_bytes) = (BTreeMap::new(), 0);
+            let pending =
+                PendingBlock { point, ids, missing, outside_pool, outside_pool_bytes, deadline };
             self.pending.insert(point.hash, pending);
             self.inbound.announced(ctx, from, &unknown, peers);
         }
@@ -290,21 +282,20 @@ impl Relay {
             }
             // The mempool may have dropped a message that was here when the block was announced. Then this finds nothing, and
             // the block is left to `sync`.
-            let list = collect(&pending.ids, mempool, &pending.apart);
+            let list = collect_messages(&pending.ids, mempool, &pending.outside_pool);
             blocks.extend(list.map(|list| (pending.point, list)));
             false
         });
         blocks
     }
 
-    /// Whether any block waits for messages.
     pub fn has_pending(&self) -> bool {
         !self.pending.is_empty()
     }
 
-    /// Answers a peer's question with those of the messages that are in the mempool.
+    /// Answers a peer's request with those of the messages that are in the mempool.
     pub fn answer(&mut self, ctx: &mut EventContext, to: PeerId, ids: &[TxId], mempool: &Mempool) {
-        // More of the longest records would not fit into a frame.
+        // Only `WANT_IDS_MAX` records of the maximum length fit into a frame.
         let is_long = |tx: &Tx| matches!(&tx.body, Body::Record(it) if !it.is_valid());
         let held = || ids.iter().filter_map(|id| mempool.get(id));
         let most = if held().any(|tx| is_long(tx)) { WANT_IDS_MAX } else { IDS_MAX };
@@ -318,9 +309,9 @@ impl Relay {
     /// Announces the new messages, to each peer only those that it lacks.
     fn flush(&mut self, ctx: &mut EventContext, mempool: &Mempool, peers: &Peers) {
         self.flush_at = None;
-        let fresh: Vec<TxId> =
-            std::mem::take(&mut self.fresh).into_iter().filter(|id| mempool.contains(id)).collect();
-        for batch in fresh.chunks(IDS_MAX) {
+        let mut unannounced = std::mem::take(&mut self.unannounced);
+        unannounced.retain(|id| mempool.contains(id));
+        for batch in unannounced.chunks(IDS_MAX) {
             let holders: Vec<_> = batch.iter().map(|id| self.holders.get(id)).collect();
             // Most peers lack the same messages, and can be sent the same frame. So peers are grouped by what they lack: one bit
             // for each message of the batch.
@@ -349,8 +340,13 @@ impl Relay {
     }
 }
 
-/// The messages with these ids, if all of them are in the mempool or kept apart.
-fn collect(ids: &[TxId], mempool: &Mempool, apart: &BTreeMap<TxId, Tx>) -> Option<Vec<Tx>> {
-    let find = |id| mempool.get(id).map(|tx| (**tx).clone()).or_else(|| apart.get(id).cloned());
+/// The messages with these ids, if each is in the mempool or in `outside_pool`.
+fn collect_messages(
+    ids: &[TxId],
+    mempool: &Mempool,
+    outside_pool: &BTreeMap<TxId, Tx>,
+) -> Option<Vec<Tx>> {
+    let find =
+        |id| mempool.get(id).map(|tx| (**tx).clone()).or_else(|| outside_pool.get(id).cloned());
     ids.iter().map(find).collect()
 }

@@ -4,8 +4,8 @@
 //! when we asked. Then voters of more than two thirds had committed in its index, and every other such quorum has an honest one of
 //! them. So a quorum that names no index above ours shows that there was none.
 //!
-//! An answer with a higher index counts once we have that seal, so one that lies only does not count. Nothing is signed: the
-//! connection proves who answers.
+//! An answer with a higher index counts once we have that seal, so a false one is merely ignored.
+//! Nothing is signed: the connection proves who answers.
 
 use std::collections::BTreeMap;
 
@@ -20,32 +20,32 @@ use crate::types::message::Message;
 use crate::types::message::space::SpaceMessage;
 use crate::types::sign::{ProtectionState, SignState};
 
-/// Further reads are told at once that there is no answer.
+/// The most reads that wait for the next poll. Any further read fails at once.
 const WAITING_MAX: usize = 64;
 const ANSWER_MS: u64 = 2_000;
-/// Questions are so far apart on average, and so much time can be saved up. Then they stay within what peers let us send.
-const PAUSE_MS: u64 = 2;
-const SAVED_MS: u64 = 500;
+/// The least average time between polls, which keeps them within the rate limits of peers.
+const POLL_INTERVAL_MS: u64 = 2;
+const POLL_BURST_MS: u64 = 500;
 
-/// The reads of our clients.
+/// The clients' reads that wait for a quorum to confirm that our newest seal is the newest.
 #[derive(Default)]
 pub(crate) struct FreshReads {
-    /// They came after the open question was sent, and share the next.
+    /// Reads that arrived after the open poll was sent. They share the next poll.
     waiting: Vec<RequestId>,
-    open: Option<Question>,
-    requests: u32,
-    next: Monotonic,
+    open: Option<Poll>,
+    last_request: u32,
+    next_poll_at: Monotonic,
 }
 
-struct Question {
+struct Poll {
     reads: Vec<RequestId>,
     answers: BTreeMap<PublicKey, u64>,
-    /// When it is given up; 0 while an answer has not been looked at.
+    /// When to evaluate the poll: at once after a new answer, otherwise at the deadline.
     due: Monotonic,
     deadline: Monotonic,
 }
 
-/// The highest index in which a key may have committed. Nothing if its sign state may lack a vote.
+/// The highest index in which a key may have committed. `None` if its sign state may lack a vote.
 pub(crate) fn committed_index(signed: &SignState) -> Option<u64> {
     let index =
         signed.vote.map_or(0, |vote| vote.index.saturating_sub(u64::from(vote.lock.is_none())));
@@ -53,7 +53,7 @@ pub(crate) fn committed_index(signed: &SignState) -> Option<u64> {
 }
 
 impl FreshReads {
-    /// A client asks.
+    /// Queues a client's read, or fails it if too many wait.
     pub fn add(&mut self, ctx: &mut EventContext, id: RequestId) {
         match self.waiting.len() < WAITING_MAX {
             true => self.waiting.push(id),
@@ -61,9 +61,9 @@ impl FreshReads {
         }
     }
 
-    /// A member answers.
+    /// Records the committed index that a member reports, if it answers the open poll.
     pub fn answered(&mut self, member: PublicKey, request: u32, index: u64) {
-        if let Some(open) = self.open.as_mut().filter(|_| request == self.requests) {
+        if let Some(open) = self.open.as_mut().filter(|_| request == self.last_request) {
             open.answers.entry(member).or_insert(index);
             open.due = Monotonic(0);
         }
@@ -71,40 +71,44 @@ impl FreshReads {
 
     /// When `tick` has something to do next.
     pub fn due(&self) -> Option<Monotonic> {
-        self.open.as_ref().map(|it| it.due).or((!self.waiting.is_empty()).then_some(self.next))
+        let next_poll = (!self.waiting.is_empty()).then_some(self.next_poll_at);
+        self.open.as_ref().map(|it| it.due).or(next_poll)
     }
 
-    /// Answers the reads that can be, and asks for the next. `voters` decide on the seal after `newest`.
+    /// Answers confirmed reads and starts the next poll. `voters` vote on the seal after `newest`.
     pub fn tick(
         &mut self,
         ctx: &mut EventContext,
-        (newest, voters): (&Checkpoint, &Electorate),
+        newest: &Checkpoint,
+        voters: &Electorate,
         peers: &Peers,
-        (own, signed): (PublicKey, &SignState),
+        own: PublicKey,
+        signed: &SignState,
     ) {
         let now = ctx.now.mono;
-        self.conclude(ctx, newest, voters);
-        if self.open.is_some() || self.waiting.is_empty() || now < self.next {
+        self.try_reply(ctx, newest, voters);
+        if self.open.is_some() || self.waiting.is_empty() || now < self.next_poll_at {
             return;
         }
         let members =
             peers.ready().filter(|it| it.masternode).filter_map(|it| Some((it.key?, it.id)));
         let asked: BTreeMap<PublicKey, PeerId> = members.collect();
         let may_succeed = is_quorum(voters, asked.keys().chain([&own]));
-        self.requests = self.requests.wrapping_add(1);
-        self.next = self.next.max(Monotonic(now.0.saturating_sub(SAVED_MS))).plus(PAUSE_MS);
+        self.last_request = self.last_request.wrapping_add(1);
+        let burst_start = Monotonic(now.0.saturating_sub(POLL_BURST_MS));
+        self.next_poll_at = self.next_poll_at.max(burst_start).plus(POLL_INTERVAL_MS);
         if may_succeed {
-            let question = SpaceMessage::WantIndex { request: self.requests };
+            let question = SpaceMessage::WantIndex { request: self.last_request };
             ctx.out.broadcast(asked.into_values().collect(), Message::Space(question));
         }
         let answers = committed_index(signed).map(|index| (own, index)).into_iter().collect();
         let deadline = now.plus(if may_succeed { ANSWER_MS } else { 0 });
         let reads = std::mem::take(&mut self.waiting);
-        self.open = Some(Question { reads, answers, due: deadline, deadline });
-        self.conclude(ctx, newest, voters);
+        self.open = Some(Poll { reads, answers, due: deadline, deadline });
+        self.try_reply(ctx, newest, voters);
     }
 
-    fn conclude(&mut self, ctx: &mut EventContext, newest: &Checkpoint, voters: &Electorate) {
+    fn try_reply(&mut self, ctx: &mut EventContext, newest: &Checkpoint, voters: &Electorate) {
         let Some(open) = &mut self.open else { return };
         let behind = open.answers.iter().filter(|(_, index)| **index <= newest.index);
         let height = is_quorum(voters, behind.map(|(key, _)| key)).then_some(newest.height);

@@ -9,42 +9,44 @@ use crate::types::clock::Monotonic;
 use crate::types::message::Message;
 use crate::types::message::space::{SnapshotPart, SpaceMessage};
 
-const OPEN_MAX: usize = 16;
-/// Less than a client of the API waits.
+const OPEN_REQUESTS_MAX: usize = 16;
+/// How long a peer may take to send a part. It is shorter than the time-out of API clients.
 const ANSWER_MS: u64 = 8_000;
 
-/// The open questions, by their numbers.
+/// The unanswered requests for parts of snapshots, by request number.
 #[derive(Default)]
 pub(crate) struct Parts {
     open: BTreeMap<u32, (RequestId, PeerId, Monotonic)>,
-    requests: u32,
+    last_request: u32,
 }
 
 impl Parts {
-    /// Asks one of the connected members. The same `source` picks the same one while they stay.
+    /// Requests a part from the connected member at position `source`, modulo their number.
     pub fn ask(
         &mut self,
         ctx: &mut EventContext,
         id: RequestId,
-        (part, source): (SnapshotPart, usize),
+        part: SnapshotPart,
+        source: usize,
         peers: &Peers,
     ) {
         let members: Vec<PeerId> =
             peers.ready().filter(|it| it.masternode).map(|it| it.id).collect();
-        if members.is_empty() || self.open.len() >= OPEN_MAX {
+        if members.is_empty() || self.open.len() >= OPEN_REQUESTS_MAX {
             return ctx.out.reply(id, Answer::SnapshotPart(None));
         }
-        let (peer, request) = (members[source % members.len()], self.requests.wrapping_add(1));
+        let (peer, request) = (members[source % members.len()], self.last_request.wrapping_add(1));
         ctx.out.send(peer, Message::Space(SpaceMessage::WantPart { request, part }));
         self.open.insert(request, (id, peer, ctx.now.mono.plus(ANSWER_MS)));
-        self.requests = request;
+        self.last_request = request;
     }
 
-    /// A peer answers. Returns whether it was asked.
+    /// Passes a peer's answer on to the client. Returns whether that peer was asked.
     pub fn answered(
         &mut self,
         ctx: &mut EventContext,
-        (from, request): (PeerId, u32),
+        from: PeerId,
+        request: u32,
         bytes: &Option<Vec<u8>>,
     ) -> bool {
         let Some(&(id, ..)) = self.open.get(&request).filter(|it| it.1 == from) else {
@@ -55,12 +57,12 @@ impl Parts {
         true
     }
 
-    /// When the next question is given up.
+    /// When the next request times out.
     pub fn due(&self) -> Option<Monotonic> {
         self.open.values().map(|it| it.2).min()
     }
 
-    /// Gives up those whose time is over.
+    /// Fails the requests that have timed out.
     pub fn tick(&mut self, ctx: &mut EventContext) {
         self.open.retain(|_, (id, _, deadline)| {
             let is_over = ctx.now.mono >= *deadline;

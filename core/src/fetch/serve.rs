@@ -17,15 +17,15 @@ pub use queue::{RequestQueue, cost};
 
 /// Bytes of bodies in one answer: half of what a frame may hold, since the last body may be as large as the rest.
 pub const ANSWER_BYTES_MAX: usize = 1024 * 1024;
-/// Bytes before the seals of an answer: number and count.
-const SEALS_HEAD: usize = 10;
+/// The bytes that an answer with seals needs for its request number and the length of its list.
+const SEALS_PREFIX_BYTES: usize = 10;
 
 /// Seals after an index, as many as fit. The list ends before a seal that the network file lists and that nobody has
 /// certified: it proves nothing to others.
 pub fn seals(ctx: &mut EventContext, peer: PeerId, request: u32, after: u64) {
     let mut seals: Vec<Seal> = Vec::new();
-    let mut bytes = SEALS_HEAD;
-    // Below the floor are single seals, of which we cannot tell which lists they must bring.
+    let mut bytes = SEALS_PREFIX_BYTES;
+    // Only isolated seals are kept below the floor, so we cannot tell which lists changed there.
     let is_kept = after.saturating_add(1) >= Floor::of(&ctx.db).seal;
     while is_kept && seals.len() < SEALS_MAX {
         let next = after.checked_add(1 + seals.len() as u64);
@@ -41,7 +41,7 @@ pub fn seals(ctx: &mut EventContext, peer: PeerId, request: u32, after: u64) {
     ctx.out.send(peer, Message::Seals { request, seals });
 }
 
-/// The first seal after a jump is stored with both lists. Peers take only those that have changed.
+/// Removes an unchanged registry or voter list, which peers would refuse. A jump stores both.
 fn drop_unchanged(db: &dyn Reader, seal: &mut Seal) {
     let checkpoint = seal.certificate.checkpoint;
     let has_both = seal.registry.is_some() && seal.voters.is_some();
@@ -51,7 +51,7 @@ fn drop_unchanged(db: &dyn Reader, seal: &mut Seal) {
     }
 }
 
-/// A part of the state at a seal: its canonical bytes, as they are stored.
+/// Sends one part of the encoded state at a seal.
 pub fn state(ctx: &mut EventContext, peer: PeerId, request: u32, index: u64, part: u32) {
     let state = ctx.db.get(Table::States, &tables::index_key(index));
     let from = usize::try_from(part).unwrap_or(usize::MAX).saturating_mul(STATE_PART_BYTES);
@@ -66,7 +66,7 @@ pub fn state(ctx: &mut EventContext, peer: PeerId, request: u32, index: u64, par
     ctx.out.send(peer, answer);
 }
 
-/// Which of these points is on our chain.
+/// Answers with the first point of a peer's locator that is on our best chain.
 pub fn find(ctx: &mut EventContext, peer: PeerId, request: u32, locator: &[Point], chain: &Chain) {
     let answer = match chain.intersect(locator, &ctx.db) {
         Some(point) => Message::Intersect { request, point },
@@ -75,8 +75,8 @@ pub fn find(ctx: &mut EventContext, peer: PeerId, request: u32, locator: &[Point
     ctx.out.send(peer, answer);
 }
 
-/// Headers of our chain above a point. While the tip `announced` last is not on it, on the way to another chain, there
-/// are none: what is there would look like a broken promise.
+/// Sends the headers of our best chain above a point. While the tip that we `announced` last is not
+/// on that chain, it answers `Gone`, or the peer would ban us for announcing a false tip.
 pub fn headers(
     ctx: &mut EventContext,
     peer: PeerId,
@@ -111,7 +111,7 @@ pub fn bodies(ctx: &mut EventContext, peer: PeerId, request: u32, points: &[Poin
     for point in points {
         let Some(body) = tables::body(&ctx.db, point) else { break };
         let length = codec::encode(&body).len();
-        // Longer than any valid one: not looked at yet, and no frame would hold it beside others.
+        // This body is invalid but not yet validated, and might overflow the frame.
         if length > BODY_BYTES_MAX {
             break;
         }

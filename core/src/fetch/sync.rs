@@ -10,7 +10,7 @@
 //! 3. When no sealed block is missing, a peer that shows a better tip is asked where its chain leaves ours, and for the
 //!    headers from there on (`headers.rs`). Each is checked, and their weight shows whether the chain really is better.
 //! 4. Bodies towards the best of these chains come from several peers at once (`bodies.rs`). Nobody may have them, so members that
-//!    are on another chain are asked for that one meanwhile (`other_chains.rs`).
+//!    are on another chain are asked for that one meanwhile.
 //!
 //! Headers are asked from one peer at a time, and each body from one peer, so little is fetched twice unless somebody is
 //! late. A peer that promised a chain and does not have it, or sends what is provably wrong, is banned. One that is late
@@ -21,7 +21,6 @@
 mod ancestors;
 mod bodies;
 mod headers;
-mod other_chains;
 mod segments;
 #[cfg(test)]
 mod tests;
@@ -35,6 +34,7 @@ use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
 use crate::contract::pruned::Floor;
 use crate::contract::status::SyncStatus;
+use crate::finality::backoff::Backoff;
 use crate::p2p::peers::{Lottery, Peers, answer_ms};
 use crate::rules::chain::ChainWeight;
 use crate::types::clock::{Monotonic, Now};
@@ -49,27 +49,27 @@ use headers::HeaderRequest;
 
 /// Headers may be this far ahead of our chain. Then no more are asked for until their bodies have come.
 pub const WINDOW_MAX: usize = INCOMPLETE_MAX / 2;
-/// Answer times for which a header request waits for the bodies of its headers. Then it ends, even if bodies are still coming: nobody
-/// else is asked for headers meanwhile, and the peer could send them one by one. The bodies that have come are kept.
-const PAUSE_MAX: u64 = 4;
+/// How long a header request waits for bodies, in multiples of `answer_ms`. Nobody else is asked
+/// for headers meanwhile, so it ends even while a peer still sends bodies one by one.
+const BODY_WAIT_TIMEOUTS: u64 = 4;
 /// A single new block usually comes by itself, with header and messages. Sync waits this long before it fetches one.
-const PATIENCE_MS: u64 = 1_000;
-/// Answer times after which a peer is asked again about a tip that it still shows. The headers that it sent may have left our tree
-/// since, because there were too many without bodies, and a network that stands still shows no new tip.
-const LOOK_AGAIN: u64 = 4;
+const RELAY_GRACE_MS: u64 = 1_000;
+/// After this many times `answer_ms`, a peer is asked again about an unchanged tip. Its headers may
+/// have been trimmed from our tree, and a stalled network shows no new tip.
+const REASK_TIMEOUTS: u64 = 4;
 /// While bodies are fetched, each look at the chain walks through a whole window of headers. A peer may send a thousand tips a
 /// second, so new tips then cause a look only this often.
 const TIP_PAUSE_MS: u64 = 100;
 /// The span over which the rate of blocks is measured.
-const RATE_MS: u64 = 10_000;
+const RATE_WINDOW_MS: u64 = 10_000;
 
-/// What has been asked from whom, and what is still to be asked.
+/// Fetches the headers and bodies that peers have and we lack.
 pub(crate) struct Sync {
     /// How long an answer may take.
     answer_ms: u64,
     /// How many peers may be asked for bodies at once.
     asked_max: usize,
-    next_request: u32,
+    last_request: u32,
     headers: Option<HeaderRequest>,
     /// Draws whom to ask for headers.
     lottery: Lottery,
@@ -78,32 +78,31 @@ pub(crate) struct Sync {
     /// Bodies to ask for, lowest first. They lead to `target`.
     queue: VecDeque<Point>,
     /// Whether a peer has left bodies undelivered since we last drew at random whom to ask first.
-    was_let_down: bool,
+    had_undelivered_bodies: bool,
     /// The sync target: the tip of the chain whose bodies are being fetched.
     target: Option<BlockHash>,
-    /// When a body came, or we turned to a chain that lacks another one.
+    /// When a body for the target last arrived, or a new target changed the lowest missing body.
     progress_at: Monotonic,
     /// Blocks whose bodies nobody delivers, and when we gave up on each. Chains that need them come after all others.
     stalled: BTreeMap<BlockHash, Monotonic>,
-    /// Peers that are not asked until then.
-    passed_over: BTreeMap<PeerId, Monotonic>,
+    backoff: Backoff,
     /// Proven points of a long segment, against which its headers are checked when they come again (`segments.rs`).
     skeleton: Vec<Point>,
-    /// Peers that do not have the bodies that lead to this target.
-    lacks: BTreeMap<PeerId, Option<BlockHash>>,
+    /// For each peer that lacked bodies, the sync target for which we had asked it.
+    lacks_bodies_for: BTreeMap<PeerId, Option<BlockHash>>,
     /// The tip about which each peer was asked last, and when, so that it is not asked about the same one all the time.
-    looked_at: BTreeMap<PeerId, (BlockHash, Monotonic)>,
+    asked_tips: BTreeMap<PeerId, (BlockHash, Monotonic)>,
     /// Since when a peer shows a tip that we do not know.
     unknown_since: BTreeMap<PeerId, (BlockHash, Monotonic)>,
     /// Whether blocks are being fetched or applied.
     running: bool,
     /// Whether a peer has refused a request since bodies last came.
     pub(crate) is_refused: bool,
-    /// Whether a note has said that blocks are missing.
-    is_told: bool,
-    /// Heights reached lately, for the rate.
-    reached: VecDeque<(Monotonic, u64)>,
-    /// When `tick` last looked at the chain, and when it has something to do next.
+    /// Whether `Note::SyncStarted` was emitted, and `Note::SyncFinished` not yet.
+    has_noted_start: bool,
+    /// Recent samples of our height, oldest first, from which blocks per second are computed.
+    height_samples: VecDeque<(Monotonic, u64)>,
+    /// When `tick` last looked at the chain.
     ticked_at: Monotonic,
     due: Monotonic,
 }
@@ -115,41 +114,40 @@ pub(crate) struct SyncInputs<'a> {
 }
 
 impl Sync {
-    /// Nothing asked yet.
     pub fn new(slot_ms: u64, asked_max: usize) -> Sync {
         Sync {
             answer_ms: answer_ms(slot_ms),
             asked_max,
-            next_request: 0,
+            last_request: 0,
             headers: None,
             lottery: Lottery::new(answer_ms(slot_ms)),
             ancestors: AncestorSearch::default(),
             bodies: BTreeMap::new(),
             queue: VecDeque::new(),
-            was_let_down: false,
+            had_undelivered_bodies: false,
             target: None,
             progress_at: Monotonic(0),
             stalled: BTreeMap::new(),
-            passed_over: BTreeMap::new(),
+            backoff: Backoff::default(),
             skeleton: Vec::new(),
-            lacks: BTreeMap::new(),
-            looked_at: BTreeMap::new(),
+            lacks_bodies_for: BTreeMap::new(),
+            asked_tips: BTreeMap::new(),
             unknown_since: BTreeMap::new(),
             running: false,
             is_refused: false,
-            is_told: false,
-            reached: VecDeque::new(),
+            has_noted_start: false,
+            height_samples: VecDeque::new(),
             ticked_at: Monotonic(0),
             due: Monotonic(0),
         }
     }
 
-    /// Nothing asked any more, since the chain is another one. Late answers are not taken for those to new requests.
+    /// A fresh sync for after a jump. Request numbers continue, so late answers are ignored.
     pub fn after(before: &Sync) -> Sync {
-        let (answer_ms, next_request) = (before.answer_ms, before.next_request);
+        let (answer_ms, last_request) = (before.answer_ms, before.last_request);
         Sync {
             answer_ms,
-            next_request,
+            last_request,
             lottery: Lottery::new(answer_ms),
             ..Sync::new(0, before.asked_max)
         }
@@ -162,7 +160,7 @@ impl Sync {
 
     /// The tip of a peer has changed: it may have the bodies now that it lacked.
     pub fn tip_moved(&mut self, peer: PeerId) {
-        self.lacks.remove(&peer);
+        self.lacks_bodies_for.remove(&peer);
         let pause_ms = if self.target.is_some() { TIP_PAUSE_MS } else { 0 };
         self.due = self.due.min(self.ticked_at.plus(pause_ms));
     }
@@ -182,30 +180,31 @@ impl Sync {
     pub fn headers(
         &mut self,
         ctx: &mut EventContext,
-        (from, number): (PeerId, u32),
+        from: PeerId,
+        number: u32,
         headers: &[SignedHeader],
         chain: &mut Chain,
     ) -> Result<bool, ByeReason> {
         if self.ancestors.end_request(from, number) {
-            self.take_ancestors(ctx, (from, headers), chain)?;
+            self.on_ancestors(ctx, from, headers, chain)?;
             return Ok(true);
         }
         Ok(self.keep_headers(ctx.now.mono, from, number, headers))
     }
 
     /// A peer answers that it lacks what we asked for. The number belongs to one request at most, which may be of any kind.
-    pub fn gone(&mut self, now: Now, (from, number): (PeerId, u32), peers: &mut Peers) {
+    pub fn gone(&mut self, now: Now, from: PeerId, number: u32, peers: &mut Peers) {
         self.is_refused = true;
-        self.headers_gone(now, from, number);
-        self.ancestors_gone(now.mono, from, number);
-        self.bodies_gone(now.mono, peers, from, number);
+        self.on_headers_gone(now, from, number);
+        self.on_ancestors_gone(now.mono, from, number);
+        self.on_bodies_gone(now.mono, peers, from, number);
     }
 
     /// A peer is gone: what it owed is asked from others. Returns whether it owed an answer.
     pub fn disconnected(&mut self, peer: PeerId) -> bool {
-        self.passed_over.remove(&peer);
-        self.lacks.remove(&peer);
-        self.looked_at.remove(&peer);
+        self.backoff.remove(peer);
+        self.lacks_bodies_for.remove(&peer);
+        self.asked_tips.remove(&peer);
         self.unknown_since.remove(&peer);
         let headers = self.headers.take_if(|request| request.peer == peer);
         let mut owes = headers.is_some_and(|request| request.is_open());
@@ -217,33 +216,33 @@ impl Sync {
         owes
     }
 
-    /// Asks for what is due.
+    /// Expires late requests, and sends the next ones for headers and bodies.
     pub fn tick(&mut self, ctx: &mut EventContext, inputs: &SyncInputs, peers: &mut Peers) {
         let now = ctx.now.mono;
         if now < self.due {
             return;
         }
         (self.ticked_at, self.due) = (now, now.plus(60_000));
-        self.passed_over.retain(|_, until| *until > now);
-        self.pass_over_late(now, peers);
-        // Before the headers: once the target is stalled, lighter chains are worth a question again.
+        self.backoff.expire(now);
+        self.expire_late_requests(now, peers);
+        // Before the headers: once the target is stalled, lighter chains are worth a request again.
         self.check_stall(now, inputs);
         self.ask_headers(ctx, inputs, peers);
         self.ask_ancestors(ctx, inputs.chain, peers);
         self.ask_bodies(ctx, inputs, peers);
-        self.measure(ctx, inputs);
+        self.track_progress(ctx, inputs);
         let deadlines = self.bodies.values().map(|request| request.sent.plus(self.answer_ms));
         let headers = self.headers_deadline();
-        let retries = self.passed_over.values().copied();
+        let retries = self.backoff.next_expiry();
         let next = deadlines.chain(headers).chain(retries).chain(self.stalls_at()).min();
         self.due = next.map_or(self.due, |next| self.due.min(next));
     }
 
-    /// How far we are, for people. The caller knows whether we are behind, and for how long nothing has moved.
+    /// The progress of sync for `status`. `still_ms` is how long there has been no progress.
     pub fn status(&self, chain: &Chain, behind: bool, still_ms: u64) -> SyncStatus {
         let sealed = chain.awaits_seal().then(|| chain.awaited_seal().height.0);
         let target = chain.best_incomplete().map(|entry| entry.point.height.0).max(sealed);
-        let rate = match (self.reached.front(), self.reached.back()) {
+        let rate = match (self.height_samples.front(), self.height_samples.back()) {
             (Some((since, from)), Some((until, to))) if until > since => {
                 Some(to.saturating_sub(*from) * 1000 / until.since(*since))
             }
@@ -266,7 +265,7 @@ impl Sync {
     }
 
     /// Whether a peer may have a chain better than ours that we do not know.
-    fn is_of_interest(
+    fn may_have_better_chain(
         &mut self,
         ctx: &EventContext,
         peer: PeerId,
@@ -280,9 +279,9 @@ impl Sync {
         // We compare with our own chain, and not with the target: the bodies of that one may never come.
         let theirs = ChainWeight::new(tip.weight, &tip.point);
         let is_lighter = theirs < inputs.chain.tip().chain_weight();
-        // After a jump our weights are only as true as the peers that told them, so a tip that seems lighter is looked at, too.
+        // After a jump our weights are unverified, so a tip that seems lighter may be better.
         let is_unsealed = tip.point.height > inputs.chain.adopted().height;
-        // So it is under rules 2, where the weight of proven headers can be off.
+        // Under rules 2 the weight of proven headers can be wrong, too.
         let is_off = || inputs.chain.has_rules_2() || Floor::of(&ctx.db).is_weight_borrowed;
         let may_be_better = !is_lighter || is_unsealed && is_off();
         if !may_be_better || inputs.chain.knows(&tip.point, &ctx.db) {
@@ -299,30 +298,20 @@ impl Sync {
         };
         // A peer that is one block ahead is the daily case, and its block will be announced to us. So we wait a little.
         let far = tip.point.height.0 > inputs.chain.tip().point.height.0 + 1;
-        let ready_at = if far { since } else { since.plus(PATIENCE_MS) };
+        let ready_at = if far { since } else { since.plus(RELAY_GRACE_MS) };
         if ready_at > now {
             self.due = self.due.min(ready_at);
         }
         ready_at <= now
     }
 
-    fn look_again_ms(&self) -> u64 {
-        LOOK_AGAIN * self.answer_ms
-    }
-
-    /// The peer is not asked for a while, because it was late or had nothing new.
-    fn pass_over(&mut self, peer: PeerId, now: Monotonic) {
-        self.passed_over.insert(peer, now.plus(2 * self.answer_ms));
-    }
-
-    fn pass_over_late(&mut self, now: Monotonic, peers: &mut Peers) {
+    fn expire_late_requests(&mut self, now: Monotonic, peers: &mut Peers) {
         let answer_ms = self.answer_ms;
         let late = |sent: Monotonic| now.since(sent) >= answer_ms;
         if self.headers_deadline().is_some_and(|at| now >= at) {
             if let Some(request) = self.headers.take() {
                 peers.failed(request.peer);
-                self.looked_at.remove(&request.peer);
-                self.pass_over(request.peer, now);
+                self.abandon_headers(request.peer, now);
             }
         }
         let late: Vec<PeerId> = self
@@ -333,42 +322,42 @@ impl Sync {
             .collect();
         for peer in late {
             peers.failed(peer);
-            self.pass_over(peer, now);
+            self.backoff.pass_over(peer, now, self.answer_ms);
             if let Some(request) = self.bodies.remove(&peer) {
                 self.requeue(request);
             }
         }
     }
 
-    fn request_number(&mut self) -> u32 {
-        self.next_request = self.next_request.wrapping_add(1);
-        self.next_request
+    fn next_request_number(&mut self) -> u32 {
+        self.last_request = self.last_request.wrapping_add(1);
+        self.last_request
     }
 
-    fn measure(&mut self, ctx: &mut EventContext, inputs: &SyncInputs) {
+    fn track_progress(&mut self, ctx: &mut EventContext, inputs: &SyncInputs) {
         let behind = !self.queue.is_empty() || !self.bodies.is_empty() || inputs.chain.has_work();
         let now = ctx.now.mono;
         let height = inputs.chain.tip().point.height.0;
         if behind != self.running {
             self.running = behind;
-            self.reached.clear();
+            self.height_samples.clear();
         }
         // After a seal the chain has work for a moment, although no block is missing.
-        if !behind && std::mem::take(&mut self.is_told) {
+        if !behind && std::mem::take(&mut self.has_noted_start) {
             ctx.out.note(Note::SyncFinished);
-        } else if behind && !self.is_told {
+        } else if behind && !self.has_noted_start {
             if let Some(missing) = inputs.chain.best_incomplete() {
                 ctx.out.note(Note::SyncStarted { target: missing.point.height.0 });
-                self.is_told = true;
+                self.has_noted_start = true;
             }
         }
         if behind {
             let since = |at: &Monotonic| now.since(*at);
-            if self.reached.back().is_none_or(|(at, _)| since(at) >= 500) {
-                self.reached.push_back((now, height));
+            if self.height_samples.back().is_none_or(|(at, _)| since(at) >= 500) {
+                self.height_samples.push_back((now, height));
             }
-            while self.reached.front().is_some_and(|(at, _)| since(at) > RATE_MS) {
-                self.reached.pop_front();
+            while self.height_samples.front().is_some_and(|(at, _)| since(at) > RATE_WINDOW_MS) {
+                self.height_samples.pop_front();
             }
         }
     }

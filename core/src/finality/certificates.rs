@@ -5,17 +5,22 @@
 //! on. For this no block is needed. A newcomer has the newest seal after a few pages of certificates, and only then fetches
 //! the blocks that they are about.
 //!
-//! The next seal comes from the agreement in which this node takes part (`add`), from a peer (`fetch.rs`), or from the
-//! network file (`listed.rs`). It is stored, and stays: another checkpoint that is certified for the same index is a
-//! [`Conflict`], and never takes its place. There is one exception. Seals that are not adopted are forgotten when
-//! they lose against a listed checkpoint (`discard`, called for `chain/listed.rs`).
+//! The next seal comes from our own consensus (`add`), from a peer (`fetch.rs`), or from the
+//! network file. Once stored it stays: another certified checkpoint for its index is a
+//! [`Conflict`]. Only seals that are not adopted and lose against a listed checkpoint are
+//! discarded.
+//!
+//! Operators list a checkpoint in the network file so that newcomers have something to trust, or
+//! because too many voters are gone for good. It counts like a certified seal, and wins against any
+//! certificate. A node that already holds a seal against it has to stop.
+//!
+//! Each invitation lists a checkpoint, too, and a new node may store it before it has a peer. Later
+//! newcomers cannot get past that seal without its certificate, so the node fetches it later.
 //!
 //! Not here: what a seal means for the blocks, which is `chain/finality.rs`; and how voters come to agree, which is
 //! `consensus.rs`.
 
 mod fetch;
-mod listed;
-mod older;
 #[cfg(test)]
 mod tests;
 
@@ -30,23 +35,26 @@ use crate::rules::sealed::Anchor;
 use crate::types::block::genesis;
 use crate::types::checkpoint::{Checkpoint, Voter, registry_digest, voters_digest};
 use crate::types::key::Verifier;
-use crate::types::network::Network;
-use crate::types::seal::{Seal, Step};
+use crate::types::network::{Listed, Network};
+use crate::types::seal::{Quorum, Seal, Step};
 
 pub use fetch::Checked;
-use fetch::Fetch;
+use fetch::SealFetcher;
+
+/// Requests for seals below the floor are numbered from here, to differ from those for new seals.
+const FIRST_OLDER_REQUEST: u32 = 1 << 30;
 
 /// What `add` did with a seal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum SealVerdict {
-    /// It was the next one, and is stored.
+    /// The seal was the next one, and is now stored.
     Added,
     /// We hold the same checkpoint already.
     Known,
-    /// Seals before it are missing.
+    /// Earlier seals are missing, so the seal cannot be verified.
     Gap,
     Refused(SealError),
-    /// It is certified, but we hold another checkpoint for its index, or the network file lists another one.
+    /// The seal is certified, but contradicts a checkpoint that we hold or the network file lists.
     Conflict(Box<Conflict>),
 }
 
@@ -55,22 +63,21 @@ pub(crate) enum SealVerdict {
 pub(crate) enum SealError {
     /// Index 0, or a round or height not later than that of the seal before.
     Order,
-    /// A seal brings the registry and the voters when their digests have changed since the seal before, and only then. This
-    /// one does not, or brings others than those of its digests.
+    /// The attached registry or voter list is missing, superfluous, or does not match its digest.
     Contents,
-    /// The voters of its index have not certified it.
+    /// The certificate is not a valid quorum of the voters for its index.
     Quorum(QuorumError),
 }
 
 /// Two checkpoints for one index.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Conflict {
-    /// The one that counts for us: held, or listed in the network file.
+    /// The checkpoint that we accept, because we held it first or the network file lists it.
     pub held: Checkpoint,
-    /// The one that does not. It proves that more than a third of the voters' weight signed twice, or that the voters have
-    /// certified something else than the network file lists.
+    /// The seal that contradicts `held`. It proves that more than a third of the voters' weight
+    /// signed twice, or that the voters contradict the network file.
     pub other: Seal,
-    /// What becomes of it. This node must stop when it is about our last seal, and no listed checkpoint decides.
+    /// Whether the conflict halts this node or is only recorded.
     pub ruling: Ruling,
 }
 
@@ -79,42 +86,42 @@ pub(crate) struct Certificates {
     network: Rc<Network>,
     verifier: Verifier,
     last: Checkpoint,
-    /// Whether we hold its certificate. A listed one may come without, and genesis needs none.
+    /// Whether `last` is genesis or has a certificate. A listed checkpoint may have none.
     is_certified: bool,
-    /// The newest seal that brought a registry, and the newest that brought voters: 0 for genesis.
+    /// The index of the newest seal that brought a registry, or 0. At most `last.index`.
     registry_at: u64,
     voters_at: u64,
     /// The voters on the next seal.
     electorate: Rc<Electorate>,
-    fetch: Fetch,
+    fetch: SealFetcher,
     /// Whether `contradiction` has compared what we hold now with the network file.
     is_compared: bool,
-    /// The last seal to fetch, if these are the older ones (`older.rs`).
+    /// The index of the last seal to fetch. Set only while fetching seals below the floor.
     end: Option<u64>,
 }
 
 /// How a seal relates to those that we hold, if its signatures are good.
 enum SealClass {
-    /// It follows on our newest one.
+    /// The seal directly follows our newest one.
     Next,
     /// We hold the same checkpoint.
     Known,
     /// We hold the same checkpoint from the network file, but no certificate of it. These voters have to have signed it.
     Uncertified(Rc<Electorate>),
-    /// Seals before it are missing, or the voters on it are not known here.
+    /// Earlier seals are missing, or we do not know the seal's voters.
     Gap,
     /// In conflict with this checkpoint, which counts for its index. These voters have to have signed it.
     Conflict(Box<Checkpoint>, Rc<Electorate>),
 }
 
 impl Certificates {
-    /// At start: goes on from the newest seal in the database.
+    /// Resumes from the newest seal in the database.
     pub fn open(
         network: Rc<Network>,
         verifier: Verifier,
         db: &dyn Reader,
     ) -> Result<Certificates, &'static str> {
-        let fetch = Fetch::new(network.clock.slot_ms);
+        let fetch = SealFetcher::new(network.clock.slot_ms, 0);
         let mut certificates = Certificates::at_genesis(network, verifier, fetch);
         certificates.load(db)?;
         Ok(certificates)
@@ -131,20 +138,21 @@ impl Certificates {
         if electorate.digest() != stored.checkpoint().voters {
             return Err("the voters of the last seal");
         }
-        self.move_to(stored, electorate);
+        self.set_last(stored, electorate);
         Ok(())
     }
 
     /// Goes on from the newest seal in the database, after later ones have been deleted.
-    fn go_back(&mut self, db: &dyn Reader) {
-        let fetch = std::mem::replace(&mut self.fetch, Fetch::new(self.network.clock.slot_ms));
+    fn reload(&mut self, db: &dyn Reader) {
+        let fetch =
+            std::mem::replace(&mut self.fetch, SealFetcher::new(self.network.clock.slot_ms, 0));
         *self = Certificates::at_genesis(self.network.clone(), self.verifier.clone(), fetch);
         // If a record cannot be read, we are at genesis now, and fetch the seals anew.
         let _ = self.load(db);
         self.fetch.wake();
     }
 
-    fn at_genesis(network: Rc<Network>, verifier: Verifier, fetch: Fetch) -> Certificates {
+    fn at_genesis(network: Rc<Network>, verifier: Verifier, fetch: SealFetcher) -> Certificates {
         let state = Anchor::genesis(&network).state;
         let point = genesis(&network);
         Certificates {
@@ -171,7 +179,7 @@ impl Certificates {
         &self.electorate
     }
 
-    /// The voters on the seal of an index. Nobody when the seal before it is not here.
+    /// The voters on the seal of an index. Empty if we lack the seal before it.
     pub fn voters(&self, index: u64, db: &dyn Reader) -> Vec<Voter> {
         let electorate = self.electorate_of(index, db);
         electorate.map(|it| it.voters().to_vec()).unwrap_or_default()
@@ -192,7 +200,7 @@ impl Certificates {
         };
         let (network, verifier) = (&self.network, &self.verifier);
         match electorate.check(&seal.certificate, Step::Commit, network, verifier) {
-            Ok(()) => self.take(&mut ctx.db, class, seal),
+            Ok(()) => self.accept_verified(&mut ctx.db, class, seal),
             Err(why) => SealVerdict::Refused(SealError::Quorum(why)),
         }
     }
@@ -217,7 +225,7 @@ impl Certificates {
             };
             (Some(held), electorate)
         } else {
-            (self.outranks(checkpoint).copied(), self.electorate.clone())
+            (self.listed_against(checkpoint).copied(), self.electorate.clone())
         };
         electorate.check_weight(&seal.certificate).map_err(SealError::Quorum)?;
         if counts == Some(*checkpoint) {
@@ -230,7 +238,7 @@ impl Certificates {
             return Err(SealError::Order);
         }
         self.check_contents(seal)?;
-        if !self.fits_older(checkpoint, db) {
+        if !self.matches_stored_history(checkpoint, db) {
             return Err(SealError::Order);
         }
         Ok(SealClass::Next)
@@ -239,14 +247,9 @@ impl Certificates {
     /// Whether the seal brings registry and voters exactly when their digests have changed, and the right ones.
     fn check_contents(&self, seal: &Seal) -> Result<(), SealError> {
         let checkpoint = &seal.certificate.checkpoint;
-        let registry = match &seal.registry {
-            Some(registry) => registry_digest(registry) == checkpoint.registry,
-            None => true,
-        };
-        let voters = match &seal.voters {
-            Some(voters) => voters_digest(voters) == checkpoint.voters,
-            None => true,
-        };
+        let registry =
+            seal.registry.as_ref().is_none_or(|it| registry_digest(it) == checkpoint.registry);
+        let voters = seal.voters.as_ref().is_none_or(|it| voters_digest(it) == checkpoint.voters);
         let its_signers = checkpoint.signers == self.last.voters;
         let same_registry = checkpoint.registry == self.last.registry;
         let same_voters = checkpoint.voters == self.last.voters;
@@ -259,8 +262,8 @@ impl Certificates {
         }
     }
 
-    /// Takes a seal whose signatures are good.
-    fn take(&mut self, db: &mut Overlay, class: SealClass, seal: Seal) -> SealVerdict {
+    /// Stores a seal whose signatures are verified, or reports why it is not stored.
+    fn accept_verified(&mut self, db: &mut Overlay, class: SealClass, seal: Seal) -> SealVerdict {
         match class {
             SealClass::Known => SealVerdict::Known,
             SealClass::Uncertified(_) => {
@@ -289,13 +292,14 @@ impl Certificates {
 
     fn store(&mut self, db: &mut Overlay, seal: Seal) {
         let index = seal.certificate.checkpoint.index;
+        debug_assert_eq!(index, self.last.index + 1, "seals are stored without gaps");
         let registry_at = if seal.registry.is_some() { index } else { self.registry_at };
         let voters_at = if seal.voters.is_some() { index } else { self.voters_at };
         let electorate = match &seal.voters {
             Some(voters) => Rc::new(Electorate::new(voters)),
             None => self.electorate.clone(),
         };
-        // Later rows may take their lists from an older seal that is here already, so that gets only the certificate.
+        // Later seals may refer to the lists of a row that exists, so only its certificate is set.
         let stored = match self.end.and_then(|_| tables::seal(db, index)) {
             Some(held) if held.is_certified() => held,
             Some(held) => {
@@ -304,10 +308,10 @@ impl Certificates {
             None => StoredSeal { seal, registry_at, voters_at },
         };
         db.put(Table::Seals, tables::index_key(index), &stored);
-        self.move_to(&stored, electorate);
+        self.set_last(&stored, electorate);
     }
 
-    fn move_to(&mut self, stored: &StoredSeal, electorate: Rc<Electorate>) {
+    fn set_last(&mut self, stored: &StoredSeal, electorate: Rc<Electorate>) {
         self.is_compared = false;
         self.last = *stored.checkpoint();
         self.is_certified = stored.is_certified();
@@ -332,10 +336,102 @@ impl Certificates {
             before => Some(Rc::new(Electorate::new(&voters_after(db, &self.network, before)?))),
         }
     }
+
+    /// A listed checkpoint, and a seal that we hold and that contradicts it. The node must stop then, because its chain is
+    /// not that of the network. Compares only once after each new seal.
+    pub fn contradiction(&mut self, db: &dyn Reader) -> Option<(Checkpoint, Checkpoint)> {
+        if std::mem::replace(&mut self.is_compared, true) {
+            return None;
+        }
+        let last = self.last;
+        self.network.checkpoints.iter().map(|listed| listed.checkpoint).find_map(|listed| {
+            let held = if listed.index <= last.index { self.held(listed.index, db)? } else { last };
+            let same = held.index == listed.index && held == listed;
+            let below = held.index < listed.index && is_before(&held, &listed);
+            (!same && !below).then_some((listed, held))
+        })
+    }
+
+    /// A listed checkpoint that forbids this one as our next seal: another one for the same index, or one of a later index
+    /// whose round or height is not later than this one's.
+    fn listed_against(&self, next: &Checkpoint) -> Option<&Checkpoint> {
+        let listed = self.network.checkpoints.iter().map(|listed| &listed.checkpoint);
+        listed.filter(|listed| listed.index >= next.index).find(|listed| {
+            let same = listed.index == next.index && *listed == next;
+            !same && (listed.index == next.index || !is_before(next, listed))
+        })
+    }
+
+    /// The listed checkpoint for the next index, if it can be taken without a certificate. The file may hold its voters but
+    /// never its registry, so the registry must be the present one, and so must the voters if the file does not hold them.
+    fn listed_next(&self) -> Option<&Listed> {
+        let listed = self.network.listed(self.last.index + 1)?;
+        let Checkpoint { registry, voters, .. } = listed.checkpoint;
+        let has_voters = listed.voters.is_some() || voters == self.last.voters;
+        let later = self.last.may_precede(&listed.checkpoint);
+        (later && has_voters && registry == self.last.registry).then_some(listed)
+    }
+
+    /// Takes the listed checkpoint as the next seal, with an empty certificate.
+    fn store_listed(&mut self, db: &mut Overlay) {
+        let Some(listed) = self.listed_next() else { return };
+        let checkpoint = listed.checkpoint;
+        let changed = checkpoint.voters != self.last.voters;
+        let voters = listed.voters.clone().filter(|_| changed);
+        let certificate = Quorum::new(checkpoint, 0, &[]);
+        self.store(db, Seal { certificate, registry: None, voters });
+    }
+
+    /// The index of the newest listed checkpoint that we hold without a certificate, although there may be one.
+    fn lacking_certificate(&self, db: &dyn Reader) -> Option<u64> {
+        let listed = self.network.checkpoints.iter().filter(|listed| listed.voters.is_none());
+        let is_lacking =
+            |index: &u64| tables::seal(db, *index).is_some_and(|it| !it.is_certified());
+        listed.map(|listed| listed.checkpoint.index).rfind(is_lacking)
+    }
+
+    /// Stores the verified certificate of a listed checkpoint that we have taken without one.
+    fn add_certificate(&mut self, db: &mut Overlay, certificate: Quorum) {
+        let index = certificate.checkpoint.index;
+        let Some(mut stored) = tables::seal(db, index) else { return };
+        stored.seal.certificate = certificate;
+        db.put(Table::Seals, tables::index_key(index), &stored);
+        self.is_certified |= index == self.last.index;
+    }
+
+    /// A second verifier, with which an archive node fetches the old seals `after + 1..=end`.
+    pub fn older(
+        network: Rc<Network>,
+        verifier: Verifier,
+        db: &dyn Reader,
+        after: u64,
+        end: u64,
+    ) -> Certificates {
+        let fetch = SealFetcher::new(network.clock.slot_ms, FIRST_OLDER_REQUEST);
+        let mut older = Certificates::at_genesis(network, verifier, fetch);
+        // If the seal `after` cannot be read, fetching starts at genesis.
+        let _ = tables::seal(db, after).map(|stored| older.load_at(db, &stored));
+        older.end = Some(end);
+        older
+    }
+
+    /// Whether a fetched old seal agrees with our stored blocks and seals. True for new seals.
+    fn matches_stored_history(&self, seal: &Checkpoint, db: &dyn Reader) -> bool {
+        let is_other = |held: StoredSeal| held.checkpoint() != seal;
+        self.end.is_none()
+            || tables::main_hash(db, seal.height) == Some(seal.block)
+                && !tables::seal(db, seal.index).is_some_and(is_other)
+    }
+}
+
+/// Whether `held` can come before `listed` on one chain, judging by their rounds and heights.
+fn is_before(held: &Checkpoint, listed: &Checkpoint) -> bool {
+    held.round < listed.round && held.height < listed.height
+        || held.is_quick() && held.may_precede(listed)
 }
 
 /// The voters that the seal of an index names for the next one; those of genesis are the founders. Seals bring voters only
-/// when these change, so they are read from the seal that brought them last. Nothing for a seal that is not here.
+/// when these change, so they are read from the seal that brought them last. `None` for a seal that is not here.
 pub fn voters_after(db: &dyn Reader, network: &Network, index: u64) -> Option<Vec<Voter>> {
     let brought_at = if index == 0 { 0 } else { tables::seal(db, index)?.voters_at };
     match brought_at {

@@ -18,7 +18,7 @@ use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Timestamp;
 use crate::types::seal::Quorum;
 
-/// So many certificates are kept, one for each index, of up to 258 KiB on disk. There can be any number of them: whoever gets
+/// This many certificates are kept, one for each index, of up to 258 KiB on disk. There can be any number of them: whoever gets
 /// the old keys of two thirds can certify one false past after another. Those of the newest indices are enough to see that.
 const KEPT_MAX: usize = 8;
 
@@ -26,10 +26,10 @@ const KEPT_MAX: usize = 8;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConflictingCertificate {
     pub at: Timestamp,
-    /// The checkpoint that counts here.
+    /// The checkpoint that this node accepts for the index.
     pub held: Checkpoint,
     pub ruling: Ruling,
-    /// The certificate against it.
+    /// The certificate that contradicts `held`.
     pub certificate: Quorum,
 }
 
@@ -130,7 +130,7 @@ mod tests {
             assert_eq!(shown[6], conflict(12, 1, 3).status());
         }
         assert_eq!(disk.entries.len(), KEPT_MAX);
-        // They share a table with the evidence of double signatures.
+        // Conflicts share a table with the evidence of double signatures.
         let evidence = EvidenceKeeper::open(&disk);
         assert_eq!(evidence.count(), 0);
     }

@@ -65,7 +65,7 @@ impl Halt {
         self.record.is_some()
     }
 
-    /// The reason, with its evidence.
+    /// The reason for the halt with its evidence, if the node has halted.
     pub fn record(&self) -> Option<&HaltRecord> {
         self.record.as_ref()
     }
@@ -103,7 +103,7 @@ pub fn clear() -> Batch {
 }
 
 impl HaltReason {
-    /// Its name in JSON.
+    /// The name of the reason in JSON output.
     pub fn code(&self) -> &'static str {
         match self {
             HaltReason::Certificates { .. } => "certificates",
@@ -186,7 +186,12 @@ mod tests {
     }
 
     /// Halts for this reason, writes to the disk what is to be there, and returns the notes.
-    fn happen(halt: &mut Halt, disk: &mut Disk, reason: HaltReason, voters: &[Voter]) -> Vec<Note> {
+    fn halt_and_persist(
+        halt: &mut Halt,
+        disk: &mut Disk,
+        reason: HaltReason,
+        voters: &[Voter],
+    ) -> Vec<Note> {
         let network = fixture::network(1, &[]);
         let before = disk.clone();
         let mut ctx = fixture::event_context(&network, 1_000, &before);
@@ -215,10 +220,10 @@ mod tests {
         assert!(!halt.is_halted() && halt.status().is_none());
         let voters = [Voter { public_key: PublicKey([5; 32]), weight: 2 }];
         let two = HaltReason::Certificates { held: certificate(1, 8), other: certificate(2, 8) };
-        let notes = happen(&mut halt, &mut disk, two.clone(), &voters);
+        let notes = halt_and_persist(&mut halt, &mut disk, two.clone(), &voters);
         assert_eq!(notes, [Note::Halted { code: "certificates", index: 7 }]);
         let state = HaltReason::State { certificate: certificate(1, 8), ours: Hash([1; 32]) };
-        assert_eq!(happen(&mut halt, &mut disk, state, &voters), []);
+        assert_eq!(halt_and_persist(&mut halt, &mut disk, state, &voters), []);
 
         let halt = Halt::open(&disk).expect("as it was written");
         let record = halt.record().expect("it has halted");
@@ -237,7 +242,7 @@ mod tests {
         let voters = vec![Voter { public_key: PublicKey([5; 32]), weight: 3 }; REGISTRY_MAX];
         let (held, other) = (certificate(1, REGISTRY_MAX), certificate(2, REGISTRY_MAX));
         let reason = HaltReason::Certificates { held, other };
-        happen(&mut Halt::default(), &mut disk, reason, &voters);
+        halt_and_persist(&mut Halt::default(), &mut disk, reason, &voters);
         let bytes = disk.get(Table::Halt, KEY).map(|value| value.len());
         assert!(bytes.is_some_and(|bytes| bytes < 750_000), "{bytes:?}");
         assert!(Halt::open(&disk).is_ok_and(|halt| halt.is_halted()));

@@ -10,39 +10,38 @@ use crate::types::network::Network;
 
 /// The most links in a row. A network needs many only if most of its members are replaced again and again.
 pub(crate) const LINKS_MAX: usize = 64;
-/// Seals in a row that are passed by because they are of no use: they lack a certificate or their voters, or do not connect.
-const PASSED_MAX: usize = 10;
+/// How many unusable seals in a row are skipped before the search for a link gives up.
+const SKIPPED_MAX: usize = 10;
 
-/// Which seal to try next, when the trusted one does not lead to the goal: half as far, and so on.
+/// The search for an intermediate link. It halves the distance from the trusted seal on each miss.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Probe {
+pub(crate) struct LinkProbe {
     trusted: u64,
     goal: u64,
     distance: u64,
-    passed: usize,
+    skipped: usize,
 }
 
-impl Probe {
-    /// Between the seals of two indices.
-    pub fn new(trusted: u64, goal: u64) -> Probe {
-        Probe { trusted, goal, distance: (goal.saturating_sub(trusted) / 2).max(1), passed: 0 }
+impl LinkProbe {
+    pub fn new(trusted: u64, goal: u64) -> LinkProbe {
+        LinkProbe { trusted, goal, distance: (goal.saturating_sub(trusted) / 2).max(1), skipped: 0 }
     }
 
-    /// The first link from this index on is to be tried.
-    pub fn wanted(&self) -> u64 {
+    /// The seal index from which to look for the next candidate link.
+    pub fn next_index(&self) -> u64 {
         self.trusted + self.distance
     }
 
-    /// The link of this index was of no use. False if none is left to try.
-    pub fn go_on(&mut self, found: u64) -> bool {
-        if self.passed == 0 && self.distance > 1 {
+    /// Moves on after the link at index `found` was unusable. False if no candidate is left.
+    pub fn try_next(&mut self, found: u64) -> bool {
+        if self.skipped == 0 && self.distance > 1 {
             self.distance /= 2;
             return true;
         }
-        // Right below the seal of a jump lie seals to which no earlier one need lead.
-        self.passed += 1;
+        // Try later seals: those just below a jump's seal may not connect to earlier ones.
+        self.skipped += 1;
         self.distance = found.saturating_sub(self.trusted).saturating_add(1);
-        found < self.goal && self.passed <= PASSED_MAX
+        found < self.goal && self.skipped <= SKIPPED_MAX
     }
 }
 
@@ -59,14 +58,14 @@ pub(crate) fn lead(
     }
     let goal = signed_seal(db, network, newest)?;
     while !trusted.leads_to(&goal) {
-        let mut probe = Probe::new(trusted.checkpoint.index, newest);
+        let mut probe = LinkProbe::new(trusted.checkpoint.index, newest);
         let link = loop {
-            // Above the last round seal there is none.
-            let link = first_from(db, network, probe.wanted()).unwrap_or_else(|| goal.clone());
+            // There is no link above the last round seal, so the goal stands in.
+            let link = first_from(db, network, probe.next_index()).unwrap_or_else(|| goal.clone());
             if link.index() < newest && trusted.leads_to(&link) {
                 break link;
             }
-            probe.go_on(link.index()).then_some(())?;
+            probe.try_next(link.index()).then_some(())?;
         };
         trusted.advance(&link);
         links.push(link);
@@ -81,7 +80,7 @@ pub(crate) fn first_from(db: &dyn Reader, network: &Network, from: u64) -> Optio
     let kept = pruned::rows::<SignedSeal>(db, Extra::Link, &from.to_be_bytes()).next();
     let kept = kept.map(|(_, link)| link);
     let end = kept.as_ref().map_or(u64::MAX, SignedSeal::index);
-    let stored = tables::round_seals(db, from).take(PASSED_MAX);
+    let stored = tables::round_seals(db, from).take(SKIPPED_MAX);
     let mut stored = stored.take_while(|it| it.checkpoint().index < end);
     stored.find_map(|it| with_voters(db, network, it)).or(kept)
 }

@@ -13,7 +13,7 @@ use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::Height;
 use crate::types::network::Network;
 
-/// How far seals are certified and adopted.
+/// How far seals are certified and adopted. By index, `anchor <= adopted <= certified`.
 pub(crate) struct NewestSeals {
     anchor: Rc<Anchor>,
     /// The checkpoint of `anchor`, or a quick seal after it.
@@ -27,7 +27,6 @@ pub(crate) struct NewestSeals {
 }
 
 impl NewestSeals {
-    /// Nothing is certified beyond the adopted seal.
     pub fn new(anchor: Rc<Anchor>, network: &Network) -> NewestSeals {
         let listed = network.checkpoints.last().map(|listed| listed.checkpoint);
         let adopted = anchor.checkpoint;
@@ -51,12 +50,10 @@ impl NewestSeals {
         &self.adopted
     }
 
-    /// The newest certified round seal.
     pub fn certified_round(&self) -> &Checkpoint {
         &self.certified_round
     }
 
-    /// The newest certified seal.
     pub fn certified(&self) -> &Checkpoint {
         &self.certified
     }
@@ -101,7 +98,7 @@ impl NewestSeals {
         None
     }
 
-    /// Takes in a certified seal. False, and nothing changes, if it is not the one after the newest.
+    /// Adds a certified seal. False, and nothing changes, if it is not the one after the newest.
     pub fn certify(&mut self, seal: &Checkpoint) -> bool {
         let follows = seal.index == self.certified.index + 1;
         if follows {
@@ -114,8 +111,9 @@ impl NewestSeals {
         follows
     }
 
-    /// The next seal is adopted. A round seal comes with its state.
+    /// Marks the next certified seal as adopted. `anchor` is its state, if it is a round seal.
     pub fn adopt(&mut self, seal: Checkpoint, anchor: Option<Rc<Anchor>>, db: &dyn Reader) {
+        debug_assert_eq!(self.next, Some(seal), "seals are adopted in order");
         (self.adopted, self.next) = (seal, self.after(seal.index, db));
         if let Some(anchor) = anchor {
             self.anchor = anchor;

@@ -257,10 +257,10 @@ impl Blocks {
         let mut was_asked = false;
         if let Message::Bodies { request, bodies } = answer {
             was_asked = sync
-                .bodies(ctx, (from, *request), bodies, peers, chain)
+                .bodies(ctx, from, *request, bodies, peers, chain)
                 .map_err(|_| ByeReason::Invalid)?;
         } else if let Message::Headers { request, headers } = answer {
-            was_asked = sync.headers(ctx, (from, *request), headers, chain)?;
+            was_asked = sync.headers(ctx, from, *request, headers, chain)?;
         }
         peers.answered(from, was_asked, bytes);
         Ok(())
@@ -268,7 +268,7 @@ impl Blocks {
 
     /// Handles a peer's answer that it cannot serve a request.
     pub(super) fn on_gone(&mut self, peers: &mut Peers, now: Now, from: PeerId, request: u32) {
-        self.sync.gone(now, (from, request), peers);
+        self.sync.gone(now, from, request, peers);
     }
 
     /// Adds fetched headers to the chain, and bans a peer that has sent an invalid one.

@@ -261,7 +261,7 @@ impl Records {
         part: SnapshotPart,
         source: usize,
     ) {
-        self.parts.ask(ctx, id, (part, source), &replica.peers);
+        self.parts.ask(ctx, id, part, source, &replica.peers);
     }
 
     /// Handles a peer's message about a fresh read or a snapshot. Only members run programs, so others are ignored.
@@ -289,7 +289,7 @@ impl Records {
             // A request for a part goes through the queue of requests instead.
             SpaceMessage::WantPart { .. } => {}
             SpaceMessage::Part { request, bytes: ref part } => {
-                let was_asked = self.parts.answered(ctx, (from, request), part);
+                let was_asked = self.parts.answered(ctx, from, request, part);
                 replica.peers.answered(from, was_asked, bytes);
             }
         }
@@ -302,9 +302,9 @@ impl Records {
         replica: &Replica,
         signing: &Signing,
     ) {
-        let newest =
-            (replica.blocks.certificates().last(), &**replica.blocks.certificates().electorate());
-        self.reads.tick(ctx, newest, &replica.peers, (replica.key.public(), signing.signed()));
+        let certificates = replica.blocks.certificates();
+let (newest, voters) = (certificates.last(), certificates.electorate());
+        self.reads.tick(ctx, newest, voters, &replica.peers, replica.key.public(), signing.signed());
         self.parts.tick(ctx);
     }
 }

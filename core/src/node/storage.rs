@@ -124,8 +124,8 @@ impl Storage {
     ) {
         self.backfill.set_archive(self.pruner.retention().keep == Keep::All, &ctx.db);
         let (chain, index) = (replica.blocks.chain(), &mut self.record_index);
-        self.backfill.tick(ctx, (&replica.network, chain.sealed()), &mut replica.peers, index);
-        let has_pruned = self.pruner.tick(ctx, chain, (&replica.peers, versions), index);
+        self.backfill.tick(ctx, &replica.network, chain.sealed(), &mut replica.peers, index);
+        let has_pruned = self.pruner.tick(ctx, chain, &replica.peers, versions, index);
         let has_all_seals = self.fetch_older_seals(ctx, replica);
         if has_pruned || has_all_seals {
             self.announce_floor(ctx, replica);
@@ -145,7 +145,7 @@ impl Storage {
         message: &'a Message,
         bytes: u32,
     ) -> &'a [OldBlock] {
-        if self.jump.receive(ctx.now.mono, (from, request), message, &mut replica.peers) {
+        if self.jump.receive(ctx.now.mono, from, request, message, &mut replica.peers) {
             replica.peers.answered(from, true, bytes);
             return &[];
         }
@@ -157,9 +157,9 @@ impl Storage {
         };
         match self.backfill.receive(
             ctx,
-            (from, request),
+            from, request,
             page,
-            (&replica.network, &mut replica.peers),
+            &replica.network, &mut replica.peers,
         ) {
             Outcome::Unasked => {}
             Outcome::Stored(count) => {
@@ -189,7 +189,7 @@ impl Storage {
     ) {
         let mut result = replica.blocks.on_seals(ctx, &mut replica.peers, from, request, seals);
         if let (Ok(was_asked), Some(older)) = (result, &mut self.older_seals) {
-            let received = older.receive(ctx, &mut replica.peers, (from, request), seals);
+            let received = older.receive(ctx, &mut replica.peers, from, request, seals);
             result = received.map(|it| it || was_asked);
         }
         match result {
@@ -242,18 +242,18 @@ impl Storage {
 
     /// Fetches the seals below the floor, and returns whether the last missing one has just arrived.
     fn fetch_older_seals(&mut self, ctx: &mut EventContext, replica: &mut Replica) -> bool {
-        let Some(missing) = self.backfill.missing_seals() else {
+        let Some((after, end)) = self.backfill.missing_seals() else {
             self.older_seals = None;
             return false;
         };
         let open = || {
-            Certificates::older(replica.network.clone(), replica.verifier.clone(), &ctx.db, missing)
+            Certificates::older(replica.network.clone(), replica.verifier.clone(), &ctx.db, after, end)
         };
         let older = self.older_seals.get_or_insert_with(open);
         if let Some((peer, reason)) = older.check(ctx, &mut replica.peers).blamed {
             replica.peers.ban(ctx, peer, reason);
         }
-        if older.last().index < missing.1 {
+        if older.last().index < end {
             older.tick(ctx, &mut replica.peers);
         }
         self.backfill.seals_came(&mut ctx.db, older.last().index)

@@ -1,11 +1,11 @@
-//! Shows that no record is missing although their numbers have holes, because old calls have gone.
+//! Checks that no record is missing, when pruned calls of programs leave holes in the numbers.
 //!
 //! A sealed state says how many records there are, and an agreed snapshot for how many it stands. The rest must be here. Each
 //! block is proven by its path, so no record counts twice. A first walk over the blocks finds the snapshots, and a second counts.
 
 use std::collections::BTreeMap;
 
-use super::calls::{self, Covered};
+use super::calls::{self, SnapshotHeights};
 use crate::blocks::history;
 use crate::contract::pruned;
 use crate::contract::snapshot;
@@ -19,29 +19,28 @@ use crate::types::network::Network;
 use crate::types::point::Point;
 use crate::types::tx::Tx;
 
-/// A step ends after so many reads of rows or KiB.
+/// The read budget of one step. Each row and each KiB counts as one.
 const STEP_READS: u64 = 2_000;
 
-/// A count that is under way.
+/// An incremental check that each sealed record is stored here or covered by a snapshot.
 pub(super) struct Audit {
     seal: Checkpoint,
     next: Height,
-    /// The records that are neither found nor stood for.
+    /// How many records are neither found yet nor covered by a snapshot.
     missing: u64,
-    /// Nothing during the first walk.
-    covered: Option<Covered>,
-    /// For each of those topics, how many of the records that its snapshot stands for are not found.
+    /// The height of each topic's newest snapshot. `None` during the first walk, which finds them.
+    covered: Option<SnapshotHeights>,
+    /// For each topic with a snapshot, how many of the covered records have not been found.
     gone: BTreeMap<String, u64>,
 }
 
 impl Audit {
-    /// Of all records up to a seal.
     pub fn new(seal: &Checkpoint, state: &SealedState) -> Audit {
         let missing = state.writers.iter().map(|it| it.last).sum();
         Audit { seal: *seal, next: Height(1), missing, covered: None, gone: BTreeMap::new() }
     }
 
-    /// Takes a step. After the last one it says whether all records are here, each with its path.
+    /// Reads the next blocks. Returns `None` until done, and then whether no record is missing.
     pub fn step(
         &mut self,
         db: &mut Overlay,
@@ -55,7 +54,7 @@ impl Audit {
             let messages = tables::body(db, &point).unwrap_or_default();
             match self.covered {
                 None => holders::count(db, network, &point, &messages),
-                Some(_) => self.count(db, index, &point, &messages),
+                Some(_) => self.tally(db, index, &point, &messages),
             }
             let reads = db.take_reads();
             (self.next, read) = (point.height.next(), read + reads.rows + reads.bytes / 1024);
@@ -70,7 +69,7 @@ impl Audit {
             }
             return Some(self.missing == 0);
         }
-        let covered = self.covered.insert(Covered::new());
+        let covered = self.covered.insert(SnapshotHeights::new());
         for it in snapshot::newest_of_each(db) {
             self.missing = self.missing.saturating_sub(it.records);
             covered.insert(it.topic.clone(), it.height);
@@ -80,7 +79,7 @@ impl Audit {
         None
     }
 
-    fn count(&mut self, db: &mut Overlay, index: &mut RecordIndex, point: &Point, messages: &[Tx]) {
+    fn tally(&mut self, db: &mut Overlay, index: &mut RecordIndex, point: &Point, messages: &[Tx]) {
         let Some(covered) =
             self.covered.as_ref().filter(|_| calls::records(messages).next().is_some())
         else {
@@ -88,7 +87,7 @@ impl Audit {
         };
         let path = history::inclusion(db, point.height, self.seal.height.0);
         if path.and_then(|path| path.root(point.hash.0)) != Some(self.seal.history) {
-            // We have it from before a jump. If the others have let it go, nobody has its path.
+            // The block is from before a jump. If the peers have pruned it, nobody has its path.
             if calls::is_covered(covered, point.height, messages) {
                 calls::delete(db, index, point, messages);
             }

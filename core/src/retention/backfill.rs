@@ -28,52 +28,60 @@ use crate::types::message::{ByeReason, Message};
 use crate::types::network::{Network, Source};
 use crate::types::point::Point;
 
-/// One peer is asked for so many answer times in a row. Only then can it be blamed for a block that was left out.
-const TURN_ANSWERS: u64 = 4;
-/// The pause after a page, and after a peer had nothing.
+/// A peer's turn lasts this many times `answer_ms`. It is blamed only for omissions within a turn.
+const TURN_TIMEOUTS: u64 = 4;
+/// The pause between two pages, and between two steps of an audit.
 const PAUSE_MS: u64 = 20;
 const RETRY_MS: u64 = 1_000;
-/// Our requests have numbers from here on, apart from those of sync and of the jump.
+/// Backfill numbers its requests from here, so that they differ from those of sync and the jump.
 const FIRST_REQUEST: u32 = 3 << 30;
 
-/// What is missing, and who is asked for it.
+/// Fetches the old blocks that this node skipped in a jump, or has pruned and now wants again.
 pub struct Backfill {
     answer_ms: u64,
     gap: Option<Gap>,
-    /// Nothing unless this is an archive node with a floor.
+    /// How far an archive node has refilled the history below its floor. `None` on other nodes.
     fill: Option<(Filled, Floor)>,
-    /// Whether the numbers may have holes, and the count that then follows the last page.
+    /// Whether pruned calls may leave holes in record numbers, so that an audit is needed.
     may_have_holes: bool,
     audit: Option<Audit>,
-    source: Option<Turn>,
-    /// The number of the open question, and the seal to whose root the paths lead.
+    source: Option<PeerTurn>,
+    /// The number of the open request, and the seal against which its answer is verified.
     asked: Option<(u32, Checkpoint)>,
     lottery: Lottery,
-    requests: u32,
-    /// When the next question is sent, or the open one is given up.
-    next: Monotonic,
+    request_count: u32,
+    /// When the next request is sent, or the open one times out.
+    next_at: Monotonic,
 }
 
 #[derive(Clone, Copy)]
-struct Turn {
+struct PeerTurn {
     peer: PeerId,
     until: Monotonic,
-    /// It has been asked for all blocks from here on.
+    /// The peer has been asked for every height from this one on.
     from: Height,
 }
 
-/// What came of an answer.
+/// The heights `from..=until`: `all` their blocks, or only those with records.
+#[derive(Clone, Copy)]
+struct BlockRange {
+    from: Height,
+    until: Height,
+    all: bool,
+}
+
+/// The result of handling a page of old blocks.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Outcome {
     Unasked,
-    /// So many of its blocks are stored.
+    /// This many blocks of the page were stored.
     Stored(usize),
     /// The sealed history has another block than the one that we hold as sealed.
     Contradicts,
 }
 
 impl Backfill {
-    /// Goes on where the database says.
+    /// Resumes from the progress that is stored in the database.
     pub fn open(network: &Network, db: &dyn Reader) -> Backfill {
         let answer_ms = answer_ms(network.clock.slot_ms);
         let (gap, lottery) = (pruned::get(db, Extra::Gap, &[]), Lottery::new(answer_ms));
@@ -86,12 +94,12 @@ impl Backfill {
             source: None,
             asked: None,
             lottery,
-            requests: 0,
-            next: Monotonic(0),
+            request_count: 0,
+            next_at: Monotonic(0),
         }
     }
 
-    /// Says whether all blocks are wanted.
+    /// Sets whether this is an archive node, which fetches all old blocks.
     pub fn set_archive(&mut self, is_archive: bool, db: &dyn Reader) {
         if is_archive != self.fill.is_some() {
             let floor = Some(Floor::of(db)).filter(|floor| is_archive && floor.is_above(Height(0)));
@@ -112,7 +120,7 @@ impl Backfill {
         writers.find(|it| it.writer == *writer && it.have < it.all).map(|it| it.have)
     }
 
-    /// How many records are here, and how many blocks and seals of an archive node.
+    /// The progress of fetching old records, and that of an archive node's old blocks and seals.
     pub fn status(&self) -> (Option<Fetching>, Option<Fetching>) {
         let records = self.gap.as_ref().map(Gap::progress);
         let blocks = self.fill.map(|(filled, floor)| Fetching {
@@ -128,7 +136,7 @@ impl Backfill {
         Some((filled.seal, floor.seal))
     }
 
-    /// The seals up to this index have come. Returns whether nothing is missing any more.
+    /// Records that the old seals up to `index` are stored. True if that completes the history.
     pub fn seals_came(&mut self, db: &mut Overlay, index: u64) -> bool {
         let Some((filled, floor)) =
             self.fill.as_mut().filter(|(it, floor)| it.seal != index || index >= floor.seal)
@@ -148,21 +156,30 @@ impl Backfill {
 
     /// When `tick` has something to do next.
     pub fn due(&self) -> Option<Monotonic> {
-        self.range().map(|_| self.next)
+        self.next_range().map(|_| self.next_at)
     }
 
-    /// The blocks to ask for, and whether all of them.
-    fn range(&self) -> Option<(Height, Height, bool)> {
-        let records = self.gap.as_ref().map(|gap| (gap.from, gap.until, false));
-        let blocks = self.fill.map(|(filled, floor)| (filled.height.next(), floor.height, true));
-        records.or(blocks.filter(|(from, until, _)| from <= until))
+    /// The blocks to request next. Missing records come before an archive node's other blocks.
+    fn next_range(&self) -> Option<BlockRange> {
+        let records = self.gap.as_ref().map(|gap| BlockRange {
+            from: gap.from,
+            until: gap.until,
+            all: false,
+        });
+        let blocks = self.fill.map(|(filled, floor)| BlockRange {
+            from: filled.height.next(),
+            until: floor.height,
+            all: true,
+        });
+        records.or(blocks.filter(|range| range.from <= range.until))
     }
 
-    /// Does what is due. `sealed` is the newest adopted seal.
+    /// Requests the next page, or continues the audit. `sealed` is the newest adopted round seal.
     pub fn tick(
         &mut self,
         ctx: &mut EventContext,
-        (network, sealed): (&Network, &Anchor),
+        network: &Network,
+        sealed: &Anchor,
         peers: &mut Peers,
         index: &mut RecordIndex,
     ) {
@@ -170,10 +187,10 @@ impl Backfill {
         let Some(gap) = self.gap.as_mut().filter(|gap| gap.from > gap.until) else {
             return self.ask(ctx, &sealed.checkpoint, peers);
         };
-        if ctx.now.mono < self.next {
+        if ctx.now.mono < self.next_at {
             return;
         }
-        self.next = ctx.now.mono.plus(PAUSE_MS);
+        self.next_at = ctx.now.mono.plus(PAUSE_MS);
         let audit = self.audit.get_or_insert_with(|| Audit::new(&sealed.checkpoint, &sealed.state));
         match audit.step(&mut ctx.db, network, index) {
             None => {}
@@ -182,7 +199,7 @@ impl Backfill {
                 gap.from = Height(1);
                 pruned::put(&mut ctx.db, Extra::Gap, &[], gap);
                 self.source.take().inspect(|turn| peers.failed(turn.peer));
-                (self.audit, self.next) = (None, ctx.now.mono.plus(RETRY_MS));
+                (self.audit, self.next_at) = (None, ctx.now.mono.plus(RETRY_MS));
             }
         }
     }
@@ -197,7 +214,9 @@ impl Backfill {
     fn ask(&mut self, ctx: &mut EventContext, sealed: &Checkpoint, peers: &mut Peers) {
         let now = ctx.now.mono;
         let is_gone = self.source.is_some_and(|source| peers.get(source.peer).is_none());
-        let Some((from, until, all)) = self.range().filter(|_| now >= self.next || is_gone) else {
+        let Some(BlockRange { from, until, all }) =
+            self.next_range().filter(|_| now >= self.next_at || is_gone)
+        else {
             return;
         };
         if self.asked.take().is_some() || is_gone {
@@ -210,26 +229,28 @@ impl Backfill {
         self.source = self.source.filter(|source| now < source.until).or_else(|| {
             let holders: Vec<PeerId> = peers.ready().filter(has).map(|peer| peer.id).collect();
             let peer = self.lottery.draw(now, &holders, peers)?;
-            Some(Turn { peer, until: now.plus(TURN_ANSWERS * self.answer_ms), from })
+            Some(PeerTurn { peer, until: now.plus(TURN_TIMEOUTS * self.answer_ms), from })
         });
         let Some(source) = self.source else {
-            self.next = now.plus(RETRY_MS);
+            self.next_at = now.plus(RETRY_MS);
             return;
         };
-        self.requests = (self.requests + 1) % (1 << 30);
-        let request = FIRST_REQUEST + self.requests;
+        self.request_count = (self.request_count + 1) % (1 << 30);
+        let request = FIRST_REQUEST + self.request_count;
         let question = PastQuestion::Blocks { from, until, size: sealed.height.0, all };
         ctx.out.send(source.peer, Message::WantPast { request, question });
-        (self.asked, self.next) = (Some((request, *sealed)), now.plus(self.answer_ms));
+        (self.asked, self.next_at) = (Some((request, *sealed)), now.plus(self.answer_ms));
     }
 
-    /// A peer sends a page, or says that it has none.
+    /// Verifies and stores a peer's page of old blocks. `page` is `None` if the peer has none.
     pub fn receive(
         &mut self,
         ctx: &mut EventContext,
-        (from, request): (PeerId, u32),
+        from: PeerId,
+        request: u32,
         page: Option<(&[OldBlock], Height)>,
-        (network, peers): (&Network, &mut Peers),
+        network: &Network,
+        peers: &mut Peers,
     ) -> Outcome {
         let is_source = self.source.is_some_and(|source| source.peer == from);
         let Some((_, seal)) = self.asked.take_if(|(number, _)| is_source && *number == request)
@@ -237,30 +258,30 @@ impl Backfill {
             return Outcome::Unasked;
         };
         let now = ctx.now.mono;
-        let took_ms = self.answer_ms.saturating_sub(self.next.since(now));
-        let Some(((blocks, next), range)) = page.zip(self.range()) else {
+        let took_ms = self.answer_ms.saturating_sub(self.next_at.since(now));
+        let Some(((blocks, next), range)) = page.zip(self.next_range()) else {
             peers.failed(from);
-            (self.source, self.next) = (None, now.plus(RETRY_MS));
+            (self.source, self.next_at) = (None, now.plus(RETRY_MS));
             return Outcome::Stored(0);
         };
-        self.next = now.plus(PAUSE_MS);
+        self.next_at = now.plus(PAUSE_MS);
         let mut stored = 0;
-        let is_honest = match proven(blocks, next, range, &seal) {
+        let is_honest = match verify_page(blocks, next, range, &seal) {
             None => false,
             Some(points)
                 if points.iter().any(|it| {
                     tables::main_hash(&ctx.db, it.height).is_some_and(|ours| ours != it.hash)
                 }) =>
             {
-                (self.source, self.next) = (None, Monotonic(u64::MAX));
+                (self.source, self.next_at) = (None, Monotonic(u64::MAX));
                 return Outcome::Contradicts;
             }
             Some(points) => {
                 let is_stored = |(point, block): &(&Point, &OldBlock)| {
-                    store(&mut ctx.db, network, (point, block), &seal, range.2)
+                    store(&mut ctx.db, network, point, block, &seal, range.all)
                 };
                 stored = points.iter().zip(blocks).take_while(is_stored).count();
-                stored == blocks.len() && self.count(ctx, blocks, next)
+                stored == blocks.len() && self.record_page(ctx, blocks, next)
             }
         };
         if is_honest {
@@ -273,20 +294,20 @@ impl Backfill {
     }
 
     /// Notes that a page is stored. False if its sender has left out a block.
-    fn count(&mut self, ctx: &mut EventContext, blocks: &[OldBlock], next: Height) -> bool {
+    fn record_page(&mut self, ctx: &mut EventContext, blocks: &[OldBlock], next: Height) -> bool {
         let Some(gap) = &mut self.gap else {
             if let Some((filled, _)) = &mut self.fill {
                 filled.height = Height(next.0 - 1);
                 pruned::put(&mut ctx.db, Extra::Filled, &[], filled);
-                // Should the node prune again, it begins at the bottom.
+                // If the node prunes again, it must start from the lowest block.
                 ctx.db.delete(Table::OwnRecords, Extra::Swept.key(&[]));
             }
             return true;
         };
-        // For each writer with a hole: from where on its next record may be.
+        // For each hole in a writer's numbers, the lowest height that the missing record can have.
         let mut holes: Vec<Height> = Vec::new();
         for block in blocks {
-            for (writer, (low, high)) in old_blocks::numbers(&block.messages) {
+            for (writer, (low, high)) in old_blocks::record_number_ranges(&block.messages) {
                 let Ok(at) = gap.writers.binary_search_by_key(&writer, |it| it.writer) else {
                     continue;
                 };
@@ -315,11 +336,11 @@ impl Backfill {
     }
 }
 
-/// The points of the blocks, if they answer the question and the seal proves each of them.
-fn proven(
+/// The points of the blocks, if they answer the request and the seal proves each of them.
+fn verify_page(
     blocks: &[OldBlock],
     next: Height,
-    (from, until, all): (Height, Height, bool),
+    BlockRange { from, until, all }: BlockRange,
     seal: &Checkpoint,
 ) -> Option<Vec<Point>> {
     let points: Vec<Point> = blocks.iter().map(|block| block.header.point()).collect();
@@ -343,7 +364,7 @@ fn proven(
             }
         };
         is_sealed
-            && old_blocks::is_whole(&block.header, &block.messages)
+            && old_blocks::body_matches(&block.header, &block.messages)
             && (all || old_blocks::has_records(&block.messages))
     };
     (is_in_order && from < next && next <= until.next() && (0..blocks.len()).all(is_proven))
@@ -354,11 +375,12 @@ fn inclusion(height: Height, path: &[Hash], seal: &Checkpoint) -> Inclusion {
     Inclusion { at: height.0.saturating_sub(1), size: seal.height.0, path: path.to_vec() }
 }
 
-/// Stores a proven block with its path. False if its names are wrong or missing.
+/// Stores a proven block with its path. False if the registry of its writers is wrong or missing.
 fn store(
     db: &mut Overlay,
     network: &Network,
-    (point, block): (&Point, &OldBlock),
+    point: &Point,
+    block: &OldBlock,
     seal: &Checkpoint,
     all: bool,
 ) -> bool {

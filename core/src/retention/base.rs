@@ -1,4 +1,4 @@
-//! A start at a seal, without the blocks before it: what it takes, how that is checked, and how it is stored.
+//! Verifies and stores a *base*: what a node needs to start at a seal without the earlier blocks.
 //!
 //! One checkpoint in it is trusted. Its digest proves a state, whose voters prove the next certificate, and so on up to the
 //! newest. That proves the sealed block, its hash the headers below, and the lowest of these names the anchor.
@@ -22,16 +22,17 @@ use crate::types::network::Network;
 use crate::types::point::SealRef;
 use crate::types::seal::{Quorum, Seal, Step};
 
-/// A base, and the states of its seals as far as they have come.
-pub struct Start {
+/// A base from which a node can start without earlier blocks, while it is received and verified.
+pub struct PendingBase {
     base: Base,
-    /// From that of the anchor on.
+    /// The states received so far, one for each round seal of the base, in the same order.
     states: Vec<SealedState>,
-    /// How many certificates are verified, and how many signatures of the next one.
-    verified: (usize, usize),
+    verified_certificates: usize,
+    /// How many signatures of the first unverified certificate are verified.
+    verified_signatures: usize,
 }
 
-/// The base of an adopted seal. Nothing if seals came so late that it has too many, or right after a jump.
+/// Reads the base of an adopted seal. `None` if it needs too many seals, or right after a jump.
 pub fn read(db: &dyn Reader, network: &Network, seal: &Checkpoint) -> Option<Base> {
     let sealed = tables::header(db, &seal.point())?;
     let (first, mut headers) = (sealed.anchor.index, vec![sealed.header]);
@@ -48,7 +49,7 @@ pub fn read(db: &dyn Reader, network: &Network, seal: &Checkpoint) -> Option<Bas
         0 => Anchor::genesis(network).checkpoint,
         index => *tables::seal(db, index)?.checkpoint(),
     };
-    // Of a run of quick seals the first and the last, which show that it hides no round seal.
+    // The first and last of a run of quick seals suffice to show that it hides no round seal.
     let mut later = BTreeSet::new();
     let mut index = seal.index;
     while index > first && later.len() <= BASE_SEALS_MAX {
@@ -76,14 +77,14 @@ impl Base {
         once(&self.anchor).chain(self.certificates.iter().map(|it| &it.checkpoint))
     }
 
-    /// Those of them that have a state.
+    /// The base's round seals. Only they have a state.
     pub(super) fn round_seals(&self) -> impl Iterator<Item = &Checkpoint> {
         self.checkpoints().filter(|it| !it.is_quick())
     }
 
-    /// The place of a checkpoint's state among theirs; for a quick seal that of the round seal before it.
-    fn state_place(&self, place: usize) -> usize {
-        self.checkpoints().skip(1).take(place).filter(|it| !it.is_quick()).count()
+    /// The position in `round_seals` of the last round seal up to a position in `checkpoints`.
+    fn state_position(&self, position: usize) -> usize {
+        self.checkpoints().skip(1).take(position).filter(|it| !it.is_quick()).count()
     }
 
     fn seal(&self) -> &Checkpoint {
@@ -91,7 +92,7 @@ impl Base {
     }
 
     /// Whether headers, messages and checkpoints belong together.
-    fn is_whole(&self, network: &Network) -> bool {
+    fn is_consistent(&self, network: &Network) -> bool {
         let (Some(first), Some(last)) = (self.headers.first(), self.headers.last()) else {
             return false;
         };
@@ -118,7 +119,7 @@ impl Base {
             && last.point() == seal.point()
             && self.headers.windows(2).all(is_linked)
             && anchor == Some(self.anchor.seal())
-            && old_blocks::is_whole(last, &self.messages)
+            && old_blocks::body_matches(last, &self.messages)
     }
 }
 
@@ -129,15 +130,16 @@ fn named_by(header: &SignedHeader, network: &Network) -> SealRef {
     listed.map_or(header.header.seal, |it| it.checkpoint.seal())
 }
 
-impl Start {
-    /// Nothing unless the base is whole, and holds the trusted checkpoint.
-    pub fn new(base: Base, trusted: &Checkpoint, network: &Network) -> Option<Start> {
+impl PendingBase {
+    /// Returns `None` unless the base is consistent and contains the trusted checkpoint.
+    pub fn new(base: Base, trusted: &Checkpoint, network: &Network) -> Option<PendingBase> {
         let is_trusted = base.checkpoints().any(|it| it == trusted);
         let states = (base.anchor.index == 0).then(|| Anchor::genesis(network).state);
-        (is_trusted && base.is_whole(network)).then(|| Start {
+        (is_trusted && base.is_consistent(network)).then(|| PendingBase {
             base,
             states: states.into_iter().collect(),
-            verified: (0, 0),
+            verified_certificates: 0,
+            verified_signatures: 0,
         })
     }
 
@@ -146,25 +148,26 @@ impl Start {
         self.base.seal()
     }
 
-    /// Its state, once all states have come.
+    /// The state at the newest seal, once all states have arrived.
     pub fn state(&self) -> Option<&SealedState> {
-        self.states.last().filter(|_| self.wanted().is_none())
+        self.states.last().filter(|_| self.missing_state().is_none())
     }
 
-    /// Keeps the weight of the chain within what follows from its weight at an earlier block.
-    pub fn bound_weight(&mut self, (height, weight): (Height, u64)) {
+    /// Clamps the weight that the base claims to what is possible, given `weight` at `height`.
+    pub fn bound_weight(&mut self, height: Height, weight: u64) {
         let blocks = self.seal().height.0.saturating_sub(height.0);
         self.base.weight = self.base.weight.clamp(weight, weight.saturating_add(blocks));
     }
 
     /// The seal whose state has to come next.
-    pub fn wanted(&self) -> Option<&Checkpoint> {
+    pub fn missing_state(&self) -> Option<&Checkpoint> {
         self.base.round_seals().nth(self.states.len())
     }
 
-    /// Takes that state. False if it is another one.
+    /// Adds the next encoded state. False if it does not match its seal.
     pub fn add_state(&mut self, bytes: &[u8]) -> bool {
-        let Some((seal, state)) = self.wanted().zip(SealedState::from_bytes(bytes).ok()) else {
+        let Some((seal, state)) = self.missing_state().zip(SealedState::from_bytes(bytes).ok())
+        else {
             return false;
         };
         let fits = state.checkpoint(seal.index, seal.height, seal.block) == *seal;
@@ -172,20 +175,21 @@ impl Start {
         fits
     }
 
-    /// Verifies at most `left` signatures, when all states have come. Whether all are verified; nothing if one is wrong.
+    /// Verifies up to `left` signatures. Returns whether all are done, or `None` if one is invalid.
     pub fn verify(
         &mut self,
         left: &mut usize,
         network: &Network,
         verifier: &Verifier,
     ) -> Option<bool> {
-        while let Some(certificate) = self.base.certificates.get(self.verified.0) {
+        while let Some(certificate) = self.base.certificates.get(self.verified_certificates) {
             let is_listed = network.listed(certificate.checkpoint.index).is_some();
             if !(is_listed && certificate.signatures.is_empty()) {
-                let before = self.states.get(self.base.state_place(self.verified.0))?;
+                let before =
+                    self.states.get(self.base.state_position(self.verified_certificates))?;
                 let electorate = Electorate::new(&before.voters);
                 electorate.check_weight(certificate).ok()?;
-                let counts = (&mut self.verified.1, &mut *left);
+                let counts = (&mut self.verified_signatures, &mut *left);
                 if !electorate
                     .verify_some(certificate, Step::Commit, counts, network, verifier)
                     .ok()?
@@ -193,12 +197,13 @@ impl Start {
                     return Some(false);
                 }
             }
-            self.verified = (self.verified.0 + 1, 0);
+            self.verified_certificates += 1;
+            self.verified_signatures = 0;
         }
         Some(true)
     }
 
-    /// Whether it says nothing else than the seals up to an index that we hold.
+    /// Whether the base's checkpoints equal our stored seals, up to the index `up_to`.
     pub fn agrees_with(&self, db: &dyn Reader, up_to: u64) -> bool {
         let mut shared = self.base.checkpoints().filter(|it| it.index <= up_to);
         shared.all(|it| tables::seal(db, it.index).is_none_or(|held| held.checkpoint() == it))
@@ -211,7 +216,8 @@ impl Start {
             tables::entries(db, Table::States, Vec::new()).map(|(key, _)| key).collect();
         old.into_iter().for_each(|key| db.delete(Table::States, key));
         let certificates = once(Quorum::new(*anchor, 0, &[])).chain(certificates.iter().cloned());
-        let states = (0..).map_while(|place| self.states.get(self.base.state_place(place)));
+        let states =
+            (0..).map_while(|position| self.states.get(self.base.state_position(position)));
         for (certificate, state) in certificates.zip(states) {
             let Checkpoint { index, round, .. } = certificate.checkpoint;
             if index > 0 {

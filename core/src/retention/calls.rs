@@ -1,10 +1,10 @@
-//! Deletes old blocks whose records are all calls that a snapshot stands for (`docs/protocol/20-programs.md`).
+//! Deletes old blocks whose records are all covered by snapshots (`docs/protocol/20-programs.md`).
 //!
 //! A snapshot may come long after pruning has passed a block. So this is a walk of its own, along the index of each topic.
 
 use std::collections::BTreeMap;
 
-use super::sweep::{ITEM_ROWS, Limit, Progress, STEP_MESSAGES, STEP_ROWS};
+use super::sweep::{ITEM_ROWS, Progress, PruneLimit, STEP_MESSAGES, STEP_ROWS};
 use crate::blocks::history;
 use crate::contract::pruned::{self, Swept};
 use crate::contract::snapshot;
@@ -16,21 +16,21 @@ use crate::types::point::Point;
 use crate::types::record::Record;
 use crate::types::tx::{Body, Tx};
 
-/// For each topic, the height below which its records may go.
-pub(super) type Covered = BTreeMap<String, Height>;
+/// For each topic, the height below which a snapshot covers its records.
+pub(super) type SnapshotHeights = BTreeMap<String, Height>;
 
-/// One pass over all topics.
+/// One pass over all topics, which deletes the blocks whose records snapshots have replaced.
 pub(super) struct CallSweep {
-    covered: Covered,
+    covered: SnapshotHeights,
     /// The topics that are left, each with the next height to look at.
-    left: Covered,
+    left: SnapshotHeights,
 }
 
 impl CallSweep {
-    /// For the snapshots that have stood as long as blocks are kept.
-    pub fn new(db: &dyn Reader, limit: Limit) -> CallSweep {
+    /// Starts a pass that uses only the snapshots agreed before the round of `limit`.
+    pub fn new(db: &dyn Reader, limit: PruneLimit) -> CallSweep {
         let swept = pruned::get::<Swept>(db, Extra::Swept, &[]).unwrap_or_default().height;
-        let covered: Covered = snapshot::newest_of_each(db)
+        let covered: SnapshotHeights = snapshot::newest_of_each(db)
             .filter_map(|newest| {
                 let old = snapshot::agreed(db, &newest.topic).find(|it| it.since < limit.round)?;
                 Some((old.snapshot.topic, old.snapshot.height.min(swept)))
@@ -39,7 +39,7 @@ impl CallSweep {
         CallSweep { left: covered.keys().map(|it| (it.clone(), Height(1))).collect(), covered }
     }
 
-    /// Takes one step.
+    /// Deletes the next covered blocks, within the budget of one step.
     pub fn step(&mut self, db: &mut Overlay, index: &mut RecordIndex) -> Progress {
         let (end, mut read) = (db.written() + STEP_ROWS - ITEM_ROWS, 0);
         while db.written() <= end && read < STEP_MESSAGES {
@@ -59,15 +59,14 @@ impl CallSweep {
     }
 }
 
-/// The records among some messages.
 pub(super) fn records(messages: &[Tx]) -> impl Iterator<Item = &Record> {
     messages
         .iter()
         .filter_map(|it| if let Body::Record(record) = &it.body { Some(record) } else { None })
 }
 
-/// Whether snapshots stand for all records of a block.
-pub(super) fn is_covered(covered: &Covered, height: Height, messages: &[Tx]) -> bool {
+/// Whether snapshots cover all records of a block.
+pub(super) fn is_covered(covered: &SnapshotHeights, height: Height, messages: &[Tx]) -> bool {
     records(messages).all(|it| covered.get(&it.topic).is_some_and(|below| height < *below))
 }
 

@@ -20,7 +20,7 @@ use crate::types::clock::{Height, Round};
 use crate::types::network::Network;
 use crate::types::seal::Seal;
 
-/// Certified seals above the adopted one that are exported. Peers have the others.
+/// The most certified seals above the adopted one that are exported. Peers supply the rest.
 const CERTIFIED_MAX: u64 = 16;
 
 /// Why a database cannot be exported.
@@ -30,7 +30,7 @@ pub enum ExportError {
     Incomplete,
     /// The history that is to be continued ends with a later seal than the database has.
     Behind,
-    /// That history is of another chain, or no seal here follows from its last one.
+    /// The history to be continued is of another chain, or none of our seals follows from its last.
     Unconnected,
     /// A row that must be there is missing.
     Damaged,
@@ -50,7 +50,7 @@ pub struct Export<'a> {
 }
 
 impl<'a> Export<'a> {
-    /// Of the database as the reader shows it.
+    /// Prepares an export up to the newest adopted round seal. Fails if older records are missing.
     pub fn new(db: &'a dyn Reader, network: &'a Network) -> Result<Export<'a>, ExportError> {
         let sealed = match db.last(Table::States) {
             Some((key, _)) => *db
@@ -86,7 +86,7 @@ impl<'a> Export<'a> {
         extent::newest_snapshots(&db)
     }
 
-    /// The history after a position. Returns where it ends.
+    /// Sends the sealed history after `at` to `sink`, and returns the position where it ends.
     pub fn history(&self, mut at: Position, sink: &mut Sink<'_>) -> Result<Position, ExportError> {
         let (db, since) = (self.db, at.checkpoint);
         if since.index > self.sealed.index {
@@ -98,15 +98,16 @@ impl<'a> Export<'a> {
         let (mut blocks, mut from) = (BlockReader::default(), since.index + 1);
         while from <= self.sealed.index {
             let before = at.checkpoint;
-            let (pieces, index) = self.seal(&mut at, from).ok_or(ExportError::Unconnected)?;
+            let (pieces, index) =
+                self.next_seal_pieces(&mut at, from).ok_or(ExportError::Unconnected)?;
             from = index + 1;
             let mut send = |piece: Piece, height: Height| {
                 sink(Item(piece), height).then_some(()).ok_or(ExportError::Stopped)
             };
-            self.blocks((before.height, at.checkpoint.height), &mut blocks, &mut send)?;
+            self.send_blocks(before.height, at.checkpoint.height, &mut blocks, &mut send)?;
             let first = if before.index == 0 { Round(0) } else { before.round.next() };
             let readings =
-                self.readings(first, at.checkpoint.round).filter(|_| at.checkpoint != before);
+                self.figure_pieces(first, at.checkpoint.round).filter(|_| at.checkpoint != before);
             pieces
                 .into_iter()
                 .chain(readings)
@@ -116,15 +117,15 @@ impl<'a> Export<'a> {
     }
 
     /// The first seal from an index on as pieces, and its index. No pieces if it does not follow from the position.
-    fn seal(&self, at: &mut Position, from: u64) -> Option<(Vec<Piece>, u64)> {
+    fn next_seal_pieces(&self, at: &mut Position, from: u64) -> Option<(Vec<Piece>, u64)> {
         let (db, network) = (self.db, self.network);
         let is_next = at.voters.is_some() && at.checkpoint.index + 1 == from;
         let brings_voters = network.listed(from).is_some_and(|it| it.voters.is_some());
         if let Some(stored) =
             tables::seal(db, from).filter(|it| is_next && it.is_certified() || brings_voters)
         {
-            let seal = if is_next { stored.seal } else { self.with_lists(from)? };
-            at.pass_seal(&seal);
+            let seal = if is_next { stored.seal } else { self.seal_with_lists(from)? };
+            at.advance_to_seal(&seal);
             return Some((vec![Piece::Seal(seal)], from));
         }
         let Some(link) =
@@ -137,15 +138,15 @@ impl<'a> Export<'a> {
         if !at.trusted(index, network).leads_to(&link) {
             return Some((Vec::new(), index));
         }
-        at.pass_link(&link);
+        at.advance_to_link(&link);
         let whole = self
-            .with_lists(index)
+            .seal_with_lists(index)
             .map(|seal| Seal { certificate: link.certificate.clone(), ..seal });
-        whole.iter().for_each(|seal| at.pass_seal(seal));
+        whole.iter().for_each(|seal| at.advance_to_seal(seal));
         Some(([Piece::Link(link)].into_iter().chain(whole.map(Piece::Seal)).collect(), index))
     }
 
-    fn with_lists(&self, index: u64) -> Option<Seal> {
+    fn seal_with_lists(&self, index: u64) -> Option<Seal> {
         let certificate = tables::seal(self.db, index)?.seal.certificate;
         let (_, registry) = pruned::registry_after(self.db, self.network, index)?;
         let voters = voters_after(self.db, self.network, index)?;
@@ -153,9 +154,10 @@ impl<'a> Export<'a> {
     }
 
     /// The blocks above one height and up to another, and the nodes of the tree that stand for missing ones.
-    fn blocks(
+    fn send_blocks(
         &self,
-        (above, until): (Height, Height),
+        above: Height,
+        until: Height,
         reader: &mut BlockReader,
         send: &mut dyn FnMut(Piece, Height) -> Result<(), ExportError>,
     ) -> Result<(), ExportError> {
@@ -180,7 +182,7 @@ impl<'a> Export<'a> {
         Ok(())
     }
 
-    fn readings(&self, first: Round, last: Round) -> impl Iterator<Item = Piece> {
+    fn figure_pieces(&self, first: Round, last: Round) -> impl Iterator<Item = Piece> {
         let db = self.db;
         tables::entries(db, Table::Figures, first.0.to_be_bytes().to_vec()).map_while(
             move |(key, value)| {
@@ -195,7 +197,7 @@ impl<'a> Export<'a> {
         )
     }
 
-    /// The head: what it takes to go on from the last seal, and what is above that.
+    /// Sends the head to `sink`: the base and states of the last seal, and all that is above it.
     pub fn head(&self, sink: &mut Sink<'_>) -> Result<(), ExportError> {
         let (db, sealed) = (self.db, &self.sealed);
         let mut send = |piece: Piece| {
@@ -229,11 +231,11 @@ impl<'a> Export<'a> {
 
 /// What only this node knows: records and votes that wait, duties, evidence, a halt, addresses, and whom it watches.
 pub fn private(db: &dyn Reader) -> impl Iterator<Item = Item> {
-    (0..).zip(PRIVATE).flat_map(move |(place, table)| {
+    (0..).zip(PRIVATE).flat_map(move |(position, table)| {
         let from = if table == Table::OwnRecords { Extra::Invitation.key(&[]) } else { Vec::new() };
         let rows =
             tables::entries(db, table, from).take_while(move |(key, _)| is_private(table, key));
-        rows.map(move |(key, value)| Item(Piece::Private(place, key, value)))
+        rows.map(move |(key, value)| Item(Piece::Private(position, key, value)))
     })
 }
 

@@ -10,7 +10,7 @@ use crate::contract::tables::{Extra, Reader};
 use crate::types::clock::Height;
 use crate::types::key::PublicKey;
 
-/// Any member can name a topic in a record, so a [`GapFinder`] remembers only so many.
+/// The most topics that a [`GapFinder`] remembers. Any member can make up topics.
 const TOPICS_MAX: usize = 256;
 
 /// How far pruning and fetching have come. Two views of a database with the same extent have the same sealed history, up to the
@@ -45,7 +45,7 @@ pub fn newest_snapshots(db: &dyn Reader) -> Vec<Snapshot> {
 /// Finds out from the items of a history whether calls are missing in it. It verifies nothing.
 #[derive(Debug, Default)]
 pub struct GapFinder {
-    /// The last number of each writer.
+    /// The highest record number seen from each writer.
     numbers: BTreeMap<PublicKey, u64>,
     has_gaps: bool,
     /// The topics of which a member has said that it holds a snapshot. Only their calls can be pruned.
@@ -53,10 +53,10 @@ pub struct GapFinder {
 }
 
 impl GapFinder {
-    /// Looks at the next item.
+    /// Notes the record numbers and snapshots in the next item of the history.
     pub fn add(&mut self, item: &Item) {
         let Piece::Block(block) = &item.0 else { return };
-        for (writer, (low, high)) in old_blocks::numbers(&block.messages) {
+        for (writer, (low, high)) in old_blocks::record_number_ranges(&block.messages) {
             let last = self.numbers.insert(writer, high).unwrap_or(0);
             self.has_gaps |= last.checked_add(1) != Some(low);
         }

@@ -1,34 +1,35 @@
-//! Fills an empty database with the items of an export, and believes them no more than a peer.
+//! Fills an empty database from an export, which it trusts no more than it would trust a peer.
 //!
-//! Seals are verified from genesis on, one after another or by links. Blocks must hang together, and each run of them must end
+//! Seals are verified from genesis on, one after another or by links. Blocks must link to each other, and each run of them must end
 //! in one that a seal or a path proves. The numbers of the records show that none is left out, or `audit.rs` does. The head is checked as in a
 //! jump. Only old readings of the figures cannot be proven.
 //!
 //! What it writes counts only when [`Import::finish`] has succeeded, so it goes into a database of its own.
-
-mod head;
 
 use std::collections::BTreeMap;
 use std::fmt;
 use std::rc::Rc;
 
 use super::audit::Audit;
-use super::base;
-use super::item::{Item, Piece, Position};
+use super::base::{self, PendingBase};
+use super::item::{Item, PRIVATE, Piece, Position, is_private};
 use super::old_blocks;
-use super::sweep::{self, Limit, Progress};
+use super::sweep::{self, Progress, PruneLimit};
+use crate::blocks::chain::{Chain, HeaderVerdict};
 use crate::blocks::history;
 use crate::contract::event::Outbox;
 use crate::contract::event_context::{EventContext, SignatureBudget};
 use crate::contract::pruned::{self, Floor};
 use crate::contract::tables::{self, Batch, Extra, Overlay, Reader, Table};
+use crate::finality::certificates::{Certificates, SealVerdict};
 use crate::records::index::RecordIndex;
 use crate::records::own_records::OwnRecords;
 use crate::rules::figures::Figures;
+use crate::rules::plan::Plans;
 use crate::rules::proof::SignedSeal;
 use crate::rules::quorum::Electorate;
-use crate::rules::sealed::SealedState;
-use crate::types::block::genesis;
+use crate::rules::sealed::{Anchor, SealedState};
+use crate::types::block::{Block, genesis};
 use crate::types::checkpoint::{Checkpoint, Registered, registry_digest, voters_digest};
 use crate::types::clock::{Height, Now, Round};
 use crate::types::hash::Hash;
@@ -38,11 +39,9 @@ use crate::types::network::Network;
 use crate::types::point::Point;
 use crate::types::seal::{Seal, Step};
 
-use head::Head;
-
-/// Runs of blocks that end in one with neither a seal nor records. An archive node that is still fetching has one.
+/// The most runs of blocks that end without a seal or records. A refilling archive node has one.
 const LOOSE_ENDS_MAX: usize = 64;
-/// So many steps of pruning are written together.
+/// How many steps of pruning are written in one batch.
 const PRUNING_STEPS: usize = 16;
 
 /// Why an export is refused.
@@ -68,20 +67,27 @@ pub struct Import {
     at: Position,
     /// The newest listed checkpoint, until a seal has vouched for it.
     listed: Option<Checkpoint>,
-    /// The last block, and whether a seal has proven it or its path will.
+    /// The last imported block, and whether a seal has proven it or its Merkle path will.
     last: (Point, bool),
-    /// The seal that is the anchor of its round.
+    /// The index of the seal that is the anchor of the last imported block's round.
     anchor: u64,
     loose_ends: Vec<Height>,
-    /// The last number of each writer.
+    /// The highest record number seen from each writer.
     numbers: BTreeMap<PublicKey, u64>,
     has_holes: bool,
     floor: Floor,
     head: Head,
 }
 
+/// The progress of importing the head of an export: the newest seal's base, and what is above it.
+enum Head {
+    Awaited,
+    Begun(Box<PendingBase>),
+    Stored(Box<(Chain, Certificates)>),
+}
+
 impl Import {
-    /// For the node with this key, if that is known.
+    /// Starts an import. `own` is the key of the node that will use the database, if known.
     pub fn new(network: Rc<Network>, own: Option<PublicKey>, db: &dyn Reader) -> Import {
         Import {
             verifier: Verifier::default(),
@@ -99,7 +105,7 @@ impl Import {
         }
     }
 
-    /// The height of the last sealed block that was taken.
+    /// The height of the last sealed block that was imported.
     pub fn height(&self) -> Height {
         self.last.0.height
     }
@@ -113,28 +119,28 @@ impl Import {
     ) -> Result<Batch, ImportError> {
         let (db, out, budget) = (Overlay::new(db), Outbox::default(), SignatureBudget::default());
         let mut ctx = EventContext { now, db, out, budget };
-        items.into_iter().try_for_each(|Item(piece)| self.piece(&mut ctx, piece))?;
+        items.into_iter().try_for_each(|Item(piece)| self.add_piece(&mut ctx, piece))?;
         Ok(ctx.db.into_batch())
     }
 
-    fn piece(&mut self, ctx: &mut EventContext, piece: Piece) -> Result<(), ImportError> {
+    fn add_piece(&mut self, ctx: &mut EventContext, piece: Piece) -> Result<(), ImportError> {
         if !matches!(self.head, Head::Awaited) {
-            return self.take_head(ctx, piece);
+            return self.add_head(ctx, piece);
         }
         match piece {
             Piece::Node(height, level, root) => {
-                // Below the last block it could replace a node that we have computed.
+                // At or below the last block, this node of the tree could overwrite a computed one.
                 if height <= self.last.0.height {
                     return Err(ImportError::Block(height));
                 }
                 history::store_node(&mut ctx.db, height, level, &root);
                 Ok(())
             }
-            Piece::Block(block) => self.block(ctx, &block),
-            Piece::Seal(seal) => self.seal(&mut ctx.db, seal),
-            Piece::Link(link) => self.link(&mut ctx.db, &link),
+            Piece::Block(block) => self.add_block(ctx, &block),
+            Piece::Seal(seal) => self.add_seal(&mut ctx.db, seal),
+            Piece::Link(link) => self.add_link(&mut ctx.db, &link),
             Piece::Reading(round, figures, registry) => {
-                reading(&mut ctx.db, round, &figures, registry.as_deref());
+                store_figures(&mut ctx.db, round, &figures, registry.as_deref());
                 Ok(())
             }
             Piece::Base(_)
@@ -142,21 +148,21 @@ impl Import {
             | Piece::Certified(_)
             | Piece::Unsealed(_)
             | Piece::Prepared(_)
-            | Piece::Private(..) => self.take_head(ctx, piece),
+            | Piece::Private(..) => self.add_head(ctx, piece),
         }
     }
 
     /// Prunes some of what was taken, so that a long history fits on a small machine. It keeps `keep_ms` before the round
-    /// `newest`. Nothing when there is no more to prune.
+    /// `newest`. `None` when there is no more to prune.
     pub fn prune(&self, db: &dyn Reader, newest: Round, keep_ms: u64) -> Option<Batch> {
-        let limit = Limit::new(db, &self.network, (newest, self.anchor), keep_ms);
+        let limit = PruneLimit::new(db, &self.network, newest, self.anchor, keep_ms);
         let mut db = Some(Overlay::new(db)).filter(|_| matches!(self.head, Head::Awaited))?;
         (0..PRUNING_STEPS)
             .all(|_| sweep::step(&mut db, &self.network, limit, &|_| None) == Progress::More);
         Some(db.into_batch()).filter(|batch| !batch.0.is_empty())
     }
 
-    /// The newest seal, if the export was whole.
+    /// Ends the import and returns its newest seal. Fails if the export was incomplete.
     pub fn finish(self) -> Result<Checkpoint, ImportError> {
         let is_empty = self.at.checkpoint.index == 0 && self.last.0.height == Height(0);
         match self.head {
@@ -166,12 +172,13 @@ impl Import {
         }
     }
 
-    fn block(&mut self, ctx: &mut EventContext, block: &OldBlock) -> Result<(), ImportError> {
+    fn add_block(&mut self, ctx: &mut EventContext, block: &OldBlock) -> Result<(), ImportError> {
         let (point, (last, is_proven)) = (block.header.point(), self.last);
         let is_next = point.height == last.height.next();
         let is_linked = !is_next || block.header.header.previous == last.hash;
         let is_new = point.height > last.height.max(self.at.checkpoint.height);
-        let is_good = is_new && is_linked && old_blocks::is_whole(&block.header, &block.messages);
+        let is_good =
+            is_new && is_linked && old_blocks::body_matches(&block.header, &block.messages);
         if !is_good || !old_blocks::store_names(&mut ctx.db, &self.network, block) {
             return Err(ImportError::Block(point.height));
         }
@@ -182,7 +189,7 @@ impl Import {
                 return Err(ImportError::Block(last.height));
             }
         }
-        let numbers = old_blocks::numbers(&block.messages);
+        let numbers = old_blocks::record_number_ranges(&block.messages);
         self.last = (point, !numbers.is_empty());
         for (writer, (low, high)) in numbers {
             self.has_holes |=
@@ -201,29 +208,26 @@ impl Import {
         Ok(())
     }
 
-    fn link(&mut self, db: &mut Overlay, link: &SignedSeal) -> Result<(), ImportError> {
+    fn add_link(&mut self, db: &mut Overlay, link: &SignedSeal) -> Result<(), ImportError> {
         let (index, checkpoint) = (link.index(), link.certificate.checkpoint);
         let trusted = self.at.trusted(index, &self.network);
         link.check(&trusted, &self.network, &self.verifier)
             .map_err(|_| ImportError::Seal(index))?;
-        self.certified(&checkpoint)?;
+        self.check_certified(&checkpoint)?;
         pruned::put(db, Extra::Link, &index.to_be_bytes(), link);
-        self.at.pass_link(link);
-        self.floor = Floor {
-            height: self.floor.height.max(checkpoint.height),
-            seal: index + 1,
-            ..self.floor
-        };
+        self.at.advance_to_link(link);
+        self.floor.height = self.floor.height.max(checkpoint.height);
+        self.floor.seal = index + 1;
         Ok(())
     }
 
-    fn seal(&mut self, db: &mut Overlay, seal: Seal) -> Result<(), ImportError> {
+    fn add_seal(&mut self, db: &mut Overlay, seal: Seal) -> Result<(), ImportError> {
         let (checkpoint, before) = (seal.certificate.checkpoint, self.at.checkpoint);
         let listed = self.network.listed(checkpoint.index);
         let follows = checkpoint.index == before.index + 1 && before.may_precede(&checkpoint);
         let voters = self.at.voters.as_ref().filter(|_| follows);
         let is_certified = match voters {
-            // It brings its own voters, and nobody has signed it.
+            // A listed checkpoint that replaces the voters has no certificate.
             _ if listed.is_some_and(|it| it.voters.is_some()) => checkpoint.index > before.index,
             Some(voters) => {
                 let checked = Electorate::new(voters).check(
@@ -251,20 +255,17 @@ impl Import {
             return Err(ImportError::Seal(checkpoint.index));
         }
         if voters.is_none() {
-            self.floor = Floor {
-                height: self.floor.height.max(checkpoint.height),
-                seal: checkpoint.index + 1,
-                ..self.floor
-            };
+            self.floor.height = self.floor.height.max(checkpoint.height);
+            self.floor.seal = checkpoint.index + 1;
         }
-        self.certified(&checkpoint)?;
-        self.at.pass_seal(&seal);
+        self.check_certified(&checkpoint)?;
+        self.at.advance_to_seal(&seal);
         base::store_seal(db, seal, Some(&before).filter(|it| it.index == 0));
         Ok(())
     }
 
     /// Compares a verified seal with the network file and with the last block.
-    fn certified(&mut self, seal: &Checkpoint) -> Result<(), ImportError> {
+    fn check_certified(&mut self, seal: &Checkpoint) -> Result<(), ImportError> {
         if self.network.listed(seal.index).is_some_and(|listed| listed.checkpoint != *seal) {
             return Err(ImportError::Listed(seal.index));
         }
@@ -321,9 +322,124 @@ impl Import {
         let is_whole = !has_holes || steps.find_map(|verdict| verdict) == Some(true);
         is_whole.then_some(()).ok_or(ImportError::Records)
     }
+
+    fn add_head(&mut self, ctx: &mut EventContext, piece: Piece) -> Result<(), ImportError> {
+        match (std::mem::replace(&mut self.head, Head::Awaited), piece) {
+            (Head::Awaited, Piece::Base(base)) => {
+                let start = PendingBase::new(base, &self.at.checkpoint, &self.network)
+                    .filter(|it| *it.seal() == self.at.checkpoint);
+                self.head = Head::Begun(Box::new(start.ok_or(ImportError::Head)?));
+            }
+            (Head::Begun(mut start), Piece::State(bytes)) => {
+                start.add_state(&bytes).then_some(()).ok_or(ImportError::Head)?;
+                self.head = match start.missing_state() {
+                    Some(_) => Head::Begun(start),
+                    None => self.store_base(ctx, &mut start)?,
+                };
+            }
+            // A network without a seal has no base, so the chain opens at genesis.
+            (Head::Awaited, piece)
+                if self.at.checkpoint.index == 0 && self.height() == Height(0) =>
+            {
+                self.head = self.open_chain(ctx)?;
+                return self.add_head(ctx, piece);
+            }
+            (Head::Stored(mut open), piece) => {
+                self.add_above_seal(ctx, &mut open, piece).ok_or(ImportError::Head)?;
+                self.head = Head::Stored(open);
+            }
+            (Head::Awaited | Head::Begun(_), _) => return Err(ImportError::Head),
+        }
+        Ok(())
+    }
+
+    fn store_base(
+        &self,
+        ctx: &mut EventContext,
+        start: &mut PendingBase,
+    ) -> Result<Head, ImportError> {
+        let mut signatures = usize::MAX;
+        let is_verified =
+            start.verify(&mut signatures, &self.network, &self.verifier) == Some(true);
+        let state = start.state().filter(|_| is_verified && start.agrees_with(&ctx.db, u64::MAX));
+        let state = state.ok_or(ImportError::Head)?;
+        start.store(&mut ctx.db);
+        self.audit(&mut ctx.db, start.seal(), state)?;
+        self.open_chain(ctx)
+    }
+
+    fn open_chain(&self, ctx: &EventContext) -> Result<Head, ImportError> {
+        let (network, verifier) = (self.network.clone(), self.verifier.clone());
+        let plans = Rc::new(Plans::new(network.clone(), Rc::new(Anchor::genesis(&network))));
+        let certificates = Certificates::open(network.clone(), verifier.clone(), &ctx.db);
+        let chain = Chain::open(network, plans, verifier, &ctx.db).map(|(chain, _)| chain);
+        let open = chain.ok().zip(certificates.ok()).ok_or(ImportError::Head)?;
+        Ok(Head::Stored(Box::new(open)))
+    }
+
+    /// Imports a piece above the newest adopted seal. `None` if it is provably wrong.
+    fn add_above_seal(
+        &mut self,
+        ctx: &mut EventContext,
+        (chain, certificates): &mut (Chain, Certificates),
+        piece: Piece,
+    ) -> Option<()> {
+        match piece {
+            Piece::Certified(seal) => {
+                let checkpoint = seal.certificate.checkpoint;
+                (certificates.add(ctx, seal) == SealVerdict::Added).then_some(())?;
+                chain.certified(&checkpoint, &ctx.db);
+            }
+            Piece::Unsealed(Block { header, messages }) => {
+                let hash = header.hash();
+                let verdict = chain.add_header(ctx.now, Rc::new(header), true, &ctx.db);
+                (!matches!(verdict, HeaderVerdict::Refused(why) if why.is_provable()))
+                    .then_some(())?;
+                chain.add_body(&hash, &messages, &mut ctx.db).ok()?;
+            }
+            Piece::Prepared(quorum) if quorum.checkpoint.index == certificates.last().index + 1 => {
+                certificates
+                    .electorate()
+                    .check(&quorum, Step::Prepare, &self.network, &self.verifier)
+                    .ok()?;
+                ctx.db.put(Table::Prepared, tables::index_key(quorum.checkpoint.index), &quorum);
+            }
+            // A prepare quorum is of no use for any seal but the next.
+            Piece::Prepared(_) => {}
+            Piece::Private(position, key, value) => {
+                let table =
+                    PRIVATE.get(usize::from(position)).filter(|it| is_private(**it, &key))?;
+                ctx.db.put_bytes(*table, key, value);
+            }
+            Piece::Node(..)
+            | Piece::Block(_)
+            | Piece::Seal(_)
+            | Piece::Link(_)
+            | Piece::Reading(..)
+            | Piece::Base(_)
+            | Piece::State(_) => {
+                return None;
+            }
+        }
+        while chain.has_work() {
+            let change = chain.advance(&mut ctx.db, &mut SignatureBudget::default());
+            let Some((key, own_records)) = &mut self.own else { continue };
+            for block in &change.applied {
+                let at = pruned::header_at(&ctx.db, block.point.height)
+                    .map_or(ctx.now.wall, |it| it.header.header.timestamp);
+                own_records.look_into(ctx, key, (block.point.height, at), &block.body.messages);
+            }
+        }
+        chain.breach().is_none().then_some(())
+    }
 }
 
-fn reading(db: &mut Overlay, round: Round, figures: &Figures, registry: Option<&[Registered]>) {
+fn store_figures(
+    db: &mut Overlay,
+    round: Round,
+    figures: &Figures,
+    registry: Option<&[Registered]>,
+) {
     let key = round.0.to_be_bytes();
     db.put(Table::Figures, key.to_vec(), figures);
     if let Some(registry) = registry {

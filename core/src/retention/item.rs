@@ -42,24 +42,24 @@ pub(super) enum Piece {
     /// A node of the tree over all blocks, where blocks are missing: its last block, its level, and its root.
     Node(Height, u8, Hash),
     Block(OldBlock),
-    /// The seal after the last one; or that of the last link, with both its lists.
+    /// The next seal, or the seal of the preceding link with its registry and voters.
     Seal(Seal),
     Link(SignedSeal),
     /// The figures at the seal of a round. With the registry there, if the seal is pruned.
     Reading(Round, Figures, Option<Vec<Registered>>),
-    /// The head: a start at the last seal of the history, and its states.
+    /// The base of the history's last seal. It opens the head, and its states follow.
     Base(Base),
     State(Vec<u8>),
-    /// What is above that seal.
+    /// A certified seal that the exporting node had not adopted yet.
     Certified(Seal),
     Unsealed(Block),
     Prepared(Quorum),
-    /// A row of a table of [`PRIVATE`], by its place there.
+    /// A private row: the position of its table in [`PRIVATE`], its key, and its value.
     Private(u8, Vec<u8>, Vec<u8>),
 }
 
 impl Item {
-    /// Whether it holds what only one node knows.
+    /// Whether the item holds data of the exporting node alone, which is not part of the chain.
     pub fn is_private(&self) -> bool {
         matches!(self.0, Piece::Private(..))
     }
@@ -70,18 +70,18 @@ impl Item {
 pub struct Position {
     pub checkpoint: Checkpoint,
     pub(super) signers: Vec<Voter>,
-    /// The voters on the next seal. Nothing after a link.
+    /// The voters on the next seal. `None` after a link.
     pub(super) voters: Option<Vec<Voter>>,
 }
 
 impl Position {
-    /// Before the first seal.
+    /// The position before the first seal.
     pub fn genesis(network: &Network) -> Position {
         let Anchor { checkpoint, state, .. } = Anchor::genesis(network);
         Position { checkpoint, signers: state.voters.clone(), voters: Some(state.voters) }
     }
 
-    /// From where the trust in the link of an index comes: from here, or from a listed checkpoint between.
+    /// The seal against which to verify the link at `index`: this one, or a listed one in between.
     pub(super) fn trusted(&self, index: u64, network: &Network) -> Trusted {
         let mut listed = network
             .checkpoints
@@ -93,8 +93,7 @@ impl Position {
         Trusted::at(checkpoint, voters)
     }
 
-    /// Goes on to a link.
-    pub(super) fn pass_link(&mut self, link: &SignedSeal) {
+    pub(super) fn advance_to_link(&mut self, link: &SignedSeal) {
         *self = Position {
             checkpoint: link.certificate.checkpoint,
             signers: link.voters.clone(),
@@ -102,8 +101,8 @@ impl Position {
         };
     }
 
-    /// Goes on to the next seal, or learns the voters after the last link.
-    pub(super) fn pass_seal(&mut self, seal: &Seal) {
+    /// Advances to the next seal, or learns the voters after the last link.
+    pub(super) fn advance_to_seal(&mut self, seal: &Seal) {
         if let Some(voters) = &self.voters {
             self.signers.clone_from(voters);
         }

@@ -32,24 +32,24 @@ use crate::types::network::Network;
 
 use download::Download;
 pub use landing::Landing;
-use search::{Failure, Need, Search};
+use search::{Failure, Search, SearchStep};
 use trigger::{Cause, Trigger};
 
 /// Peers asked in one attempt: first those that we have dialled, then members.
 const ASKED_MAX: usize = 8;
-/// When one peer has proven a seal, the others have so many answer times more.
-const PATIENCE_ANSWERS: u64 = 2;
-/// An older seal does not count against the newest one. Anybody can show it again, and the voters may have changed since.
+/// Once one peer has proven a seal, the others get this many times `answer_ms` to finish.
+const GRACE_TIMEOUTS: u64 = 2;
+/// Only a seal of this many last rounds can dispute the newest. Anybody can replay an older one.
 const RECENT_ROUNDS: u64 = 16;
-/// A peer that has failed is left out for so long, and each time twice as long, up to the limit.
-const REST_MS: u64 = 250;
+/// The pause between attempts, and the base of the exponential backoff for peers that fail.
+const BACKOFF_MS: u64 = 250;
 const DOUBLINGS_MAX: u32 = 9;
-/// Keys whose failures are remembered.
-const RESTING_MAX: usize = 256;
-/// Our requests have numbers from here on, apart from those of sync.
+/// The most peers whose failures are remembered.
+const BACKOFF_PEERS_MAX: usize = 256;
+/// The jump numbers its requests from here, so that they differ from those of sync.
 const FIRST_REQUEST: u32 = 1 << 31;
 
-/// Decides on a jump, and runs it.
+/// Decides when this node skips to the newest seal instead of replaying blocks, and does so.
 pub struct Jump {
     network: Rc<Network>,
     verifier: Verifier,
@@ -57,11 +57,11 @@ pub struct Jump {
     trigger: Trigger,
     attempt: Option<Attempt>,
     /// How often each key has failed, and until when it is left out.
-    resting: BTreeMap<PublicKey, (u32, Monotonic)>,
+    backoff: BTreeMap<PublicKey, (u32, Monotonic)>,
     lottery: Lottery,
-    requests: u32,
+    request_count: u32,
     state: Option<JumpState>,
-    /// Since when there has been a reason to jump, and when the next attempt may begin.
+    /// Since when there has been a reason to jump.
     wanted_since: Option<Monotonic>,
     next_attempt: Monotonic,
     due: Option<Monotonic>,
@@ -70,15 +70,14 @@ pub struct Jump {
 struct Attempt {
     cause: Cause,
     searches: BTreeMap<PeerId, Search>,
-    /// The open questions: their numbers, and until when we wait.
+    /// The number and the deadline of each peer's open request.
     asked: BTreeMap<PeerId, (u32, Monotonic)>,
-    /// Until when we wait for the other searches.
-    patient_until: Option<Monotonic>,
+    /// The deadline for the remaining searches, set when the first one succeeds.
+    search_deadline: Option<Monotonic>,
     download: Option<(PeerId, Download)>,
 }
 
 impl Jump {
-    /// No jump yet.
     pub fn new(network: Rc<Network>, verifier: Verifier) -> Jump {
         let answer_ms = answer_ms(network.clock.slot_ms);
         Jump {
@@ -87,9 +86,9 @@ impl Jump {
             answer_ms,
             trigger: Trigger::default(),
             attempt: None,
-            resting: BTreeMap::new(),
+            backoff: BTreeMap::new(),
             lottery: Lottery::new(answer_ms),
-            requests: 0,
+            request_count: 0,
             state: None,
             wanted_since: None,
             next_attempt: Monotonic(0),
@@ -97,7 +96,7 @@ impl Jump {
         }
     }
 
-    /// What `status` shows.
+    /// The stage of the jump, for `status`.
     pub fn state(&self) -> Option<JumpState> {
         self.state
     }
@@ -117,8 +116,8 @@ impl Jump {
     /// that it is far behind waits at all.
     pub fn holds_walk_until(&self, now: Now, chain: &Chain) -> Option<Monotonic> {
         let (round, _) = self.network.clock.at(now.wall)?;
-        let is_far = round.0 >= Cause::Far.least_index(chain.sealed().checkpoint.round.0);
-        let until = self.wanted_since.map(|since| since.plus(PATIENCE_ANSWERS * self.answer_ms));
+        let is_far = round.0 >= Cause::FarBehind.least_index(chain.sealed().checkpoint.round.0);
+        let until = self.wanted_since.map(|since| since.plus(GRACE_TIMEOUTS * self.answer_ms));
         until.filter(|until| is_far && now.mono < *until)
     }
 
@@ -127,7 +126,7 @@ impl Jump {
         (self.attempt, self.state, self.due) = (None, None, None);
     }
 
-    /// Does what is due. Returns a start at the newest seal when one is verified.
+    /// Starts or continues an attempt to jump. Returns the result once it is verified.
     pub fn tick(
         &mut self,
         ctx: &mut EventContext,
@@ -136,10 +135,9 @@ impl Jump {
         is_archive: bool,
     ) -> Option<Landing> {
         let now = ctx.now.mono;
-        let wanted = self.trigger.look(now, (chain, peers), is_archive, self.answer_ms);
-        // A peer that comes and goes must not hold up the walk each time.
-        let is_recent =
-            |since: &Monotonic| now.since(*since) < 8 * PATIENCE_ANSWERS * self.answer_ms;
+        let wanted = self.trigger.evaluate(now, chain, peers, is_archive, self.answer_ms);
+        // A peer that keeps reconnecting must not delay the ordinary fetching of seals each time.
+        let is_recent = |since: &Monotonic| now.since(*since) < 8 * GRACE_TIMEOUTS * self.answer_ms;
         self.wanted_since = self.wanted_since.filter(is_recent).or(wanted.map(|_| now));
         let Some((cause, at)) = wanted else {
             self.stop();
@@ -156,18 +154,18 @@ impl Jump {
             .iter()
             .filter(|(id, (_, until))| *until <= now || peers.get(**id).is_none());
         for peer in late.map(|(id, _)| *id).collect::<Vec<_>>() {
-            self.fail(&mut attempt, peers, peer, (now, DOUBLINGS_MAX - 1));
+            self.fail(&mut attempt, peers, peer, now, DOUBLINGS_MAX - 1);
         }
-        if attempt.download.is_none() && self.search(ctx, &mut attempt, peers) {
-            self.choose(ctx, &mut attempt, chain, peers);
+        if attempt.download.is_none() && self.advance_searches(ctx, &mut attempt, peers) {
+            self.choose_seal(ctx, &mut attempt, chain, peers);
         }
-        let landing = self.download(ctx, &mut attempt, peers);
+        let landing = self.advance_download(ctx, &mut attempt, peers);
         if landing.is_none() && (attempt.download.is_some() || !attempt.searches.is_empty()) {
             let deadlines = attempt.asked.values().map(|(_, until)| *until);
-            self.due = deadlines.chain(attempt.patient_until).chain(self.due).min();
+            self.due = deadlines.chain(attempt.search_deadline).chain(self.due).min();
             self.attempt = Some(attempt);
         } else {
-            self.next_attempt = self.next_attempt.max(now.plus(REST_MS));
+            self.next_attempt = self.next_attempt.max(now.plus(BACKOFF_MS));
             self.due = Some(self.next_attempt);
         }
         landing
@@ -177,7 +175,8 @@ impl Jump {
     pub fn receive(
         &mut self,
         now: Monotonic,
-        (from, request): (PeerId, u32),
+        from: PeerId,
+        request: u32,
         message: &Message,
         peers: &mut Peers,
     ) -> bool {
@@ -188,9 +187,9 @@ impl Jump {
         let past = if let Message::Past { answer, .. } = message { Some(&**answer) } else { None };
         let is_good = match (&mut attempt.download, attempt.searches.get_mut(&from)) {
             (Some((_, download)), _) => match (past, message) {
-                (Some(PastAnswer::Base(base)), _) => download.base(base, &self.network),
+                (Some(PastAnswer::Base(base)), _) => download.on_base(base, &self.network),
                 (_, Message::State { bytes_total, bytes, .. }) => {
-                    download.part(*bytes_total, bytes)
+                    download.on_state_part(*bytes_total, bytes)
                 }
                 (_, _) => false,
             },
@@ -208,7 +207,7 @@ impl Jump {
             },
         };
         if !is_good {
-            self.fail(&mut attempt, peers, from, (now, 1));
+            self.fail(&mut attempt, peers, from, now, 1);
         }
         self.attempt = Some(attempt);
         true
@@ -217,55 +216,62 @@ impl Jump {
     fn begin(&mut self, ctx: &EventContext, cause: Cause, chain: &Chain, peers: &Peers) {
         let (now, adopted) = (ctx.now.mono, chain.adopted().index);
         let is_of_use = |peer: &&Peer| {
-            let rests = peer
+            let is_backed_off = peer
                 .key
-                .and_then(|key| self.resting.get(&key))
+                .and_then(|key| self.backoff.get(&key))
                 .is_some_and(|(_, until)| *until > now);
-            !rests && peer.floor.is_some() && peer.tip.is_some_and(|tip| tip.seal.index > adopted)
+            !is_backed_off
+                && peer.floor.is_some()
+                && peer.tip.is_some_and(|tip| tip.seal.index > adopted)
         };
         let mut asked: Vec<&Peer> = peers.ready().filter(is_of_use).collect();
         asked.sort_by_key(|peer| (!peer.dialled, !peer.masternode));
-        let root = root(&ctx.db, chain);
+        let root = trusted_root(&ctx.db, chain);
         let search = |peer: &&Peer| (peer.id, Search::new(root.clone(), &self.network));
         let searches = asked.iter().take(ASKED_MAX).map(search).collect();
         self.attempt = Some(Attempt {
             cause,
             searches,
             asked: BTreeMap::new(),
-            patient_until: None,
+            search_deadline: None,
             download: None,
         });
     }
 
-    /// Lets each search go on. Returns whether we wait for none any more.
-    fn search(&mut self, ctx: &mut EventContext, attempt: &mut Attempt, peers: &mut Peers) -> bool {
+    /// Advances each peer's search for links. Returns true when it is time to choose a seal.
+    fn advance_searches(
+        &mut self,
+        ctx: &mut EventContext,
+        attempt: &mut Attempt,
+        peers: &mut Peers,
+    ) -> bool {
         let now = ctx.now.mono;
         let idle: Vec<PeerId> =
             attempt.searches.keys().copied().filter(|id| !attempt.asked.contains_key(id)).collect();
         for peer in idle {
             let Some(search) = attempt.searches.get_mut(&peer) else { continue };
             match search.advance(ctx, &self.network, &self.verifier) {
-                Ok(Need::Link(from)) => {
+                Ok(SearchStep::Link(from)) => {
                     let question = PastQuestion::Link { from };
                     self.ask(ctx, attempt, peer, |request| {
                         Some(Message::WantPast { request, question })
                     });
                 }
-                Ok(Need::Time) => self.due = Some(now),
-                Ok(Need::Nothing) => {
+                Ok(SearchStep::Yield) => self.due = Some(now),
+                Ok(SearchStep::Done) => {
                     attempt
-                        .patient_until
-                        .get_or_insert(now.plus(PATIENCE_ANSWERS * self.answer_ms));
+                        .search_deadline
+                        .get_or_insert(now.plus(GRACE_TIMEOUTS * self.answer_ms));
                 }
                 Err(failure) => {
-                    self.fail(attempt, peers, peer, (now, 1));
+                    self.fail(attempt, peers, peer, now, 1);
                     if failure == Failure::Invalid {
                         peers.ban(ctx, peer, ByeReason::Invalid);
                     }
                 }
             }
         }
-        let Some(until) = attempt.patient_until else { return false };
+        let Some(until) = attempt.search_deadline else { return false };
         // Strangers can come in any number, so nobody waits for them.
         let counts =
             |id: &PeerId| peers.get(*id).is_some_and(|peer| peer.dialled || peer.masternode);
@@ -275,12 +281,12 @@ impl Jump {
         if now < until && !open.is_empty() {
             return false;
         }
-        open.into_iter().for_each(|peer| self.fail(attempt, peers, peer, (now, DOUBLINGS_MAX - 1)));
+        open.into_iter().for_each(|peer| self.fail(attempt, peers, peer, now, DOUBLINGS_MAX - 1));
         true
     }
 
     /// Ends the searches, and begins the download if they agree.
-    fn choose(
+    fn choose_seal(
         &mut self,
         ctx: &mut EventContext,
         attempt: &mut Attempt,
@@ -288,7 +294,7 @@ impl Jump {
         peers: &mut Peers,
     ) {
         let (now, searches) = (ctx.now.mono, std::mem::take(&mut attempt.searches));
-        (attempt.asked, attempt.patient_until) = (BTreeMap::new(), None);
+        (attempt.asked, attempt.search_deadline) = (BTreeMap::new(), None);
         let proven =
             || searches.iter().filter_map(|(id, search)| Some((*id, search.newest()?, search)));
         let Some((_, _, best)) = proven().max_by_key(|(_, it, _)| it.checkpoint.round) else {
@@ -320,8 +326,7 @@ impl Jump {
             return;
         }
         let holders = || proven().filter(|(_, it, _)| it.checkpoint == seal);
-        let mut weights: Vec<u64> =
-            holders().filter_map(|(_, _, search)| search.weight()).collect();
+        let mut weights: Vec<u64> = holders().filter_map(|(_, _, search)| search.weight).collect();
         weights.sort_unstable();
         let weight = weights.get(weights.len().saturating_sub(1) / 2).map(|it| (seal.height, *it));
         let holders: Vec<PeerId> = holders().map(|(id, ..)| id).collect();
@@ -331,21 +336,23 @@ impl Jump {
     }
 
     /// Asks for the next part of the download, or verifies it.
-    fn download(
+    fn advance_download(
         &mut self,
         ctx: &mut EventContext,
         attempt: &mut Attempt,
         peers: &mut Peers,
     ) -> Option<Landing> {
         let (peer, mut download) = attempt.download.take_if(|_| attempt.asked.is_empty())?;
-        if !self.ask(ctx, attempt, peer, |request| download.question(request)) {
+        if !self.ask(ctx, attempt, peer, |request| download.next_request(request)) {
             let most = ctx.budget.left_for(Consumer::Certificates);
             let mut left = most;
             let verified =
                 download.start.as_mut()?.verify(&mut left, &self.network, &self.verifier);
             ctx.budget.spend(most - left);
             match verified {
-                Some(true) => return Some(Landing::new(download.links, download.start?)),
+                Some(true) => {
+                    return Some(Landing { links: download.links, start: download.start? });
+                }
                 Some(false) => self.due = Some(ctx.now.mono),
                 None => {
                     peers.ban(ctx, peer, ByeReason::Invalid);
@@ -357,7 +364,7 @@ impl Jump {
         None
     }
 
-    /// Sends a question, if there is one.
+    /// Sends the request that `question` builds from a request number. False if it builds none.
     fn ask(
         &mut self,
         ctx: &mut EventContext,
@@ -365,40 +372,41 @@ impl Jump {
         peer: PeerId,
         question: impl FnOnce(u32) -> Option<Message>,
     ) -> bool {
-        self.requests = (self.requests + 1) % (FIRST_REQUEST / 2);
-        let Some(question) = question(FIRST_REQUEST + self.requests) else { return false };
+        self.request_count = (self.request_count + 1) % (FIRST_REQUEST / 2);
+        let Some(question) = question(FIRST_REQUEST + self.request_count) else { return false };
         ctx.out.send(peer, question);
         attempt
             .asked
-            .insert(peer, (FIRST_REQUEST + self.requests, ctx.now.mono.plus(self.answer_ms)));
+            .insert(peer, (FIRST_REQUEST + self.request_count, ctx.now.mono.plus(self.answer_ms)));
         self.state.get_or_insert(JumpState::Asking);
         true
     }
 
-    /// Takes a peer out of this attempt and the next ones. A failure counts as so many `doublings`.
+    /// Drops a peer from this attempt, and doubles its backoff `doublings` times.
     fn fail(
         &mut self,
         attempt: &mut Attempt,
         peers: &mut Peers,
         peer: PeerId,
-        (now, doublings): (Monotonic, u32),
+        now: Monotonic,
+        doublings: u32,
     ) {
         attempt.asked.remove(&peer);
         attempt.searches.remove(&peer);
         attempt.download.take_if(|(source, _)| *source == peer);
         peers.failed(peer);
         let Some(key) = peers.get(peer).and_then(|peer| peer.key) else { return };
-        if self.resting.len() >= RESTING_MAX {
-            self.resting.pop_first();
+        if self.backoff.len() >= BACKOFF_PEERS_MAX {
+            self.backoff.pop_first();
         }
-        let (failures, until) = self.resting.entry(key).or_default();
+        let (failures, until) = self.backoff.entry(key).or_default();
         *failures = (*failures + doublings).min(DOUBLINGS_MAX);
-        *until = now.plus(REST_MS << *failures);
+        *until = now.plus(BACKOFF_MS << *failures);
     }
 }
 
 /// The newest seal whose voters we know and trust: our own, or what the network file says.
-fn root(db: &dyn Reader, chain: &Chain) -> Trusted {
+fn trusted_root(db: &dyn Reader, chain: &Chain) -> Trusted {
     let (network, sealed) = (chain.network(), chain.sealed());
     let listed = Trusted::start(network);
     if listed.checkpoint.index >= sealed.seal.index {

@@ -25,7 +25,7 @@ pub struct BlockReader {
 }
 
 impl BlockReader {
-    /// A block without its path.
+    /// Reads a stored block, without its Merkle path or the registry of its writers.
     pub fn read(&mut self, db: &dyn Reader, point: &Point) -> Option<OldBlock> {
         let StoredHeader { header, weight, anchor } = tables::header(db, point)?;
         let messages = tables::body(db, point)?;
@@ -51,13 +51,12 @@ impl BlockReader {
     }
 }
 
-/// Whether some of these messages are records.
 pub fn has_records(messages: &[Tx]) -> bool {
     messages.iter().any(|message| number_of(message).is_some())
 }
 
-/// The lowest and the highest number that each writer has in a block.
-pub fn numbers(messages: &[Tx]) -> BTreeMap<PublicKey, (u64, u64)> {
+/// The lowest and the highest record number of each writer in a block.
+pub fn record_number_ranges(messages: &[Tx]) -> BTreeMap<PublicKey, (u64, u64)> {
     let mut found = BTreeMap::new();
     for (sender, number) in messages.iter().filter_map(|it| Some((it.sender, number_of(it)?))) {
         let (low, high) = found.entry(sender).or_insert((number, number));
@@ -67,7 +66,7 @@ pub fn numbers(messages: &[Tx]) -> BTreeMap<PublicKey, (u64, u64)> {
 }
 
 /// Whether the messages are those that the header names.
-pub fn is_whole(header: &SignedHeader, messages: &[Tx]) -> bool {
+pub fn body_matches(header: &SignedHeader, messages: &[Tx]) -> bool {
     let ids: Vec<_> = messages.iter().map(Tx::id).collect();
     header.header.height > Height(0)
         && check_size(messages).is_ok()

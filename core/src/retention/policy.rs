@@ -4,20 +4,20 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::clock::DAY_MS;
 
-/// What a node keeps once it prunes by itself.
+/// How long blocks are kept once `Keep::Auto` starts to prune.
 pub const DEFAULT_KEEP_MS: u64 = 30 * DAY_MS;
-/// With a short `keep`, so many passes are made within it.
-const PASSES: u64 = 8;
+/// How many passes of pruning run within one `keep` period, if that is more than one a day.
+const PASSES_PER_KEEP: u64 = 8;
 
-/// The owner's setting.
+/// How long the node's owner wants blocks to be kept.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Keep {
-    /// Everything while there is room.
+    /// Keep all blocks until the database runs low on space.
     #[default]
     Auto,
-    /// So many milliseconds.
+    /// Keep blocks for this many milliseconds.
     For(u64),
-    /// Everything. What is missing is fetched.
+    /// Keep all blocks, and fetch the old ones that are missing.
     All,
 }
 
@@ -26,15 +26,15 @@ pub enum Keep {
 pub enum Room {
     #[default]
     Ample,
-    /// It has half of what its map can hold.
+    /// The database fills half of its memory map.
     Low,
-    /// Its map or its disk is three quarters full.
+    /// The memory map or the disk is three quarters full.
     Short,
-    /// Next to nothing is left.
+    /// Almost no space is left.
     Exhausted,
 }
 
-/// What decides on pruning.
+/// The owner's setting and the free space, which together decide what is pruned.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Retention {
     pub keep: Keep,
@@ -42,7 +42,7 @@ pub struct Retention {
 }
 
 impl Retention {
-    /// For how long blocks are kept at present. Nothing if none are pruned.
+    /// For how long blocks are kept at present. `None` if none are pruned.
     pub fn keep_ms(&self) -> Option<u64> {
         match (self.keep, self.room) {
             (Keep::All, _) | (Keep::Auto, Room::Ample) => None,
@@ -54,6 +54,6 @@ impl Retention {
 
     /// The time between two passes of pruning, if there are any.
     pub fn pass_ms(&self, round_ms: u64) -> Option<u64> {
-        self.keep_ms().map(|keep_ms| (keep_ms / PASSES).min(DAY_MS).max(round_ms))
+        self.keep_ms().map(|keep_ms| (keep_ms / PASSES_PER_KEEP).min(DAY_MS).max(round_ms))
     }
 }

@@ -2,7 +2,7 @@
 
 use super::calls::CallSweep;
 use super::policy::{Retention, Room};
-use super::sweep::{self, Limit, Progress};
+use super::sweep::{self, Progress, PruneLimit};
 use crate::blocks::chain::Chain;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
@@ -18,16 +18,16 @@ use crate::types::version::FIRST_THAT_JUMPS;
 /// The pause between two steps. It leaves most of the time to other work.
 const PAUSE_MS: u64 = 50;
 
-/// Runs the passes.
+/// Schedules the passes of pruning, and runs each in small steps.
 #[derive(Default)]
 pub struct Pruner {
     retention: Retention,
     is_paused: bool,
     /// The pass that is under way, and the floor before it.
-    pass: Option<(Limit, Floor)>,
-    /// Its last part.
+    pass: Option<(PruneLimit, Floor)>,
+    /// The last phase of the current pass, which deletes calls that snapshots cover.
     calls: Option<CallSweep>,
-    next: Monotonic,
+    next_step_at: Monotonic,
     waits_for: Option<PublicKey>,
 }
 
@@ -35,7 +35,7 @@ impl Pruner {
     /// Takes the setting, and how much room is left. While `is_paused`, nothing is deleted.
     pub fn set(&mut self, retention: Retention, is_paused: bool) {
         if retention != self.retention {
-            (self.next, self.waits_for) = (Monotonic(0), None);
+            (self.next_step_at, self.waits_for) = (Monotonic(0), None);
         }
         // A pass goes on when it has made room. Otherwise the database would stay at the threshold, and prune all day.
         if retention.keep != self.retention.keep || retention.room > self.retention.room {
@@ -44,17 +44,15 @@ impl Pruner {
         (self.retention, self.is_paused) = (retention, is_paused);
     }
 
-    /// The chain is another one since a jump.
+    /// Abandons the current pass and schedules a new one, because a jump has replaced the chain.
     pub fn restart(&mut self) {
-        (self.pass, self.next) = (None, Monotonic(0));
+        (self.pass, self.next_step_at) = (None, Monotonic(0));
     }
 
-    /// What was set last.
     pub fn retention(&self) -> Retention {
         self.retention
     }
 
-    /// Whether a pass is under way.
     pub fn is_running(&self) -> bool {
         self.pass.is_some()
     }
@@ -67,15 +65,16 @@ impl Pruner {
     /// When `tick` has something to do next.
     pub fn due(&self) -> Option<Monotonic> {
         let has_work = self.pass.is_some() || self.retention.keep_ms().is_some();
-        (has_work && !self.is_paused).then_some(self.next)
+        (has_work && !self.is_paused).then_some(self.next_step_at)
     }
 
-    /// Takes the step that is due. Returns whether the floor may have risen since the pass began.
+    /// Prunes one step if it is time. Returns true when a pass ends that has raised the floor.
     pub fn tick(
         &mut self,
         ctx: &mut EventContext,
         chain: &Chain,
-        (peers, versions): (&Peers, &Versions),
+        peers: &Peers,
+        versions: &Versions,
         index: &mut RecordIndex,
     ) -> bool {
         let (now, network) = (ctx.now.mono, chain.network());
@@ -85,8 +84,8 @@ impl Pruner {
         let (sealed, keep_ms) = (chain.sealed(), self.retention.keep_ms().unwrap_or(u64::MAX));
         let (limit, before) = *self.pass.get_or_insert_with(|| {
             self.calls = None;
-            let newest = (sealed.checkpoint.round, chain.oldest_state(&ctx.db));
-            (Limit::new(&ctx.db, network, newest, keep_ms), Floor::of(&ctx.db))
+            let (newest, anchor) = (sealed.checkpoint.round, chain.oldest_state(&ctx.db));
+            (PruneLimit::new(&ctx.db, network, newest, anchor, keep_ms), Floor::of(&ctx.db))
         });
         let must_prune = self.retention.room >= Room::Short;
         let connected = peers
@@ -110,7 +109,7 @@ impl Pruner {
             progress = self.calls.insert(CallSweep::new(&ctx.db, limit)).step(&mut ctx.db, index);
         }
         let round_ms = network.clock.round_ms();
-        (self.waits_for, self.next) = match progress {
+        (self.waits_for, self.next_step_at) = match progress {
             Progress::More => (None, now.plus(PAUSE_MS)),
             Progress::NeededBy(member) => (Some(member), now.plus(2 * round_ms)),
             Progress::Done => (None, now.plus(self.retention.pass_ms(round_ms).unwrap_or(0))),

@@ -14,12 +14,12 @@ use crate::types::message::BODIES_BYTES_MAX;
 use crate::types::message::past::{OLD_BLOCKS_MAX, OldBlock, PastAnswer, PastQuestion};
 use crate::types::network::Network;
 
-/// No further block is read after so many bytes. The last one may bring twice as many, with its registry.
+/// A page ends once it has this many bytes. Its last block and registry may add twice as many.
 const PAGE_BYTES: usize = 256 * 1024;
-/// So many blocks with records are one page. Each needs a path, and the peer waits for new blocks until it has paid for the page.
+/// The most blocks with records in a page. Each needs a path, which the peer's budget pays for.
 const PATHS_MAX: usize = 32;
 
-/// What answers are made of.
+/// The data from which requests for links, bases and old blocks are answered.
 pub struct Sources<'a> {
     pub db: &'a dyn Reader,
     pub network: &'a Network,
@@ -29,7 +29,7 @@ pub struct Sources<'a> {
 }
 
 impl Sources<'_> {
-    /// The answer to a question. Nothing if we do not have it.
+    /// Answers a peer's request for history. `None` if we lack the data or it fits no frame.
     pub fn answer(&self, question: &PastQuestion) -> Option<PastAnswer> {
         let Sources { db, network, sealed, .. } = *self;
         let answer = match *question {
@@ -46,15 +46,16 @@ impl Sources<'_> {
                     false => pruned::missing_records(db).is_none(),
                 };
                 (is_here && until.0 <= size && size <= sealed.height.0).then_some(())?;
-                self.blocks((from, until), size, all)?
+                self.read_page(from, until, size, all)?
             }
         };
         (codec::encode(&answer).len() + size_of::<u64>() <= BODIES_BYTES_MAX).then_some(answer)
     }
 
-    fn blocks(
+    fn read_page(
         &self,
-        (mut next, until): (Height, Height),
+        mut next: Height,
+        until: Height,
         size: u64,
         all: bool,
     ) -> Option<PastAnswer> {

@@ -1,4 +1,4 @@
-//! One step of pruning: which rows go, and what stays for ever (`docs/protocol/13-storage.md`).
+//! One step of pruning: which rows are deleted, and which stay (`docs/protocol/13-storage.md`).
 //!
 //! Blocks are looked at from the lowest up. A seal is looked at when no block is left that has it as its anchor. Each step
 //! leaves a database that is whole, so a power cut may come between any two.
@@ -11,7 +11,6 @@ use crate::contract::tables::{self, Extra, Overlay, Reader, StoredHeader, Stored
 use crate::finality::certificates::voters_after;
 use crate::finality::links;
 use crate::rules::proof::SignedSeal;
-use crate::rules::written::number_of;
 use crate::types::checkpoint::{Checkpoint, Voter};
 use crate::types::clock::{DAY_MS, Height, Round};
 use crate::types::key::PublicKey;
@@ -19,22 +18,25 @@ use crate::types::network::{Network, Source};
 use crate::types::point::Point;
 use crate::types::tx::Tx;
 
-/// One step writes or deletes at most so many rows, and reads no block after so many messages.
+/// The most rows that one step of pruning writes or deletes.
 pub(super) const STEP_ROWS: usize = 256;
 pub(super) const STEP_MESSAGES: usize = 2_000;
-/// What one block or seal changes at most: a block has up to two nodes on each level of the tree.
+/// The most rows that pruning one block or seal changes: up to two on each level of the tree.
 pub(super) const ITEM_ROWS: usize = 72;
-/// The blocks of so many round seals stay, however old they are. A start reads the last rounds that have blocks.
+/// The blocks of this many round seals stay, however old they are. A start reads the last rounds that have blocks.
 const KEPT_SEALS: u64 = 8;
-/// A link is kept when this part of the voters' weight has changed. Then any two seals between links share enough voters.
-const CHANGED_PART: u64 = 10;
+/// A link is kept when 1/N of the voters' weight has changed, so that links share enough voters.
+const LINK_CHANGE_DIVISOR: u64 = 10;
 
-/// Blocks may go if they are of an earlier round and of a lower height.
+/// Where pruning stops: it deletes only blocks that are both before `round` and below `height`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Limit {
+pub struct PruneLimit {
     pub(super) round: Round,
     height: Height,
 }
+
+/// Names a member that still needs the block with these messages, if there is one.
+type NeededBy<'a> = &'a dyn Fn(&[Tx]) -> Option<PublicKey>;
 
 /// Why a step has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,32 +47,33 @@ pub enum Progress {
     NeededBy(PublicKey),
 }
 
-impl Limit {
+impl PruneLimit {
     /// Keeps `keep_ms` before the round `newest`, and the last seals up to `anchor`, the oldest whose state is in use.
     ///
     /// Age counts from a sealed round, so a wrong clock prunes nothing.
     pub fn new(
         db: &dyn Reader,
         network: &Network,
-        (newest, anchor): (Round, u64),
+        newest: Round,
+        anchor: u64,
         keep_ms: u64,
-    ) -> Limit {
+    ) -> PruneLimit {
         let round = Round(newest.0.saturating_sub(keep_ms.div_ceil(network.clock.round_ms())));
         let before = |index: u64, _| tables::round_seal_up_to(db, index.saturating_sub(1));
         let kept = tables::seal(db, (0..KEPT_SEALS).fold(anchor, before));
-        Limit {
+        PruneLimit {
             round,
             height: kept.map_or_else(|| Floor::of(db).height, |it| it.checkpoint().height),
         }
     }
 }
 
-/// Takes one step. `needed_by` says who still needs a block with these messages.
+/// Prunes the next blocks and seals, within the budget of one step.
 pub fn step(
     db: &mut Overlay,
     network: &Network,
-    limit: Limit,
-    needed_by: &dyn Fn(&[Tx]) -> Option<PublicKey>,
+    limit: PruneLimit,
+    needed_by: NeededBy,
 ) -> Progress {
     let before = (pruned::get(db, Extra::Swept, &[]).unwrap_or_default(), Floor::of(db));
     let mut sweep = Sweep { db, network, swept: before.0, floor: before.1 };
@@ -92,7 +95,7 @@ struct Sweep<'a, 'b> {
 }
 
 impl Sweep<'_, '_> {
-    fn run(&mut self, limit: Limit, needed_by: &dyn Fn(&[Tx]) -> Option<PublicKey>) -> Progress {
+    fn run(&mut self, limit: PruneLimit, needed_by: NeededBy) -> Progress {
         let (end, mut read) = (self.db.written() + STEP_ROWS - ITEM_ROWS, 0);
         while self.db.written() <= end && read < STEP_MESSAGES {
             let Some(point) = pruned::block_from(self.db, self.swept.height) else {
@@ -103,7 +106,7 @@ impl Sweep<'_, '_> {
             let seal = seal.and_then(|(_, value)| tables::parse::<StoredSeal>(&value));
             if let Some(seal) = seal.filter(|it| it.checkpoint().index < stored.anchor.index) {
                 read += seal.seal.certificate.signatures.len();
-                self.seal(&seal);
+                self.prune_seal(&seal);
                 continue;
             }
             let round = stored.header.header.round;
@@ -120,13 +123,13 @@ impl Sweep<'_, '_> {
                 return Progress::NeededBy(member);
             }
             read += 1 + messages.len();
-            self.block(&point, &stored, &messages);
+            self.prune_block(&point, &stored, &messages);
         }
         Progress::More
     }
 
-    fn block(&mut self, point: &Point, stored: &StoredHeader, messages: &[Tx]) {
-        if messages.iter().any(|message| number_of(message).is_some()) {
+    fn prune_block(&mut self, point: &Point, stored: &StoredHeader, messages: &[Tx]) {
+        if super::old_blocks::has_records(messages) {
             self.keep_names(stored.header.header.seal.index);
         } else {
             delete_block(self.db, point);
@@ -136,7 +139,7 @@ impl Sweep<'_, '_> {
         self.floor.height = self.floor.height.max(self.swept.height);
     }
 
-    /// A proof shows the writer's name in the registry of the seal that the block names.
+    /// Keeps the registry of a seal, because proofs of records take the writer's name from it.
     fn keep_names(&mut self, index: u64) {
         if self.network.source != Source::Members || index == 0 {
             return;
@@ -147,8 +150,8 @@ impl Sweep<'_, '_> {
         }
     }
 
-    /// Keeps what is needed of a seal. Its row goes with the next one, whose signers it tells.
-    fn seal(&mut self, stored: &StoredSeal) {
+    /// Saves what outlives a seal, and deletes the one before, which was kept to name its signers.
+    fn prune_seal(&mut self, stored: &StoredSeal) {
         let checkpoint = stored.checkpoint();
         if !checkpoint.is_quick() {
             self.keep_link(checkpoint.index);
@@ -185,13 +188,14 @@ impl Sweep<'_, '_> {
             .iter()
             .any(|it| (self.swept.link..=index).contains(&it.checkpoint.index));
         let is_last = self.db.get(Table::Seals, &tables::index_key(index + 1)).is_none();
-        if is_listed || is_last || differ(&last, &link.voters) || differ(&last, &after(index)) {
+        let has_changed = |voters: &[Voter]| voters_differ_much(&last, voters);
+        if is_listed || is_last || has_changed(&link.voters) || has_changed(&after(index)) {
             pruned::put(self.db, Extra::Link, &index.to_be_bytes(), &link);
             self.swept.link = index;
         }
     }
 
-    /// Keeps the last reading of each day, with the registry that says who is paid.
+    /// Keeps only the last figures of each day, with the registry that says who is paid.
     fn thin_figures(&mut self, seal: &Checkpoint) {
         let key = seal.round.0.to_be_bytes();
         let day = |round: Round| self.network.clock.end_of_forging(round).0 / DAY_MS;
@@ -217,7 +221,7 @@ pub(super) fn delete_block(db: &mut Overlay, point: &Point) {
 }
 
 /// Whether a tenth of the weight has come or gone between two lists of voters.
-fn differ(old: &[Voter], new: &[Voter]) -> bool {
+fn voters_differ_much(old: &[Voter], new: &[Voter]) -> bool {
     if old == new {
         return false;
     }
@@ -227,5 +231,5 @@ fn differ(old: &[Voter], new: &[Voter]) -> bool {
     let mut change = |it: &Voter| it.weight.abs_diff(weights.remove(&it.public_key).unwrap_or(0));
     let come: u64 = new.iter().map(|it| u64::from(change(it))).sum();
     let gone: u64 = weights.into_values().map(u64::from).sum();
-    (come + gone) * CHANGED_PART >= total
+    (come + gone) * LINK_CHANGE_DIVISOR >= total
 }

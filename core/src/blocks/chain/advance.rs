@@ -1,4 +1,4 @@
-//! Going over to the best chain, a bounded number of steps in each event.
+//! Switching to the best chain, a bounded number of steps in each event.
 //!
 //! A better chain may leave ours hundreds of blocks back. If we changed over at once, the node could not answer or vote for
 //! all that time, and would write everything in one large batch. So each event does some steps: one block undone, one block
@@ -23,11 +23,11 @@ use crate::types::block::BlockBody;
 use crate::types::header::Header;
 use crate::types::point::Point;
 
-/// Steps in one event.
+/// The most blocks that one event undoes or applies. Adopting a seal counts as one block.
 const STEPS_MAX: usize = 128;
 
 impl Chain {
-    /// Does as many steps as one event may, and tells what has changed.
+    /// Moves towards the best chain as far as one event may, and returns what has changed.
     pub fn advance(&mut self, db: &mut Overlay, budget: &mut SignatureBudget) -> Change {
         let mut change = Change::default();
         let mut reorg: Option<Reorg> = None;
@@ -55,7 +55,7 @@ impl Chain {
                 self.reject(target, None, db, &mut change);
                 continue;
             };
-            reorg = self.step(next, db, budget, &mut change);
+            reorg = self.step_reorg(next, db, budget, &mut change);
             if reorg.is_none() {
                 break;
             }
@@ -67,9 +67,9 @@ impl Chain {
         change
     }
 
-    /// One step of a reorganisation: undoes a block or applies one. Returns what is left of it, or nothing when no more can be
+    /// One step of a reorganisation: undoes a block or applies one. Returns what is left of it, or `None` when no more can be
     /// done in this event.
-    fn step(
+    fn step_reorg(
         &mut self,
         mut reorg: Reorg,
         db: &mut Overlay,
@@ -84,14 +84,14 @@ impl Chain {
                 return None;
             };
             change.undone.push(undone);
-        } else if let Some(point) = reorg.up.pop() {
+        } else if let Some(point) = reorg.to_apply.pop() {
             reorg.fork = point;
             let block = (self.tip_at(&point, db), self.header_at(&point, db), db.body(&point));
             let (Some(tip), Some(header), Some(body)) = block else {
                 self.reject(point, None, db, change);
                 return Some(reorg);
             };
-            // What a certified seal proves by its hash is not looked at again (§12).
+            // A block that a certified seal proves by its hash is not validated again (§12).
             let proven = self.tree.get(&point.hash).is_some_and(|entry| entry.proven);
             let verdict = match proven {
                 true => Ok(()),
@@ -111,7 +111,7 @@ impl Chain {
         if self.tip.point == *to {
             self.finality.rollback = None;
             self.target = None;
-            self.consider_all(db);
+            self.choose_target(db);
             return true;
         }
         let Some(undone) = self.undo_one(db) else { return false };
@@ -161,11 +161,11 @@ impl Chain {
         Moved { point: tip.point, body }
     }
 
-    /// Undoes the last block of the best chain. Nothing when that is sealed, or a record of it cannot be read.
+    /// Undoes the last block of the best chain. `None` when that is sealed, or a record of it cannot be read.
     fn undo_one(&mut self, db: &mut Overlay) -> Option<Moved> {
         let point = self.tip.point;
         if point == self.adopted().point() {
-            // What is sealed stays, whatever made us come here.
+            // A sealed block is never undone.
             return None;
         }
         let record = tables::main_record(db, point.height)?;
@@ -182,7 +182,7 @@ impl Chain {
         Some(Moved { point, body })
     }
 
-    /// Drops a block and all its descendants, and turns to the best chain that is left. `why` is nothing when the block is
+    /// Drops a block and all its descendants, and turns to the best chain that is left. `why` is `None` when the block is
     /// not invalid, but cannot be read: then it may be fetched again.
     fn reject(
         &mut self,
@@ -192,7 +192,7 @@ impl Chain {
         change: &mut Change,
     ) {
         if let Some(why) = why {
-            self.refuse_sealed(&point, why, db);
+            self.record_breach_if_sealed(&point, why, db);
         }
         for gone in self.tree.remove_branch(&point.hash) {
             self.delete_block(&gone.point, db);
@@ -205,13 +205,13 @@ impl Chain {
         self.delete_block(&point, db);
         change.refused.extend(why.map(|why| (point, why)));
         self.target = None;
-        self.consider_all(db);
+        self.choose_target(db);
     }
 
     /// Looks for the best chain among all full blocks in memory.
-    pub(super) fn consider_all(&mut self, db: &dyn Reader) {
+    pub(super) fn choose_target(&mut self, db: &dyn Reader) {
         for full in self.tree.full_points() {
-            self.consider(full, db);
+            self.consider_as_target(full, db);
         }
     }
 
@@ -229,14 +229,14 @@ impl Chain {
     }
 
     /// Makes a full block the target if its chain is better than the present target's, or than ours when there is none.
-    pub(super) fn consider(&mut self, point: Point, db: &dyn Reader) {
+    pub(super) fn consider_as_target(&mut self, point: Point, db: &dyn Reader) {
         let Some(entry) = self.tree.get(&point.hash) else { return };
         let candidate = entry.as_tip();
         let other = match &self.target {
             Some(target) => self.tip_at(target, db).unwrap_or(self.tip),
             None => self.tip,
         };
-        if self.is_better(&candidate, &other, db) && !self.is_behind_declined(candidate, db) {
+        if self.is_better(&candidate, &other, db) && !self.descends_from_declined(candidate, db) {
             self.target = Some(point);
         }
     }

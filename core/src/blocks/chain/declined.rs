@@ -8,16 +8,36 @@ use std::collections::BTreeSet;
 use super::{Chain, ChainTip};
 use crate::contract::tables::Reader;
 use crate::rules::written::number_of;
+use crate::types::clock::Height;
 use crate::types::extension::reserve::Refused;
 use crate::types::point::Point;
 use crate::types::tx::Tx;
 
 /// Whose records are declined, and the blocks that have come with such records since.
 #[derive(Debug, Default)]
-pub(super) struct Declined {
+pub(super) struct DeclinedBlocks {
     writers: BTreeSet<Refused>,
-    /// All are above the newest certified seal.
+    /// The declined blocks. All are above the newest certified seal.
     blocks: BTreeSet<Point>,
+}
+
+impl DeclinedBlocks {
+    /// Declines a new block if it is above the `sealed` height and has a refused writer's record.
+    pub fn screen_block(&mut self, point: Point, messages: &[Tx], sealed: Height) {
+        let is_refused = |tx: &Tx| {
+            number_of(tx).is_some() && self.writers.iter().any(|it| it.covers(&tx.sender))
+        };
+        if point.height > sealed && messages.iter().any(is_refused) {
+            self.blocks.insert(point);
+        }
+    }
+
+    /// Stops declining the blocks up to a sealed height. Returns whether there were any.
+    pub fn forget_up_to(&mut self, sealed: Height) -> bool {
+        let before = self.blocks.len();
+        self.blocks.retain(|it| it.height > sealed);
+        self.blocks.len() < before
+    }
 }
 
 impl Chain {
@@ -28,7 +48,7 @@ impl Chain {
         self.declined.writers = writers;
         if is_relaxed && !std::mem::take(&mut self.declined.blocks).is_empty() {
             self.revision += 1;
-            self.consider_all(db);
+            self.choose_target(db);
         }
     }
 
@@ -37,30 +57,11 @@ impl Chain {
         self.declined.blocks.contains(point)
     }
 
-    /// Looks at the messages of a block that is being stored.
-    pub(super) fn screen(&mut self, point: Point, messages: &[Tx]) {
-        let is_refused = |tx: &Tx| {
-            number_of(tx).is_some() && self.declined.writers.iter().any(|it| it.covers(&tx.sender))
-        };
-        if point.height > self.awaited_seal().height && messages.iter().any(is_refused) {
-            self.declined.blocks.insert(point);
-        }
-    }
-
     /// Whether the way from the best chain to this block leads through a declined one.
-    pub(super) fn is_behind_declined(&self, tip: ChainTip, db: &dyn Reader) -> bool {
+    pub(super) fn descends_from_declined(&self, tip: ChainTip, db: &dyn Reader) -> bool {
         !self.declined.blocks.is_empty()
-            && std::iter::successors(Some(tip), |at| self.below(at, db))
+            && std::iter::successors(Some(tip), |at| self.parent_tip(at, db))
                 .take_while(|at| !self.is_main(&at.point, db))
                 .any(|at| self.is_declined(&at.point))
-    }
-
-    /// A seal was certified. The blocks up to its height are now either final or gone.
-    pub(super) fn accept_sealed(&mut self, db: &dyn Reader) {
-        let (sealed, before) = (self.awaited_seal().height, self.declined.blocks.len());
-        self.declined.blocks.retain(|it| it.height > sealed);
-        if self.declined.blocks.len() < before && !self.is_rolling_back() {
-            self.consider_all(db);
-        }
     }
 }

@@ -1,4 +1,4 @@
-//! Whether the best chain needs a block outside a beat (`docs/protocol/19-rules-2.md`).
+//! Which rounds are beats, and when other rounds need blocks (`docs/protocol/19-rules-2.md`).
 
 use super::Chain;
 use crate::contract::tables::Reader;
@@ -9,16 +9,16 @@ use crate::types::block::messages_root;
 use crate::types::clock::Round;
 use crate::types::point::SealRef;
 
-/// Unsealed blocks of so many rounds are looked at. A longer chain without a seal needs blocks in any case.
-const LOOKED_AT_ROUNDS: usize = 3;
+/// How many rounds of unsealed blocks are searched for messages. Longer chains always need blocks.
+const SEARCHED_ROUNDS_MAX: usize = 3;
 
 impl Chain {
-    /// The beats by the anchor of a round on the best chain.
+    /// The schedule of beats that applies to a round on the best chain.
     pub fn beats(&self, round: Round) -> Beats {
         self.beats_by(&self.state.anchor_of(round))
     }
 
-    /// Whether a round with this anchor is a beat. Nothing if the anchor's state is gone, since the members can change the beats.
+    /// Whether a round with this anchor is a beat. `None` if the anchor's state is gone, since the members can change the beats.
     pub(crate) fn is_beat(&self, anchor: &SealRef, round: Round) -> Option<bool> {
         let is_known = !self.has_rules_2() || self.plans.anchor(anchor).is_some();
         is_known.then(|| self.beats_by(anchor).has(round))
@@ -29,20 +29,20 @@ impl Chain {
         self.sealed().state.has_rules_2()
     }
 
-    /// For the last block of the best chain, or one that follows it.
+    /// The schedules of beats for a block of `round` that is our tip or follows it.
     pub(super) fn block_beats(&self, round: Round) -> BlockBeats {
         self.block_beats_on(&self.state, round)
     }
 
-    /// The same for the chain that has this state.
+    /// The schedules of beats for `round` and the round before, on the chain that has `state`.
     pub(super) fn block_beats_on(&self, state: &ChainState, round: Round) -> BlockBeats {
         let [present, before] =
             [round, round.previous()].map(|it| self.beats_by(&state.anchor_of(it)));
         BlockBeats { round, present, before }
     }
 
-    /// The beats by a seal. A proven header can name one that is not adopted yet. Then the newest state stands in, and the weight of all
-    /// chains above that header may be off by the same number.
+    /// The schedule of beats in a seal's state. If the seal is not adopted yet, the newest state is
+    /// used. All chains above a header that names it may then have the same error in weight.
     pub(super) fn beats_by(&self, seal: &SealRef) -> Beats {
         let anchor = self.plans.anchor(seal);
         Beats::of(&anchor.as_ref().unwrap_or(self.sealed()).state, &self.network)
@@ -52,7 +52,7 @@ impl Chain {
     pub fn has_unsealed_message(&self, db: &dyn Reader) -> bool {
         let (sealed, empty) = (self.adopted().height, messages_root(&[]));
         let mut at = self.tip;
-        for _ in 0..LOOKED_AT_ROUNDS * self.network.clock.slots as usize {
+        for _ in 0..SEARCHED_ROUNDS_MAX * self.network.clock.slots as usize {
             let Some(header) = self.header_at(&at.point, db).filter(|_| at.point.height > sealed)
             else {
                 return false;
@@ -72,11 +72,11 @@ impl Chain {
     pub fn has_unnamed_change(&self) -> bool {
         let (newest, named) = (self.sealed(), self.plans.anchor(&self.tip.seal));
         newest.seal != self.tip.seal
-            && named.is_none_or(|named| differ(&named.state, &newest.state))
+            && named.is_none_or(|named| has_relevant_change(&named.state, &newest.state))
     }
 }
 
-fn differ(old: &SealedState, new: &SealedState) -> bool {
+fn has_relevant_change(old: &SealedState, new: &SealedState) -> bool {
     old.registry != new.registry
         || old.voids != new.voids
         || (old.parameters, &old.later_parameters) != (new.parameters, &new.later_parameters)

@@ -18,7 +18,7 @@ use crate::types::network::Network;
 
 /// Early blocks that are in the database only: the height of the lowest, and the first slot of any.
 #[derive(Debug, Clone, Copy)]
-pub struct Early {
+pub struct EarlyBlocks {
     height: Height,
     at: (Round, Slot),
 }
@@ -34,7 +34,7 @@ impl Chain {
             self.load_tree(early.height.max(self.adopted().height.next()), db);
             self.forget_early(now);
             self.trim();
-            self.consider_all(db);
+            self.choose_target(db);
         }
     }
 
@@ -70,7 +70,7 @@ impl Chain {
         }
         if self.early.is_some() {
             self.forget_early(now);
-            self.consider_all(db);
+            self.choose_target(db);
         }
     }
 
@@ -80,8 +80,8 @@ impl Chain {
         if has_begun(&self.network, at, now) {
             return false;
         }
-        let known = self.early.unwrap_or(Early { height, at });
-        self.early = Some(Early { height: known.height.min(height), at: known.at.min(at) });
+        let known = self.early.unwrap_or(EarlyBlocks { height, at });
+        self.early = Some(EarlyBlocks { height: known.height.min(height), at: known.at.min(at) });
         true
     }
 
@@ -97,14 +97,14 @@ impl Chain {
         self.target = None;
     }
 
-    /// The last block of the best chain whose slot has begun. Nothing when the newest sealed block is too early, too.
+    /// The last block of the best chain whose slot has begun. `None` when the newest sealed block is too early, too.
     fn last_begun(&self, now: Timestamp, db: &dyn Reader) -> Option<ChainTip> {
         let mut tip = self.tip;
         while tip.at.is_some_and(|at| !has_begun(&self.network, at, now)) {
             if tip.point == self.adopted().point() {
                 return None;
             }
-            tip = self.below(&tip, db)?;
+            tip = self.parent_tip(&tip, db)?;
         }
         Some(tip)
     }
@@ -127,13 +127,13 @@ mod tests {
 
     const EARLY: u64 = 9;
 
-    /// A node whose clock was ahead in round 2, so that it has blocks of later rounds. The last block before these, and they.
+    /// A node whose clock was ahead in round 2, its last timely block, and its early blocks.
     fn ahead() -> (SingleNode, Block, Vec<Block>) {
         let network = fixture::network(4, &[("slots = 19", "slots = 3")]);
         let mut node = SingleNode::new(network);
         let present = node.round(1, &[0, 1, 2], &[1, 2, 3, 4]);
         let mut early = node.round(EARLY, &[0, 1], &[1, 2, 3, 4]);
-        // In memory are only the last two rounds.
+        // Only the last two rounds stay in memory.
         early.extend(node.round(EARLY + 2, &[0], &[1, 2, 3, 4]));
         (node, present[2].clone(), early)
     }

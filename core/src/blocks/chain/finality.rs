@@ -4,36 +4,53 @@
 //! while our best chain has another block at its height. If we went on until the sealed block is here, we would build on a
 //! chain that can never win. So a seal binds us before we have its block:
 //!
-//! 1. It is **certified** when `finality/certificates.rs` has verified its certificate and tells us (`certified`). From now on the
-//!    best chain must go through its block. Blocks that conflict with it leave the tree with all their descendants, and the
-//!    best chain is rolled back to the last block that it has in common with the sealed block's chain (`enforce` in
-//!    `conflicts.rs`). As long as the sealed block is unknown, only the blocks at its own height are known to conflict, and
-//!    those above them.
+//! 1. It is **certified** when `finality/certificates.rs` has verified its certificate. From now on
+//!    the best chain must go through its block. Conflicting blocks leave the tree with all their
+//!    descendants, and `advance` undoes those that are on the best chain (`enforce_seal`).
 //! 2. Sync fetches the headers up to the sealed block. Its hash proves them, so nothing else of them is checked (`unproven`,
 //!    `add_proven`).
 //! 3. `advance` applies these blocks. When the sealed block is on the best chain, and our own state there is the one that
-//!    was signed, the seal is **adopted** (`adopt.rs`). Nothing at or below its block is ever undone.
+//!    was signed, the seal is **adopted** (§10). Nothing at or below its block is ever undone.
+//!    Jurors, voters and the random seed now come from its state.
 //!
 //! Between certified and adopted the node forges nothing. No peer is blamed for a block that had to leave: it broke no rule.
 //! Its messages return to the mempool.
 //!
-//! Blocks that left the tree stay in the database until the seal is adopted. A seal is *shown* when its block is here.
-//! Which seals are certified and adopted is in `finality/newest.rs`.
+//! Blocks that left the tree stay in the database until the seal is adopted.
+//!
+//! These blocks conflict with a seal:
+//!
+//! - another block at the height of the sealed one;
+//! - a lower block that is no ancestor of the sealed one, which is known only once the headers up
+//!   to the sealed block are here;
+//! - a higher block that does not descend from the sealed one;
+//! - a child of the sealed block in the same round, because a seal closes its round.
+//!
+//! A certificate that is not adopted yet can still be discarded (§2, §12): when the network file
+//! contradicts it, or when it is below a listed checkpoint and a peer shows another one. Keys of
+//! former voters may have signed it.
 
 #[cfg(test)]
 mod tests;
 
+use std::collections::BTreeSet;
 use std::rc::Rc;
 
-use super::path::previous_of;
-use super::{Chain, ChainTip, Discarded, HeaderVerdict};
-use crate::contract::tables::{self, Reader};
+use super::path::{Path, previous_of};
+use super::{Chain, ChainTip, Change, Entry, HeaderVerdict};
+use crate::contract::tables::{self, Extra, Overlay, Reader, StoredHeader, Table};
 use crate::rules::refusal::Refusal;
+use crate::rules::sealed::Anchor;
+use crate::rules::state::ChainState;
 use crate::types::checkpoint::Checkpoint;
-use crate::types::clock::Monotonic;
-use crate::types::hash::Hash;
+use crate::types::clock::{Height, Monotonic};
+use crate::types::hash::{BlockHash, Hash};
 use crate::types::header::{Header, SignedHeader};
+use crate::types::network::{Listed, Source};
 use crate::types::point::{Point, SealRef};
+
+/// How many final further blocks (§19) stay in memory, because peers may still announce them.
+const FURTHER_BLOCKS_KEPT: u64 = 4;
 
 /// Why this node must stop: two thirds of the voters have signed what its own rules contradict (§10).
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -44,36 +61,49 @@ pub enum Breach {
     State { index: u64, ours: Hash },
 }
 
+/// Certificates that do not count any more: those of all seals from an index on.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Discarded {
+    pub index: u64,
+    /// Whether the certificates are proven false, so their sender is faulty or on another chain.
+    pub is_shown: bool,
+}
+
 /// What the certified seals above the newest adopted one still require of the tree.
 pub struct Finality {
-    /// The newest certified seal whose block has been here, and with it all headers below. At least the newest adopted one.
-    /// The block may have been dropped since: `Chain::shown` looks.
-    pub shown: Checkpoint,
+    /// The newest certified seal whose header we have had, with all its ancestors. It is never
+    /// older than the adopted seal. `Chain::newest_known_seal` checks for the header.
+    newest_known: Checkpoint,
     /// The best chain is to be rolled back to this block: those above it conflict with a seal, or are of slots that are
     /// still to come (`early.rs`).
     pub rollback: Option<Point>,
     /// Whether the records for the next adoption could not be read. Then nothing more is adopted before a restart.
-    pub stuck: bool,
+    cannot_adopt: bool,
     pub breach: Option<Breach>,
-    /// The seals that were discarded last, until the node has taken that (`listed.rs`).
-    pub discarded: Option<Discarded>,
+    /// The seals that were discarded last, until `take_discarded` reports them.
+    discarded: Option<Discarded>,
 }
 
 impl Finality {
-    /// Nothing is certified beyond the seal adopted.
     pub fn new(adopted: Checkpoint) -> Finality {
-        Finality { shown: adopted, rollback: None, stuck: false, breach: None, discarded: None }
+        Finality {
+            newest_known: adopted,
+            rollback: None,
+            cannot_adopt: false,
+            breach: None,
+            discarded: None,
+        }
     }
 
     /// Remembers a breach. The first one stays, because later ones may only be its consequences.
-    pub fn record_breach(&mut self, breach: Breach) {
+    fn record_breach(&mut self, breach: Breach) {
         self.breach.get_or_insert(breach);
     }
 
-    /// The block of this seal is here.
-    pub fn show(&mut self, seal: &Checkpoint) {
-        if self.shown.index < seal.index {
-            self.shown = *seal;
+    /// Records that we have the header of this seal's block.
+    fn mark_known(&mut self, seal: &Checkpoint) {
+        if self.newest_known.index < seal.index {
+            self.newest_known = *seal;
         }
     }
 
@@ -91,7 +121,7 @@ impl Chain {
         self.seals.certified()
     }
 
-    /// The same of round seals.
+    /// The newest certified round seal. Quick seals do not count.
     pub(crate) fn newest_round_seal(&self) -> &Checkpoint {
         self.seals.certified_round()
     }
@@ -128,7 +158,7 @@ impl Chain {
         self.finality.breach.as_ref()
     }
 
-    /// Takes in a certified seal. From now on the best chain has to go through its block. Seals come in the order of their
+    /// Adds a certified seal. From now on the best chain has to go through its block. Seals come in the order of their
     /// indices, without gaps; `advance` does the rollback and the adoption that follow.
     pub fn certified(&mut self, seal: &Checkpoint, db: &dyn Reader) {
         if !self.seals.certify(seal) {
@@ -137,26 +167,28 @@ impl Chain {
         if let Some(why) = self.why_invalid(&seal.block) {
             self.finality.record_breach(Breach::Refused { index: seal.index, why });
         }
-        self.enforce(seal, db);
-        self.accept_sealed(db);
+        self.enforce_seal(seal, db);
+        if self.declined.forget_up_to(self.seals.awaited().height) && !self.is_rolling_back() {
+            self.choose_target(db);
+        }
     }
 
     /// Which headers sync has to fetch next: from the block of the first checkpoint, which is here, up to that of the
-    /// second, which is not. The second is the next certified seal. Nothing when no
+    /// second, which is not. The second is the next certified seal. `None` when no
     /// certified block is missing, or this version could not adopt it.
     pub fn unproven(&self, db: &dyn Reader) -> Option<(Checkpoint, Checkpoint)> {
         if self.needs_update() {
             return None;
         }
-        let shown = self.shown(db);
-        Some((shown, self.seal_after(shown.index, db)?))
+        let newest_known = self.newest_known_seal(db);
+        Some((newest_known, self.seal_after(newest_known.index, db)?))
     }
 
     /// The newest certified seal whose block is here, and with it all headers below.
-    fn shown(&self, db: &dyn Reader) -> Checkpoint {
-        match self.knows(&self.finality.shown.point(), db) {
-            true => self.finality.shown,
-            // Its block was dropped since. The block of the adopted seal is always here: we look again from there on.
+    fn newest_known_seal(&self, db: &dyn Reader) -> Checkpoint {
+        match self.knows(&self.finality.newest_known.point(), db) {
+            true => self.finality.newest_known,
+            // The block was dropped, so start again from the adopted seal, whose block stays.
             false => *self.adopted(),
         }
     }
@@ -166,15 +198,15 @@ impl Chain {
         self.seals.after(index, db)
     }
 
-    /// Takes in headers that sync has found to be proven: each is the parent of the next, and the last is a certified block
+    /// Adds headers that sync has found to be proven: each is the parent of the next, and the last is a certified block
     /// or an ancestor of one. Nothing else of them is checked.
     pub fn add_proven(&mut self, now: Monotonic, headers: Vec<SignedHeader>, db: &dyn Reader) {
-        self.finality.shown = self.shown(db);
+        self.finality.newest_known = self.newest_known_seal(db);
         for header in headers {
             let point = header.point();
             if self.knows(&point, db) {
-                if self.tree.prove(&point.hash) {
-                    self.consider(point, db);
+                if self.tree.mark_proven(&point.hash) {
+                    self.consider_as_target(point, db);
                 }
                 continue;
             }
@@ -186,29 +218,29 @@ impl Chain {
             let Some(parent) = self.parent_of(&header.header, db) else { return };
             self.insert(point, Rc::new(header), &parent, true, now, db);
         }
-        while let Some(seal) = self.seal_after(self.finality.shown.index, db) {
+        while let Some(seal) = self.seal_after(self.finality.newest_known.index, db) {
             if !self.knows(&seal.point(), db) {
                 break;
             }
-            self.enforce(&seal, db);
-            if self.finality.shown.index < seal.index {
+            self.enforce_seal(&seal, db);
+            if self.finality.newest_known.index < seal.index {
                 break;
             }
         }
     }
 
     /// Called for each new header while a certified seal is not adopted: the header may be the sealed block that we lack.
-    pub(super) fn show(&mut self, point: &Point, db: &dyn Reader) {
+    pub(super) fn enforce_if_sealed(&mut self, point: &Point, db: &dyn Reader) {
         if let Some(seal) =
             self.seals.at_height(point.height, db).filter(|it| it.block == point.hash)
         {
-            self.enforce(&seal, db);
+            self.enforce_seal(&seal, db);
         }
     }
 
     /// Checks a header against the seals, before its other checks. Returns a verdict when it cannot be taken, and nothing
     /// when no seal is against it.
-    pub(super) fn check_final(
+    pub(super) fn check_against_seals(
         &self,
         point: &Point,
         header: &Header,
@@ -247,7 +279,7 @@ impl Chain {
 
     /// Corrects which seal a block names. The block of a listed checkpoint that brings voters was forged before anybody
     /// listed it, but counts as naming that checkpoint (§2), so that the next round is planned with the new voters.
-    pub(super) fn naming(&self, mut tip: ChainTip) -> ChainTip {
+    pub(super) fn with_listed_seal(&self, mut tip: ChainTip) -> ChainTip {
         let mut listed = self.network.checkpoints.iter().filter(|it| it.voters.is_some());
         if let Some(found) = listed.find(|it| it.checkpoint.point() == tip.point) {
             tip.seal = found.checkpoint.seal();
@@ -255,7 +287,7 @@ impl Chain {
         tip
     }
 
-    /// At start: takes in the seals that are certified and not adopted, as if they came now.
+    /// Replays at start the stored seals that are certified but not adopted.
     pub(super) fn load_finality(&mut self, db: &dyn Reader) -> Result<(), &'static str> {
         let adopted = *self.adopted();
         if !self.is_main(&adopted.point(), db) {
@@ -272,16 +304,347 @@ impl Chain {
 
     /// Called for each block that our rules refuse. When it is an ancestor of a certified block, or that block itself, the
     /// voters have made final what we hold to be invalid, and the node cannot go on.
-    pub(super) fn refuse_sealed(&mut self, point: &Point, why: Refusal, db: &dyn Reader) {
-        let shown = self.finality.shown;
-        let mut at = shown.point();
+    pub(super) fn record_breach_if_sealed(&mut self, point: &Point, why: Refusal, db: &dyn Reader) {
+        let newest_known = self.finality.newest_known;
+        let mut at = newest_known.point();
         while at.height > point.height {
             let below = self.header_at(&at, db).and_then(|header| previous_of(&header.header));
             let Some(below) = below else { return };
             at = below;
         }
         if at == *point {
-            self.finality.record_breach(Breach::Refused { index: shown.index, why });
+            self.finality.record_breach(Breach::Refused { index: newest_known.index, why });
+        }
+    }
+
+    /// Drops the blocks that conflict with a certified seal, and sets how far the best chain is rolled back.
+    fn enforce_seal(&mut self, seal: &Checkpoint, db: &dyn Reader) {
+        let path = self.path_to(&seal.point(), db);
+        let is_followed = path.as_ref().is_some_and(|path| path.fork == seal.point());
+        if is_followed {
+            // The sealed block is on the best chain. Cancel a rollback that would undo it as early.
+            self.finality.rollback.take_if(|to| to.height < seal.height);
+        }
+        if let Some(to) = self.rollback_target(seal, path.as_ref(), db) {
+            self.finality.roll_back_to(to);
+        }
+        if let Some(path) = &path {
+            self.finality.mark_known(seal);
+            let has_left = self.tree.get(&seal.block).is_none() && path.fork != seal.point();
+            let is_cut_short = is_followed && self.is_rolling_back();
+            if self.tree.take_trimmed() || has_left || is_cut_short {
+                // The sealed block, or blocks above it, may be in the database only: they left the memory while other chains were
+                // better, or were too old to be read at the last start. They are candidates for the best chain now.
+                self.load_tree(path.fork.height.next(), db);
+            }
+        }
+        self.drop_conflicting(seal, path.as_ref(), db);
+        // Trim only after the conflicting blocks are gone: the sealed block's chain may have been
+        // the lightest of all.
+        self.trim();
+    }
+
+    /// Drops the blocks in memory that conflict with a seal, and all their descendants.
+    fn drop_conflicting(&mut self, seal: &Checkpoint, path: Option<&Path>, db: &dyn Reader) {
+        let conflicting = |entry: &&Entry| self.conflicts_with_seal(entry, seal, path, db);
+        let roots: Vec<BlockHash> =
+            self.tree.entries().filter(conflicting).map(|entry| entry.point.hash).collect();
+        if roots.is_empty() {
+            return;
+        }
+        for root in roots {
+            self.forget_branch(&root);
+        }
+        self.target = None;
+        if self.finality.rollback.is_none() {
+            self.choose_target(db);
+        }
+    }
+
+    /// The block to which the best chain has to be rolled back, if it leaves out the sealed block, or goes on from there
+    /// with a block that may not follow the seal.
+    fn rollback_target(
+        &self,
+        seal: &Checkpoint,
+        path: Option<&Path>,
+        db: &dyn Reader,
+    ) -> Option<Point> {
+        let tip = &self.tip.point;
+        let Some(path) = path else {
+            // The sealed block is unknown, so the block that we have at its height is another one. Those below may be right.
+            let below = Height(seal.height.0.checked_sub(1)?);
+            return (tip.height >= seal.height).then(|| self.main_at(below, db)).flatten();
+        };
+        if path.fork != seal.point() {
+            return (tip.height > path.fork.height).then_some(path.fork);
+        }
+        self.has_forbidden_child(seal, db).then_some(path.fork)
+    }
+
+    /// Whether the best chain, which holds a sealed block, goes on from it with a block that may not follow the seal.
+    fn has_forbidden_child(&self, seal: &Checkpoint, db: &dyn Reader) -> bool {
+        let child = self.main_at(seal.height.next(), db);
+        let header = child.and_then(|child| self.header_at(&child, db));
+        header.is_some_and(|header| self.may_not_follow(seal, &header.header))
+    }
+
+    /// Whether a block in memory conflicts with a seal. False also for a block whose parent is in memory and conflicts: it
+    /// leaves with its parent.
+    fn conflicts_with_seal(
+        &self,
+        entry: &Entry,
+        seal: &Checkpoint,
+        path: Option<&Path>,
+        db: &dyn Reader,
+    ) -> bool {
+        let height = entry.point.height;
+        if height == seal.height {
+            return entry.point.hash != seal.block;
+        }
+        let header = &entry.header.header;
+        if height < seal.height {
+            let Some(path) = path else { return false };
+            let below = height <= path.fork.height && self.is_main(&entry.point, db);
+            return !below && !path.contains(&entry.point);
+        }
+        if header.previous == seal.block {
+            return self.may_not_follow(seal, header);
+        }
+        // A parent in memory gets its own check. Otherwise follow the ancestors down to the seal.
+        let below = previous_of(header).filter(|_| self.tree.get(&header.previous).is_none());
+        below.is_some_and(|below| !self.descends_from_seal(below, seal, db))
+    }
+
+    /// Whether a block descends from the sealed block, and is not about to be rolled back.
+    fn descends_from_seal(&self, mut point: Point, seal: &Checkpoint, db: &dyn Reader) -> bool {
+        while point.height > seal.height {
+            if self.is_main(&point, db) {
+                let kept = self.finality.rollback.is_none_or(|to| point.height <= to.height);
+                return kept && self.is_main(&seal.point(), db);
+            }
+            let below = self.header_at(&point, db).and_then(|header| previous_of(&header.header));
+            let Some(below) = below else { return false };
+            point = below;
+        }
+        point == seal.point()
+    }
+
+    /// Whether a child of a sealed block may not stand there: because it is of the round that the seal closes, or because a
+    /// listed checkpoint brings new voters and the child names an older seal, so that its forger did not know of them.
+    fn may_not_follow(&self, seal: &Checkpoint, child: &Header) -> bool {
+        let listed = self.network.listed(seal.index).is_some_and(|it| it.voters.is_some());
+        seal.closes(child.round) || listed && child.seal.index < seal.index
+    }
+
+    /// The block of the best chain at a height.
+    pub fn main_at(&self, height: Height, db: &dyn Reader) -> Option<Point> {
+        if height == Height(0) {
+            return Some(self.tree.genesis().point);
+        }
+        tables::main_record(db, height).map(|record| Point { height, hash: record.hash })
+    }
+
+    /// Whether we have all headers up to the block of the newest listed checkpoint. Also true without such a checkpoint.
+    pub fn is_trusted_path_known(&self) -> bool {
+        self.seals.listed().is_none_or(|listed| self.finality.newest_known.index >= listed.index)
+    }
+
+    /// Whether a seal is below the newest listed checkpoint, not adopted, and not listed itself.
+    pub fn is_unconfirmed(&self, index: u64) -> bool {
+        let below = self.seals.listed().is_some_and(|listed| index < listed.index);
+        below && index > self.adopted().index && self.network.listed(index).is_none()
+    }
+
+    /// Forgets all certified seals above the adopted one. `is_shown` marks them as proven false.
+    pub fn discard(&mut self, is_shown: bool) {
+        self.seals.forget_certified();
+        let adopted = *self.adopted();
+        self.finality.newest_known = adopted;
+        self.finality.discarded = Some(Discarded { index: adopted.index + 1, is_shown });
+    }
+
+    /// A peer shows another certificate than we hold. If ours have not led to the listed checkpoint yet, they may be the false
+    /// ones, and are discarded.
+    pub fn distrust_certificates(&mut self) {
+        if self.is_unconfirmed(self.certified_index()) {
+            self.discard(false);
+        }
+    }
+
+    /// The seals that were discarded since the last call. The caller forgets them, too, and fetches others.
+    pub fn take_discarded(&mut self) -> Option<Discarded> {
+        self.finality.discarded.take()
+    }
+
+    /// Whether the best chain has reached the block of the next seal, and nothing keeps us from adopting it.
+    pub(super) fn is_adoption_due(&self) -> bool {
+        let finality = &self.finality;
+        let height = self.tip.point.height;
+        let held_up = finality.cannot_adopt
+            || finality.breach.is_some()
+            || self.is_rolling_back()
+            || self.needs_update();
+        !held_up && self.seals.next().is_some_and(|next| next.height <= height)
+    }
+
+    /// Adopts the next seal. False when nothing more can be done in this event: the state takes more events to compute, cannot
+    /// be computed, or is not the one that was signed.
+    pub(super) fn adopt(&mut self, db: &mut Overlay, change: &mut Change) -> bool {
+        let Some(seal) = self.seals.next().copied() else { return false };
+        // The best chain has gone back to the block of every certified seal, so this one is on it.
+        let is_followed = self.is_main(&seal.point(), db) && !self.has_forbidden_child(&seal, db);
+        let stored = tables::seal(db, seal.index).filter(|_| is_followed);
+        let Some(stored) = stored else {
+            self.finality.cannot_adopt = true;
+            return false;
+        };
+        let (before, from) = (self.sealed().clone(), self.adopted().height);
+        if seal.is_quick() {
+            return self.adopt_quick(&seal, db);
+        }
+        // A seal brings its registry if that is new. On a ledger network we take it as it is, and elsewhere it must follow from the
+        // blocks.
+        let renewed = stored.seal.registry.as_deref();
+        let renewed = renewed.filter(|_| self.network.source == Source::Ledger);
+        let reached = self.cached_builder.borrow().end();
+        let Some(mut state) = self.state_with(&seal.point(), renewed, db) else {
+            // Either there are more blocks than one event may read, or one cannot be read.
+            let further = self.cached_builder.borrow().end() != reached;
+            self.finality.cannot_adopt = !further;
+            return false;
+        };
+        let listed = self.network.listed(seal.index);
+        if let Some(Listed { voters: Some(voters), parameters, .. }) = listed {
+            state.bring((voters, *parameters), &before.state, &self.network);
+        }
+        let ours = state.checkpoint(seal.index, seal.height, seal.block);
+        if ours != seal {
+            self.finality.record_breach(Breach::State { index: seal.index, ours: ours.state });
+            return false;
+        }
+        if state.has_rules_2() && !before.state.has_rules_2() {
+            db.put(Table::OwnRecords, Extra::Switch.key(&[]), &seal.index);
+        }
+        self.set_sealed(Anchor::new(seal, state), db);
+        self.delete_conflicting_blocks(from, db);
+        change.sealed.push(seal);
+        true
+    }
+
+    /// Adopts a quick seal. No state is stored for it, so it is adopted again after a restart.
+    fn adopt_quick(&mut self, seal: &Checkpoint, db: &mut Overlay) -> bool {
+        if self.quick_seal(&seal.point(), seal.vouched_time(), db) != Some(*seal) {
+            let ours = self.sealed().checkpoint.state;
+            self.finality.record_breach(Breach::State { index: seal.index, ours });
+            return false;
+        }
+        let from = self.adopted().height;
+        self.seals.adopt(*seal, None, db);
+        self.finality.mark_known(seal);
+        self.delete_conflicting_blocks(from, db);
+        self.first_headers.forget_up_to(seal);
+        // A round can have thousands of further blocks, and each seal looks at all blocks in memory.
+        let old = tables::main_hash(db, Height(seal.height.0.saturating_sub(FURTHER_BLOCKS_KEPT)));
+        let is_further =
+            |hash: &BlockHash| self.tree.get(hash).is_some_and(|it| it.header.header.is_further());
+        if let Some(hash) = old.filter(is_further) {
+            self.tree.evict_one(hash, &self.tip);
+        }
+        true
+    }
+
+    /// Makes a seal and its state the new base: of plans, of the chain's state, and of the next seal.
+    fn set_sealed(&mut self, anchor: Anchor, db: &mut Overlay) {
+        let (seal, anchor) = (anchor.checkpoint, Rc::new(anchor));
+        db.put(Table::States, tables::index_key(seal.index), &anchor.state);
+        db.put(Table::Figures, seal.round.0.to_be_bytes().to_vec(), &anchor.state.figures);
+        self.plans.add(anchor.clone());
+        self.seals.adopt(seal, Some(anchor), db);
+        self.first_headers.forget_before(seal.round);
+        if let Some(block) = self.tip_at(&seal.point(), db) {
+            // No later block may name an older seal than this one does. The oldest state still needed is that of the seal on
+            // which the round of this block stands: its messages are judged by it.
+            self.forget_states(block.anchor.index, db);
+            if block.point == self.tip.point {
+                let (named, present) = (block.seal, block.anchor);
+                self.state = ChainState::from_sealed(&self.sealed().state, named, present);
+                self.tip = block;
+            }
+        }
+        self.finality.mark_known(&seal);
+    }
+
+    fn forget_states(&mut self, below: u64, db: &mut Overlay) {
+        self.plans.retain_from(below);
+        let end = tables::index_key(below);
+        while let Some((key, _)) = db.next(Table::States, &[]).filter(|(key, _)| *key < end) {
+            db.delete(Table::States, key);
+        }
+    }
+
+    /// Deletes the blocks that conflict with the seal just adopted: up to its height all that are not on the best chain. If
+    /// no later seal is certified, also those above that do not descend from its block. Otherwise the adoption of the later
+    /// seals deletes them. `from` is the height of the seal before, below which this has been done already.
+    fn delete_conflicting_blocks(&mut self, from: Height, db: &mut Overlay) {
+        let seal = *self.adopted();
+        let up_to = if self.awaits_seal() { seal.height } else { Height(u64::MAX) };
+        // A round seal can be of the block of the quick seal before it.
+        let here = (from == seal.height).then_some(seal.block).into_iter().collect();
+        let mut survivors = Survivors { height: from, below: BTreeSet::new(), here };
+        let mut key = tables::height_key(from.next());
+        while let Some((found, value)) = db.next(Table::Headers, &key) {
+            let Some(point) = tables::parse_point_key(&found) else { break };
+            if point.height > up_to {
+                break;
+            }
+            survivors.advance_to(point.height);
+            let stays = match point.height <= seal.height {
+                true => self.main_at(point.height, db) == Some(point),
+                false => self.survives(&value, &survivors.below, &seal),
+            };
+            if stays {
+                survivors.here.insert(point.hash);
+            } else {
+                self.delete_block(&point, db);
+                for gone in self.tree.remove_branch(&point.hash) {
+                    self.delete_block(&gone.point, db);
+                }
+            }
+            key = found;
+            key.push(0);
+        }
+        if self.target.is_some_and(|target| !self.knows(&target, db)) {
+            self.target = None;
+            self.choose_target(db);
+        }
+    }
+
+    /// Whether a stored header above the sealed block is a child of one of these blocks, and may follow the seal.
+    fn survives(&self, value: &[u8], parents: &BTreeSet<BlockHash>, seal: &Checkpoint) -> bool {
+        let Some(StoredHeader { header, .. }) = tables::parse(value) else { return false };
+        let header = &header.header;
+        let closed = header.previous == seal.block && self.may_not_follow(seal, header);
+        parents.contains(&header.previous) && !closed
+    }
+}
+
+/// The blocks that survive a seal at one height and at the height below. A block above the sealed
+/// one survives only if its parent does.
+struct Survivors {
+    height: Height,
+    below: BTreeSet<BlockHash>,
+    here: BTreeSet<BlockHash>,
+}
+
+impl Survivors {
+    fn advance_to(&mut self, to: Height) {
+        while self.height < to {
+            self.height = self.height.next();
+            self.below = std::mem::take(&mut self.here);
+            if self.below.is_empty() {
+                // No block survives at this height, so none above it can.
+                self.height = to;
+            }
         }
     }
 }

@@ -5,8 +5,8 @@
 //! adopted seal, with all blocks since applied to it. Headers that waited for bodies were in memory only, and sync fetches
 //! them again.
 //!
-//! Into memory come the headers of all forks from the last two rounds of the best chain on, and lower ones if a heavier chain
-//! ends there.
+//! The headers of all forks are loaded from the last two rounds of the best chain on, and lower
+//! ones if a heavier chain ends there.
 //!
 //! The blocks of the last two rounds are checked against their hashes, because a power cut may have damaged what was written
 //! last. An error here means that the database cannot be used.
@@ -65,22 +65,18 @@ impl Chain {
             invalid: VecDeque::new(),
             equivocations: Vec::new(),
             revision: 0,
-            wanted: None,
-            last_ancestor: None,
-            last_fetched: None,
-            member_tips: BTreeSet::new(),
-            overfull_at: None,
+            pins: super::Pins::default(),
             first_headers: FirstHeaders::default(),
             orphan_bodies: BTreeSet::new(),
             early: None,
-            declined: super::Declined::default(),
+            declined: super::DeclinedBlocks::default(),
             finality: Finality::new(genesis_seal),
         };
         let recent = chain.load(db)?;
         Ok((chain, recent))
     }
 
-    /// Reads everything, and returns the bodies of the last two rounds.
+    /// Restores seals, best chain and tree, and returns the bodies of the last two rounds.
     fn load(&mut self, db: &dyn Reader) -> Result<Vec<BlockBody>, &'static str> {
         self.load_seals(db)?;
         let recent = self.load_best_chain(db)?;
@@ -164,18 +160,17 @@ impl Chain {
         let mut height = checkpoint.height;
         while height < self.tip.point.height {
             height = height.next();
-            let record = tables::main_record(db, height).ok_or("a record of table main")?;
-            let point = Point { height, hash: record.hash };
+            let point = self.main_at(height, db).ok_or("a record of table main")?;
             let (signed, body) = self.read_block(&point, db).ok_or("a block of the best chain")?;
             let header = &signed.header;
             self.state.apply_in(self.block_beats(header.round), header, &body);
-            // The first question will be about the end of a finished round, and the builder cannot go back. So the last round,
-            // which may still go on, is left out.
+            // The builder cannot go back, and will first be asked for the end of a finished round.
+            // So the last round, which may still go on, is left out.
             //
             // Blocks above a listed checkpoint are left out, too. The rounds after that checkpoint can have it as their anchor
-            // (`naming`), and its state is known only once it is adopted.
+            // (`with_listed_seal`), and its state is known only once it is adopted.
             if header.round < last && listed.is_none_or(|listed| height <= listed.height) {
-                cached.apply(self, point, (header, &body), db).ok_or("the state of an anchor")?;
+                cached.apply(self, point, header, &body, db).ok_or("the state of an anchor")?;
             }
         }
         self.cached_builder = RefCell::new(cached);
@@ -232,7 +227,7 @@ impl Chain {
                 full: true,
                 seen: Monotonic(0),
             });
-            self.consider(point, db);
+            self.consider_as_target(point, db);
         }
     }
 

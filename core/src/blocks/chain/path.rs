@@ -1,4 +1,4 @@
-//! Walking through the tree of blocks: parents, forks, the better of two chains, and what peers ask about our chain.
+//! Walking through the tree of blocks: parents, forks, and the better of two chains.
 //!
 //! A block is in memory or in the database, and most walks cross from one to the other. So they go through `tip_at` and
 //! `header_at`, which look in both. Whether a block is on the best chain is in table `main` of the database (`is_main`);
@@ -10,25 +10,21 @@ use std::rc::Rc;
 use super::{Chain, ChainTip, Entry};
 use crate::contract::tables::{self, Reader, StoredHeader};
 use crate::rules::chain::{Fork, compare_forks};
-use crate::types::clock::{Height, Monotonic, Round};
+use crate::types::clock::{Height, Round};
 use crate::types::header::{Header, SignedHeader};
-use crate::types::message::{HEADERS_MAX, LOCATOR_MAX};
 use crate::types::point::Point;
 use crate::types::tx::Tx;
-
-/// Bytes of headers in one answer, well under the limit of a frame.
-const HEADERS_BYTES_MAX: usize = 768 * 1024;
 
 /// A reorganisation: what has to be done to make another chain ours. `advance` uses it up step by step.
 pub struct Reorg {
     pub target: Point,
     /// The last block that both chains have: ours is undone down to here.
     pub fork: Point,
-    /// The blocks to apply after that. The next one is the last of the list.
-    pub up: Vec<Point>,
+    /// The blocks to apply above the fork, highest first.
+    pub to_apply: Vec<Point>,
 }
 
-/// How any block is connected with the best chain, for questions about it.
+/// The blocks that connect some block with the best chain.
 pub struct Path {
     /// The last block that is on the best chain, too: the block itself when it is there.
     pub fork: Point,
@@ -44,12 +40,12 @@ impl Path {
     }
 
     /// Whether a block is one of those above the fork.
-    pub fn holds(&self, point: &Point) -> bool {
+    pub fn contains(&self, point: &Point) -> bool {
         self.at(point.height) == Some(*point)
     }
 }
 
-/// The point of a header's parent. Nothing for a height of 0, which only genesis has.
+/// The point of a header's parent. `None` for a height of 0, which only genesis has.
 pub fn previous_of(header: &Header) -> Option<Point> {
     Some(Point { height: Height(header.height.0.checked_sub(1)?), hash: header.previous })
 }
@@ -69,10 +65,10 @@ impl Chain {
                 ChainTip { point: *point, at, weight, seal: fields.seal, anchor }
             }),
         };
-        tip.map(|tip| self.naming(tip))
+        tip.map(|tip| self.with_listed_seal(tip))
     }
 
-    pub(super) fn header_at(&self, point: &Point, db: &dyn Reader) -> Option<Rc<SignedHeader>> {
+    pub(crate) fn header_at(&self, point: &Point, db: &dyn Reader) -> Option<Rc<SignedHeader>> {
         match self.tree.get(&point.hash) {
             Some(entry) => Some(entry.header.clone()),
             None => tables::header(db, point).map(|stored| Rc::new(stored.header)),
@@ -113,13 +109,13 @@ impl Chain {
     }
 
     /// Whether chain `a` is better than chain `b` by the rules of fork choice (§9).
-    pub(super) fn is_better(&self, a: &ChainTip, b: &ChainTip, db: &dyn Reader) -> bool {
+    pub(crate) fn is_better(&self, a: &ChainTip, b: &ChainTip, db: &dyn Reader) -> bool {
         if a.chain_weight() != b.chain_weight() {
             return a.chain_weight() > b.chain_weight();
         }
         let (mut a, mut b) = (*a, *b);
         while a.point != b.point {
-            let parents = (self.below(&a, db), self.below(&b, db));
+            let parents = (self.parent_tip(&a, db), self.parent_tip(&b, db));
             let (Some(below_a), Some(below_b)) = parents else { return false };
             if below_a.point == below_b.point {
                 let fork = |tip: &ChainTip| {
@@ -138,75 +134,7 @@ impl Chain {
         self.is_better(&entry.as_tip(), &self.tip, db)
     }
 
-    /// The sync target, towards which bodies are fetched: the tip of the best chain that would be better than ours and lacks
-    /// bodies.
-    ///
-    /// A forger could show a header and keep its body back; if we waited for that, no other chain would ever be fetched. So
-    /// a chain comes last when its lowest missing body is stalled: `stalled_at` says when we last gave up waiting for it. Of
-    /// stalled chains, the one that we tried longest ago comes first. The wanted block comes before all others, because a
-    /// forger can hand out the bodies of a better chain very slowly. Once it has stalled itself, it takes turns with them.
-    pub fn sync_target(
-        &self,
-        stalled_at: impl Fn(&Point) -> Option<Monotonic>,
-        db: &dyn Reader,
-    ) -> Option<&Entry> {
-        let stalled_at = |entry: &Entry| self.lacking(entry).first().and_then(&stalled_at);
-        let mut found: Option<(Option<Monotonic>, &Entry)> = None;
-        for entry in self.tree.incomplete_tips() {
-            let chain = entry.as_tip();
-            if !self.is_better(&chain, &self.tip, db) {
-                continue;
-            }
-            // `None`, which is not stalled, sorts before every time.
-            let at = stalled_at(entry);
-            let first = found.is_none_or(|(other_at, other)| {
-                at < other_at || at == other_at && self.is_better(&chain, &other.as_tip(), db)
-            });
-            if first {
-                found = Some((at, entry));
-            }
-        }
-        // The wanted block may be on none of the better chains.
-        let wanted = self.wanted_entry();
-        let wanted = wanted.filter(|entry| !entry.full).map(|entry| (stalled_at(entry), entry));
-        // Of two equal ones `min_by_key` returns the first.
-        wanted.into_iter().chain(found).min_by_key(|(at, _)| *at).map(|(_, entry)| entry)
-    }
-
-    /// Sets the block that has the highest prepare quorum: its body is fetched although it may be on no better chain. Returns
-    /// whether it is another one than before.
-    pub fn want(&mut self, point: Option<Point>) -> bool {
-        std::mem::replace(&mut self.wanted, point) != point
-    }
-
-    /// The block that `want` has set.
-    pub fn wanted(&self) -> Option<Point> {
-        self.wanted
-    }
-
-    /// The wanted block in the tree. While its header is missing, the last of its ancestors that we have fetched.
-    pub fn wanted_entry(&self) -> Option<&Entry> {
-        self.tree.get(&self.wanted?.hash).or_else(|| self.tree.get(&self.last_ancestor?))
-    }
-
-    /// The last headers up to a block, lowest first: at most `most`, and none at or below the newest sealed block.
-    pub fn branch(&self, to: &Point, most: usize, db: &dyn Reader) -> Vec<Rc<SignedHeader>> {
-        let mut headers = Vec::new();
-        let mut at = Some(*to);
-        while let Some(point) = at.filter(|_| headers.len() < most) {
-            if point.height <= self.adopted().height {
-                break;
-            }
-            let Some(header) = self.header_at(&point, db) else { break };
-            at = previous_of(&header.header);
-            headers.push(header);
-        }
-        headers.reverse();
-        headers
-    }
-
-    /// The same chain without its last block.
-    pub(super) fn below(&self, tip: &ChainTip, db: &dyn Reader) -> Option<ChainTip> {
+    pub(super) fn parent_tip(&self, tip: &ChainTip, db: &dyn Reader) -> Option<ChainTip> {
         let header = self.header_at(&tip.point, db)?;
         self.parent_of(&header.header, db)
     }
@@ -218,18 +146,18 @@ impl Chain {
             || tables::main_hash(db, point.height) == Some(point.hash)
     }
 
-    /// What has to be undone and applied to come to a full block. Nothing when a block on the way cannot be read.
+    /// What has to be undone and applied to come to a full block. `None` when a block on the way cannot be read.
     pub(super) fn reorg_to(&self, target: &Point, db: &dyn Reader) -> Option<Reorg> {
         let mut at = self.tip_at(target, db)?;
-        let mut up = Vec::new();
+        let mut to_apply = Vec::new();
         while !self.is_main(&at.point, db) {
-            up.push(at.point);
-            at = self.below(&at, db)?;
+            to_apply.push(at.point);
+            at = self.parent_tip(&at, db)?;
         }
-        Some(Reorg { target: *target, fork: at.point, up })
+        Some(Reorg { target: *target, fork: at.point, to_apply })
     }
 
-    /// How a block is connected with the best chain. Nothing when it or an ancestor is not here, or when it leaves the best
+    /// How a block is connected with the best chain. `None` when it or an ancestor is not here, or when it leaves the best
     /// chain below the newest adopted seal.
     pub(super) fn path_to(&self, point: &Point, db: &dyn Reader) -> Option<Path> {
         let mut blocks = Vec::new();
@@ -267,82 +195,5 @@ impl Chain {
         db: &dyn Reader,
     ) -> Option<(Rc<SignedHeader>, Vec<Tx>)> {
         Some((self.header_at(point, db)?, tables::body(db, point)?))
-    }
-
-    /// Points of our chain by which a peer finds the last block that it shares with us: newest first, at distances that
-    /// double, down to the newest adopted seal. Below that we could follow nobody who has another chain.
-    pub fn locator(&self, db: &dyn Reader) -> Vec<Point> {
-        // We begin with headers whose bodies are missing. So the next peer goes on where the last one stopped.
-        let ahead = self.points_ahead(db);
-        let mut points = vec![ahead.first().copied().unwrap_or(self.tip.point)];
-        let mut height = points[0].height.0;
-        let mut distance = 1;
-        let lowest = self.adopted().point();
-        while height > lowest.height.0 + distance && points.len() < LOCATOR_MAX - 1 {
-            height -= distance;
-            distance *= 2;
-            let at = ahead.iter().find(|point| point.height.0 == height).copied();
-            points.extend(at.or_else(|| {
-                let hash = tables::main_record(db, Height(height))?.hash;
-                Some(Point { height: Height(height), hash })
-            }));
-        }
-        points.push(lowest);
-        points.dedup();
-        points
-    }
-
-    /// The headers of the best chain that still waits for bodies, newest first, down to where it leaves ours.
-    fn points_ahead(&self, db: &dyn Reader) -> Vec<Point> {
-        let mut points = Vec::new();
-        let mut at = self.best_incomplete().map(|entry| entry.point);
-        while let Some(point) = at.filter(|point| !self.is_main(point, db)) {
-            points.push(point);
-            let header = self.header_at(&point, db);
-            at = header.and_then(|header| previous_of(&header.header));
-        }
-        points
-    }
-
-    /// The first of a peer's points that is on our best chain. There is none when the peer has adopted another seal, or one
-    /// whose block we have not reached.
-    pub fn intersect(&self, locator: &[Point], db: &dyn Reader) -> Option<Point> {
-        locator.iter().find(|point| self.is_main(point, db)).copied()
-    }
-
-    /// Headers of the best chain above a point of it; nothing when the point is not on it.
-    pub fn headers_above(&self, above: &Point, db: &dyn Reader) -> Option<Vec<SignedHeader>> {
-        if !self.is_main(above, db) {
-            return None;
-        }
-        let mut headers = Vec::new();
-        let mut bytes = 0;
-        let mut height = above.height.next();
-        while height <= self.tip.point.height
-            && headers.len() < HEADERS_MAX
-            && bytes < HEADERS_BYTES_MAX
-        {
-            let record = tables::main_record(db, height)?;
-            let point = Point { height, hash: record.hash };
-            let header = self.header_at(&point, db)?;
-            bytes += crate::types::codec::encode(&*header).len();
-            headers.push((*header).clone());
-            height = height.next();
-        }
-        Some(headers)
-    }
-
-    /// The blocks up to this one whose bodies are missing, lowest first.
-    pub fn lacking(&self, tip: &Entry) -> Vec<Point> {
-        let mut points = Vec::new();
-        let mut at = Some(tip);
-        while let Some(entry) = at.filter(|entry| !entry.full) {
-            if !entry.stored {
-                points.push(entry.point);
-            }
-            at = self.tree.get(&entry.header.header.previous);
-        }
-        points.reverse();
-        points
     }
 }

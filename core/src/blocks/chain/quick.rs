@@ -1,4 +1,4 @@
-//! What quick seals need of the tree of blocks, and the bound (`docs/protocol/19-rules-2.md`).
+//! Quick seals, and the limit on unsealed blocks (`docs/protocol/19-rules-2.md`).
 
 use super::{Chain, ChainTip, HeaderVerdict};
 use crate::blocks::history;
@@ -19,12 +19,12 @@ impl Chain {
         self.seals.adopted()
     }
 
-    /// Whether records are sealed at once.
+    /// Whether quick seals make records final at once, instead of at the end of the round.
     pub(crate) fn is_paced(&self) -> bool {
         self.sealed().state.pace_ms().is_some()
     }
 
-    /// From when on a round can be sealed. With a pace its seal slots have jurors, too.
+    /// The earliest time to seal a round. With quick seals, blocks are forged until its very end.
     pub(crate) fn finish_of(&self, round: Round) -> Timestamp {
         match self.is_paced() {
             true => self.network.clock.start_of(round.next(), Slot(0)),
@@ -38,7 +38,7 @@ impl Chain {
         self.has_rules_2() && height.0 > self.newest_certified().height.0.saturating_add(blocks)
     }
 
-    /// A verdict on a valid header of its parent's slot, unless it can be taken.
+    /// Checks a further block, one in the same slot as its parent. `None` means no objection.
     pub(super) fn check_further(
         &self,
         header: &Header,
@@ -53,13 +53,12 @@ impl Chain {
         (parent.point != self.adopted().point()).then_some(HeaderVerdict::Orphan)
     }
 
-    /// The timestamp of a block.
     pub(crate) fn timestamp_of(&self, point: &Point, db: &dyn Reader) -> Option<Timestamp> {
         Some(self.header_at(point, db)?.header.timestamp)
     }
 
-    /// The next seal as a quick one of this block, if there can be such a seal. The block must be on the best chain, or a child
-    /// of the final block.
+    /// The checkpoint that a quick seal of this block would have as the next seal, if the rules
+    /// allow one. The block must be on the best chain, or a child of the last final block.
     pub(crate) fn quick_seal(
         &self,
         point: &Point,
@@ -80,8 +79,8 @@ impl Chain {
         self.tip_at(&self.main_at(self.adopted().height.next(), db)?, db)
     }
 
-    /// The last block of the best chain that a quick seal could have, if that would make a record final. Or if one waits for a
-    /// block: a juror forges again only on a final one.
+    /// The highest block that a quick seal can cover, if a record in the covered blocks or a
+    /// waiting record needs the seal. A juror forges again in its slot only on a final block.
     pub(crate) fn quick_block(&self, record_waits: bool, db: &dyn Reader) -> Option<Point> {
         let last = self.last_before(self.first_open(db)?.at?.0.next(), db)?.point;
         let has_record = |height: u64| {
@@ -93,7 +92,7 @@ impl Chain {
     }
 
     /// Whether a child of the final block is valid. The messages of a block are otherwise checked only when it joins the best
-    /// chain. Nothing if something cannot be read.
+    /// chain. `None` if something cannot be read.
     pub(crate) fn is_valid_child(&self, point: &Point, db: &dyn Reader) -> Option<bool> {
         if self.is_main(point, db) {
             return Some(true);
@@ -103,7 +102,7 @@ impl Chain {
         Some(self.rules().check_body(&header.header, &BlockBody::from(messages), &state).is_ok())
     }
 
-    /// The state after the final block. The bound keeps the way back to it short.
+    /// The state after the last final block, found by undoing the bounded number above it.
     fn final_state(&self, db: &dyn Reader) -> Option<ChainState> {
         let mut state = self.state.clone();
         for height in (self.adopted().height.0 + 1..=self.tip.point.height.0).rev().map(Height) {

@@ -4,15 +4,14 @@
 //! That state is built from all blocks since the seal before (`rules/sealed_state_builder.rs`). After a long time without seals
 //! these may be thousands, too many to read in one event.
 //!
-//! So the chain keeps the builder after a question, as a [`CachedBuilder`]. When the next question is about a later block of
-//! the same chain, the builder goes on from where it is; otherwise it begins again at the last seal. It reads a bounded number
-//! of blocks for one question. If that is not enough, the answer is "not yet" (`None`): whoever asks again in the next event
-//! gets further.
+//! So the chain keeps the builder between calls, as a [`CachedBuilder`]. For a later block of the
+//! same chain the builder continues; otherwise it begins again at the last seal. One call reads a
+//! bounded number of blocks. If that is not enough it returns `None`, and the next call continues.
 
 use std::rc::Rc;
 
 use super::{Chain, ChainTip};
-use crate::contract::tables::{self, Reader};
+use crate::contract::tables::Reader;
 use crate::rules::beats::BlockBeats;
 use crate::rules::plan::Plan;
 use crate::rules::sealed::{Anchor, Heard, SealedState};
@@ -24,7 +23,7 @@ use crate::types::network::{Listed, Parameter, RECORD_BYTES_MAX};
 use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
 
-/// Blocks read for one question.
+/// The most blocks that one call of `state_with` reads.
 const BLOCKS_READ_MAX: usize = 256;
 
 /// The builder of the next sealed state, and the last block that it has taken in. It only goes forward.
@@ -34,22 +33,22 @@ pub struct CachedBuilder {
 }
 
 impl CachedBuilder {
-    /// A builder that has taken in no block since this seal.
     pub fn new(sealed: Rc<Anchor>) -> CachedBuilder {
         CachedBuilder { end: sealed.checkpoint.point(), builder: SealedStateBuilder::new(sealed) }
     }
 
-    /// The last block taken in.
+    /// The last block that was applied to the builder.
     pub fn end(&self) -> Point {
         self.end
     }
 
-    /// Takes in the next block. Nothing if the state of an anchor that it needs is missing.
+    /// Adds the next block. `None` if the state of an anchor that it needs is missing.
     pub fn apply(
         &mut self,
         chain: &Chain,
         point: Point,
-        (header, messages): (&Header, &[Tx]),
+        header: &Header,
+        messages: &[Tx],
         db: &dyn Reader,
     ) -> Option<()> {
         if !self.builder.is_in_round(header.round) {
@@ -101,7 +100,7 @@ impl Chain {
         self.plans.of(&self.anchor_of(round), round)
     }
 
-    /// The plan that a round would have with this seal as its anchor. Nothing when the state of the seal is not here.
+    /// The plan that a round would have with this seal as its anchor. `None` when the state of the seal is not here.
     pub fn plan_from(&self, seal: &SealRef, round: Round) -> Option<Rc<Plan>> {
         self.plans.at(seal, round)
     }
@@ -110,15 +109,15 @@ impl Chain {
     pub fn last_before(&self, round: Round, db: &dyn Reader) -> Option<ChainTip> {
         let mut tip = self.tip;
         while tip.at.is_some_and(|(of, _)| of >= round) {
-            tip = self.below(&tip, db)?;
+            tip = self.parent_tip(&tip, db)?;
         }
         Some(tip)
     }
 
     /// The state that a seal of this block would have, if it left the registry as it is.
     ///
-    /// The block need not be on the best chain: voters can be locked on one that the best chain has left. Nothing when the
-    /// block is not above the last seal or not here, and when one question does not get as far: then ask again.
+    /// The block need not be on the best chain: voters can be locked on one that the best chain has left. `None` when the
+    /// block is not above the last seal or not here, and when one call does not get as far: then ask again.
     pub fn state_at(&self, point: &Point, db: &dyn Reader) -> Option<SealedState> {
         self.state_with(point, None, db)
     }
@@ -127,7 +126,7 @@ impl Chain {
     /// can be sealed any more (§2).
     ///
     /// It seals the last block of the best chain up to `round`, as the next seal after ours. The new voters are the members
-    /// that were heard in `seen_since` or later. `settings` are parameters that get another value. Nothing when there is no such
+    /// that were heard in `seen_since` or later. `settings` are parameters that get another value. `None` when there is no such
     /// block, or no such voter.
     pub fn listing(
         &self,
@@ -136,10 +135,10 @@ impl Chain {
         settings: &[(Parameter, u32)],
         db: &dyn Reader,
     ) -> Option<Listed> {
-        self.listing_of(round, |hn| hn.last_round >= seen_since, settings, db)
+        self.listing_of(round, |member| member.last_round >= seen_since, settings, db)
     }
 
-    /// The same, with those members as new voters that `stays` accepts.
+    /// Like `listing`, but the new voters are the members for which `stays` returns true.
     pub(crate) fn listing_of(
         &self,
         round: Round,
@@ -150,12 +149,12 @@ impl Chain {
         let point = self.last_before(round.next(), db)?.point;
         let Point { height, hash } = point;
         let blocks = height.0.checked_sub(self.sealed().checkpoint.height.0)?;
-        let questions = blocks.div_ceil(BLOCKS_READ_MAX as u64);
-        let mut state = (0..questions).find_map(|_| self.state_at(&point, db))?;
-        let seen = state.heard.iter().filter(|hn| stays(hn));
-        let voter = |hn: &Heard| {
-            let weight = state.member(&hn.address)?.weight;
-            Some(Voter { public_key: hn.public_key, weight })
+        let calls = blocks.div_ceil(BLOCKS_READ_MAX as u64);
+        let mut state = (0..calls).find_map(|_| self.state_at(&point, db))?;
+        let seen = state.heard.iter().filter(|member| stays(member));
+        let voter = |member: &Heard| {
+            let weight = state.member(&member.address)?.weight;
+            Some(Voter { public_key: member.public_key, weight })
         };
         let voters: Vec<Voter> = seen.filter_map(voter).collect();
         if voters.is_empty() {
@@ -172,7 +171,7 @@ impl Chain {
         self.adopted().may_precede(&checkpoint).then_some(listed)
     }
 
-    /// The same as `state_at`, if the seal took in this registry of the PoW ledger. It is sorted by address.
+    /// Like `state_at`, for a seal that brings a new ledger registry, sorted by address.
     pub fn state_with(
         &self,
         point: &Point,
@@ -184,13 +183,13 @@ impl Chain {
         }
         let path = self.path_to(point, db)?;
         let on_way = |block: &Point| {
-            path.holds(block) || block.height <= path.fork.height && self.is_main(block, db)
+            path.contains(block) || block.height <= path.fork.height && self.is_main(block, db)
         };
         let mut cached = self.cached_builder.borrow_mut();
-        let goes_on = cached.builder.before().seal == self.sealed().seal
+        let can_continue = cached.builder.before().seal == self.sealed().seal
             && cached.end.height <= point.height
             && on_way(&cached.end);
-        if !goes_on {
+        if !can_continue {
             *cached = CachedBuilder::new(self.sealed().clone());
         }
         for _ in 0..BLOCKS_READ_MAX {
@@ -199,12 +198,12 @@ impl Chain {
             }
             let height = cached.end.height.next();
             let next = if height <= path.fork.height {
-                Point { height, hash: tables::main_record(db, height)?.hash }
+                self.main_at(height, db)?
             } else {
                 path.at(height)?
             };
             let (header, messages) = self.read_block(&next, db)?;
-            cached.apply(self, next, (&header.header, &messages), db)?;
+            cached.apply(self, next, &header.header, &messages, db)?;
         }
         (cached.end == *point).then(|| cached.builder.build(&self.network, renewed))
     }
@@ -241,7 +240,7 @@ mod tests {
     }
 
     /// The state of a seal of the last of these blocks, built from genesis.
-    fn slow(builder: &ChainBuilder, blocks: &[Block]) -> SealedState {
+    fn state_from_genesis(builder: &ChainBuilder, blocks: &[Block]) -> SealedState {
         let mut next = SealedStateBuilder::new(builder.anchor.clone());
         for block in blocks {
             let (header, network) = (&block.header.header, &builder.network);
@@ -264,10 +263,10 @@ mod tests {
         feed(&mut chain, &mut disk, &lighter);
         let point = |block: &Block| block.header.point();
         let check = |chain: &Chain, disk: &Disk, blocks: &[Block], at: usize| {
-            let expected = slow(&builder, &blocks[..=at]);
+            let expected = state_from_genesis(&builder, &blocks[..=at]);
             assert_eq!(chain.state_at(&point(&blocks[at]), disk), Some(expected), "block {at}");
         };
-        // Forward, back, and at the end.
+        // Ask for later, equal and earlier blocks, so that the cache is both used and reset.
         for at in [2, 5, 5, 1, 9, 0, 9] {
             check(&chain, &disk, &lighter, at);
         }
@@ -295,7 +294,7 @@ mod tests {
         feed(&mut chain, &mut disk, &blocks);
         let last = blocks.last().expect("many").header.point();
         assert_eq!(chain.state_at(&last, &disk), None);
-        assert_eq!(chain.state_at(&last, &disk), Some(slow(&builder, &blocks)));
+        assert_eq!(chain.state_at(&last, &disk), Some(state_from_genesis(&builder, &blocks)));
         // A chain that is opened reads all blocks for its own state, and sums them up on the way.
         assert!(builder.chain(&disk).state_at(&last, &disk).is_some());
     }
@@ -309,19 +308,18 @@ mod tests {
         feed(&mut chain, &mut disk, &blocks);
         let last = &blocks.last().expect("many").header;
         let round = last.header.round;
-        // There are more blocks than one question reads: `listing` asks several times.
+        // There are more blocks than one call reads: `listing` asks several times.
         let listed = chain.listing(round, Round(1), &[], &disk).expect("they are seen");
-        let natural = slow(&builder, &blocks);
+        let natural = state_from_genesis(&builder, &blocks);
         let voters: Vec<Voter> = builder
             .anchor
             .state
             .voters
             .iter()
             .filter(|voter| {
-                natural
-                    .heard
-                    .iter()
-                    .any(|hn| hn.public_key == voter.public_key && hn.last_round >= Round(1))
+                natural.heard.iter().any(|member| {
+                    member.public_key == voter.public_key && member.last_round >= Round(1)
+                })
             })
             .copied()
             .collect();

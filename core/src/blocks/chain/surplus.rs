@@ -46,7 +46,7 @@ const SURPLUS_PER_OLD_VOUCHER: usize = 4;
 /// Surplus headers in a row through which we follow a chain. They wait in memory, and then enter the tree together. A hostile third of
 /// the members gets 150 slots a day on the main network, so it needs two weeks without a seal to go beyond that.
 const SURPLUS_RUN_MAX: usize = INCOMPLETE_MAX / 2;
-/// Headers that may wait: such a run, and the old vouchers that it needs.
+/// The most headers that wait outside the tree: the longest surplus run and its old vouchers.
 const UNVOUCHED_MAX: usize = SURPLUS_RUN_MAX + SURPLUS_RUN_MAX / SURPLUS_PER_OLD_VOUCHER;
 
 /// A slot, and the juror who has forged in it. On different forks that may be different jurors. Further blocks (§19) count by their heights.
@@ -60,7 +60,7 @@ pub struct FirstHeaders(BTreeMap<ForgedSlot, Vec<BlockHash>>);
 #[derive(Debug, Default)]
 pub struct Unvouched {
     headers: Vec<Rc<SignedHeader>>,
-    /// How many of them are surplus and have no voucher yet.
+    /// How many of `headers` are surplus and have no voucher yet.
     without_voucher: usize,
 }
 
@@ -85,7 +85,7 @@ impl FirstHeaders {
 }
 
 impl Chain {
-    /// For what a juror may sign only one header.
+    /// The slot that a header occupies. A juror may sign only one header for each.
     pub(super) fn forged_slot(&self, header: &Header) -> ForgedSlot {
         let (round, slot, height) = header.place();
         (round, slot, header.forger, height.filter(|_| self.has_rules_2()))
@@ -111,7 +111,7 @@ impl Chain {
     ) -> Option<HeaderVerdict> {
         let Unvouched { headers: waiting, without_voucher } = unvouched;
         if !self.is_surplus(&header) {
-            let let_in = self.vouches_for(now, &header.header);
+            let let_in = self.surplus_allowed_by(now, &header.header);
             *without_voucher = without_voucher.saturating_sub(let_in);
         } else if !self.knows(&header.point(), db) {
             *without_voucher += 1;
@@ -137,7 +137,7 @@ impl Chain {
     }
 
     /// How many surplus headers this voucher lets in.
-    fn vouches_for(&self, now: Now, voucher: &Header) -> usize {
+    fn surplus_allowed_by(&self, now: Now, voucher: &Header) -> usize {
         let is_recent = now.wall < self.network.clock.start_of(voucher.round.next(), voucher.slot);
         if is_recent { usize::MAX } else { SURPLUS_PER_OLD_VOUCHER }
     }
@@ -153,7 +153,7 @@ impl Chain {
         let (mut verdict, mut lowest_added) = (HeaderVerdict::Known, None);
         for header in headers {
             let hash = header.hash();
-            self.last_fetched = Some(hash);
+            self.pins.pin_fetched(hash);
             verdict = self.add_header(now, header, true, db);
             if verdict == HeaderVerdict::Added {
                 lowest_added.get_or_insert(hash);

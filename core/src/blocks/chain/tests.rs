@@ -228,7 +228,7 @@ fn chain_of_equal_weight_is_fetched_if_its_fork_is_better() {
 
 /// A chain that is going over from 140 blocks to a heavier fork, which begins at genesis. It has done the steps of one
 /// event.
-fn on_the_way(test: &Fixture) -> (Chain, Disk, Vec<Block>, Vec<Block>) {
+fn mid_reorg(test: &Fixture) -> (Chain, Disk, Vec<Block>, Vec<Block>) {
     let mut disk = Disk::default();
     let mut chain = test.open(&disk);
     let genesis = *chain.tip();
@@ -248,7 +248,7 @@ fn on_the_way(test: &Fixture) -> (Chain, Disk, Vec<Block>, Vec<Block>) {
 #[test]
 fn reorganisation_to_an_old_fork_continues_after_a_restart() {
     let test = Fixture::new();
-    let (_, mut disk, _, heavier) = on_the_way(&test);
+    let (_, mut disk, _, heavier) = mid_reorg(&test);
     let mut chain = test.open(&disk);
     while chain.has_work() {
         test.feed(&mut chain, &mut disk, &[]);
@@ -259,7 +259,7 @@ fn reorganisation_to_an_old_fork_continues_after_a_restart() {
 #[test]
 fn node_stays_on_its_chain_when_a_block_of_the_better_one_is_missing() {
     let test = Fixture::new();
-    let (_, mut disk, lighter, heavier) = on_the_way(&test);
+    let (_, mut disk, lighter, heavier) = mid_reorg(&test);
     for (table, at) in [(Table::Headers, 5), (Table::Bodies, 5)] {
         disk.entries.remove(&(table, point_key(&heavier[at].header.point())));
     }
@@ -277,7 +277,7 @@ fn bodies(disk: &Disk) -> BTreeSet<Vec<u8>> {
     keys.map(|(_, key)| key.clone()).collect()
 }
 
-/// Takes in the headers of all these blocks, but only the body of the last one.
+/// Adds the headers of all these blocks, but only the body of the last one.
 fn feed_last_body(test: &Fixture, chain: &mut Chain, disk: &mut Disk, blocks: &[Block]) {
     let before = disk.clone();
     let mut overlay = Overlay::new(&before);
@@ -347,7 +347,7 @@ fn best_chain_grows_although_heavier_headers_fill_the_tree() {
     assert_eq!(node.chain.tip().point, next.header.point());
 }
 
-/// The same with the places for forks, for which a much shorter outage is enough.
+/// Hostile jurors can fill the tree's limit of tips with heavy forks, even after a short outage.
 #[test]
 fn best_chain_grows_although_heavier_forks_take_all_places() {
     let mut node = SingleNode::new(Fixture::new().builder.network);

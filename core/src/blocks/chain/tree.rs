@@ -21,11 +21,11 @@ use crate::types::header::SignedHeader;
 use crate::types::key::PublicKey;
 use crate::types::point::{Point, SealRef};
 
-/// Tips held (§8).
+/// The most chain tips that the tree holds (§8).
 const TIPS_MAX: usize = 64;
 /// Blocks held that are not full. Sync alone asks for headers until half as many are ahead of our chain.
 pub const INCOMPLETE_MAX: usize = 4096;
-/// The memory that these may take: a header is 300 bytes, an entry as many, and each is in five maps.
+/// The memory for incomplete blocks: 300 bytes for a header, 300 for its entry, and five indices.
 pub const INCOMPLETE_BYTES: usize = INCOMPLETE_MAX * 1024;
 
 /// A header in memory.
@@ -35,15 +35,15 @@ pub struct Entry {
     pub header: Rc<SignedHeader>,
     /// Weight of the chain that ends here: for each round the number of different forgers, added up.
     pub weight: u64,
-    /// The anchor of its round on its chain.
+    /// The seal from which the block's round is planned on the block's own chain.
     pub anchor: SealRef,
     /// Whether it is a certified block or an ancestor of one. Its hash proves it then, and nothing else of it is checked.
     pub proven: bool,
-    /// Whether its body is in the database.
+    /// Whether the block's body is in the database.
     pub stored: bool,
-    /// Whether its body and those of all blocks below it are in the database.
+    /// Whether the bodies of the block and of all its ancestors are stored. Implies `stored`.
     pub full: bool,
-    /// When its header came.
+    /// When the header arrived.
     pub seen: Monotonic,
 }
 
@@ -54,9 +54,9 @@ pub struct Tree {
     /// Children by their parent, which need not be in memory itself.
     children: BTreeMap<BlockHash, Vec<BlockHash>>,
     slots: BTreeMap<(Round, Slot), Vec<BlockHash>>,
-    /// Blocks that are not full.
+    /// Exactly the entries that are not `full`.
     incomplete: BTreeSet<BlockHash>,
-    /// Blocks without children.
+    /// Entries without children.
     tips: BTreeSet<BlockHash>,
     /// Whether `trim` has dropped a full block since `take_trimmed` was last called.
     has_trimmed: bool,
@@ -112,6 +112,7 @@ impl Tree {
     }
 
     pub fn insert(&mut self, entry: Entry) {
+        debug_assert!(entry.stored || !entry.full, "a full block has its body");
         let hash = entry.point.hash;
         let header = &entry.header.header;
         self.children.entry(header.previous).or_default().push(hash);
@@ -148,30 +149,17 @@ impl Tree {
     }
 
     /// Marks a block as proven. Returns whether it is full.
-    pub fn prove(&mut self, hash: &BlockHash) -> bool {
+    pub fn mark_proven(&mut self, hash: &BlockHash) -> bool {
         let Some(entry) = self.entries.get_mut(hash) else { return false };
         entry.proven = true;
         entry.full
-    }
-
-    pub fn best_incomplete(&self, above: ChainWeight) -> Option<&Entry> {
-        self.incomplete_tips()
-            .filter(|entry| entry.chain_weight() > above)
-            .max_by_key(|entry| (entry.chain_weight(), std::cmp::Reverse(entry.point.hash)))
-    }
-
-    /// Ends of chains that lack bodies. Each is heavier and newer than the incomplete blocks below it, so questions that come
-    /// with every event look only here. A peer can fill the tree with thousands of headers, but with few tips.
-    pub fn incomplete_tips(&self) -> impl Iterator<Item = &Entry> {
-        self.tips().filter(|entry| !entry.full)
     }
 
     pub fn full_points(&self) -> Vec<Point> {
         self.entries.values().filter(|entry| entry.full).map(|entry| entry.point).collect()
     }
 
-    /// Blocks of a forger for a slot.
-    pub fn of_slot<'a>(
+    pub fn forged_in_slot<'a>(
         &'a self,
         forger: &'a PublicKey,
         round: Round,
@@ -186,11 +174,11 @@ impl Tree {
         self.tips.len()
     }
 
-    fn tips(&self) -> impl Iterator<Item = &Entry> {
+    pub fn tips(&self) -> impl Iterator<Item = &Entry> {
         self.tips.iter().filter_map(|hash| self.entries.get(hash))
     }
 
-    /// Removes a block and all above it.
+    /// Removes a block and all its descendants, and returns them.
     pub fn remove_branch(&mut self, hash: &BlockHash) -> Vec<Entry> {
         let mut gone = Vec::new();
         let mut waiting = vec![*hash];
@@ -207,12 +195,12 @@ impl Tree {
         self.tips.remove(hash);
         let header = &entry.header.header;
         let slot = (header.round, header.slot);
-        forget(&mut self.children, &header.previous, hash);
+        remove_from_index(&mut self.children, &header.previous, hash);
         let parent = header.previous;
         if !self.children.contains_key(&parent) && self.entries.contains_key(&parent) {
             self.tips.insert(parent);
         }
-        forget(&mut self.slots, &slot, hash);
+        remove_from_index(&mut self.slots, &slot, hash);
         Some(entry)
     }
 
@@ -225,12 +213,12 @@ impl Tree {
     ) -> Vec<Entry> {
         let mut gone = Vec::new();
         while self.incomplete.len() > INCOMPLETE_MAX || self.tips.len() > TIPS_MAX {
-            let surplus = self.incomplete.len() > INCOMPLETE_MAX;
+            let has_too_many_incomplete = self.incomplete.len() > INCOMPLETE_MAX;
             let worst = self
                 .tips()
                 .filter(|entry| !kept.contains(&Some(entry.point.hash)))
                 .filter(|entry| !entry.proven)
-                .filter(|entry| !surplus || !entry.full)
+                .filter(|entry| !has_too_many_incomplete || !entry.full)
                 .min_by_key(|entry| {
                     let hash = entry.point.hash;
                     (preferred.contains(&hash), entry.chain_weight(), hash)
@@ -264,24 +252,24 @@ impl Tree {
         candidates.into_iter().for_each(|hash| self.evict_one(hash, tip));
     }
 
-    /// The same for one block.
+    /// Drops a block from memory if it is not the tip of a chain, and it and its children are full.
     pub(super) fn evict_one(&mut self, hash: BlockHash, tip: &ChainTip) {
         let is_full = |hash: &BlockHash| self.entries.get(hash).is_some_and(|it| it.full);
         let children = self.children.get(&hash);
-        let safe = hash == tip.point.hash
+        let must_stay = hash == tip.point.hash
             || !is_full(&hash)
             || children.is_none_or(|children| !children.iter().all(is_full));
-        if !safe {
+        if !must_stay {
             // Its children stay, and name it as their parent: whoever needs it reads it back.
             let entry = self.entries.remove(&hash).expect("it is full");
             let header = &entry.header.header;
-            forget(&mut self.slots, &(header.round, header.slot), &hash);
-            forget(&mut self.children, &header.previous, &hash);
+            remove_from_index(&mut self.slots, &(header.round, header.slot), &hash);
+            remove_from_index(&mut self.children, &header.previous, &hash);
         }
     }
 }
 
-fn forget<K: Ord>(map: &mut BTreeMap<K, Vec<BlockHash>>, key: &K, hash: &BlockHash) {
+fn remove_from_index<K: Ord>(map: &mut BTreeMap<K, Vec<BlockHash>>, key: &K, hash: &BlockHash) {
     if let Some(list) = map.get_mut(key) {
         list.retain(|other| other != hash);
         if list.is_empty() {

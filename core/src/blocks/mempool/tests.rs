@@ -122,7 +122,7 @@ fn full_mempool_refuses_new_messages_and_makes_room_for_those_of_blocks() {
     assert_eq!(test.accept(&late, test.start_of(6)), Err(Refusal::PoolFull), "bytes count too");
 }
 
-/// Or members that make thousands of pieces of evidence at once keep others from being heard.
+/// Otherwise members that make thousands of pieces of evidence could crowd out all heartbeats.
 #[test]
 fn heartbeats_take_the_place_of_other_messages_and_come_first_in_a_block() {
     let bytes = codec::encode(&unchecked(1, 5)).len();

@@ -1,5 +1,5 @@
-//! Records that wait for a block, by sender. Nobody may keep others waiting by writing much: blocks take one record of each sender in
-//! turn, and when there is no room, whoever has most here loses its last one.
+//! Records that wait for a block, by sender. So that no sender can starve others, blocks take one
+//! record of each in turn, and a full mempool evicts from the sender with the most bytes.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +8,6 @@ use crate::types::extension::reserve::Refused;
 use crate::types::hash::TxId;
 use crate::types::key::PublicKey;
 
-/// The waiting records of all senders.
 #[derive(Debug, Default)]
 pub struct WaitingRecords {
     senders: BTreeMap<PublicKey, Queue>,
@@ -24,13 +23,13 @@ struct Queue {
 }
 
 impl WaitingRecords {
-    pub fn insert(&mut self, (sender, number): (PublicKey, u64), of: (Round, TxId), bytes: usize) {
+    pub fn insert(&mut self, sender: PublicKey, number: u64, round: Round, id: TxId, bytes: usize) {
         let queue = self.senders.entry(sender).or_default();
-        queue.records.insert(number, of);
+        queue.records.insert(number, (round, id));
         queue.bytes += bytes;
     }
 
-    pub fn remove(&mut self, (sender, number): (PublicKey, u64), bytes: usize) {
+    pub fn remove(&mut self, sender: PublicKey, number: u64, bytes: usize) {
         let Some(queue) = self.senders.get_mut(&sender) else { return };
         if queue.records.remove(&number).is_some() {
             queue.bytes -= bytes;
@@ -40,7 +39,7 @@ impl WaitingRecords {
         }
     }
 
-    /// Whether none is offered to a block.
+    /// Whether no record waits, apart from those of refused writers.
     pub fn is_empty(&self) -> bool {
         self.offered().next().is_none()
     }
@@ -50,30 +49,28 @@ impl WaitingRecords {
         self.senders.iter().filter(move |(sender, _)| !is_refused(sender)).map(|(_, queue)| queue)
     }
 
-    /// Number and bytes of all of them.
+    /// Number and bytes of all waiting records.
     pub fn size(&self) -> (usize, usize) {
         let queues = self.senders.values();
         queues.fold((0, 0), |(count, bytes), it| (count + it.records.len(), bytes + it.bytes))
     }
 
-    /// The bytes of one sender's.
     pub fn bytes_of(&self, sender: &PublicKey) -> usize {
         self.senders.get(sender).map_or(0, |queue| queue.bytes)
     }
 
-    /// Whether some sender has more than so many bytes here.
     pub fn anybody_has_more(&self, bytes: usize) -> bool {
         self.senders.values().any(|queue| queue.bytes > bytes)
     }
 
-    /// The last record of the sender that has most.
-    pub fn surplus(&self) -> Option<TxId> {
+    /// The record to evict first: the last one of the sender with the most bytes.
+    pub fn next_to_evict(&self) -> Option<TxId> {
         let most = self.senders.values().max_by_key(|queue| queue.bytes)?;
         most.records.last_key_value().map(|(_, (_, id))| *id)
     }
 
-    /// Those that are offered, in the order in which a block takes them: the first of each sender, then the second of each, and so on.
-    pub fn in_turn(&self) -> Vec<TxId> {
+    /// The ids in the order for a block: each sender's first record, then each one's second, ...
+    pub fn round_robin(&self) -> Vec<TxId> {
         let mut turns: Vec<(usize, TxId)> = self
             .offered()
             .flat_map(|queue| queue.records.values().map(|(_, id)| *id).enumerate())
@@ -82,8 +79,8 @@ impl WaitingRecords {
         turns.into_iter().map(|(_, id)| id).collect()
     }
 
-    /// Those that no block of this round or the next can hold.
-    pub fn out_of_time(&self, now: Round) -> impl Iterator<Item = TxId> + '_ {
+    /// The records that no block of this round or the next can hold.
+    pub fn expired_or_early(&self, now: Round) -> impl Iterator<Item = TxId> + '_ {
         let all = self.senders.values().flat_map(|queue| queue.records.values());
         let is_in_time = move |round: Round| round.next() >= now && round <= now.next();
         all.filter(move |(round, _)| !is_in_time(*round)).map(|(_, id)| *id)

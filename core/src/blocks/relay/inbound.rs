@@ -27,15 +27,16 @@ use crate::types::hash::TxId;
 use crate::types::message::Message;
 
 /// Which peer has announced which message, and whom we have asked.
+#[derive(Default)]
 pub struct Inbound {
-    /// An answer that takes longer is late.
+    /// How long a peer may take to answer before another one is asked.
     answer_ms: u64,
     messages: BTreeMap<TxId, MissingMessage>,
     sources: BTreeMap<PeerId, Source>,
-    /// Number of announcements of all sources.
+    /// The sum of `announced.len()` over all sources. At most `ANNOUNCEMENTS_MAX`.
     announcements: usize,
     /// Messages for which the next `tick` asks a peer.
-    again: Vec<TxId>,
+    to_retry: Vec<TxId>,
     /// When `tick` has something to do.
     due: Option<Monotonic>,
 }
@@ -54,15 +55,15 @@ struct MissingMessage {
 #[derive(Debug, Default)]
 struct Source {
     announced: BTreeSet<TxId>,
-    /// Questions without an answer, oldest first: answers come in the same order.
-    questions: VecDeque<Question>,
-    /// Valid messages delivered since it last failed to deliver one.
+    /// Unanswered requests, oldest first: answers come in the same order.
+    requests: VecDeque<Request>,
+    /// How many valid messages the peer has delivered since its last failure.
     delivered: u32,
 }
 
 /// Messages that we have asked a peer for at once.
 #[derive(Debug)]
-struct Question {
+struct Request {
     ids: Vec<TxId>,
     late_at: Monotonic,
     is_late: bool,
@@ -70,17 +71,15 @@ struct Question {
 
 impl Source {
     /// Whether the peer is late and may not be asked for anything more until it answers.
-    fn is_spent(&self) -> bool {
-        let is_late = self.questions.front().is_some_and(|question| question.is_late);
-        is_late && self.questions.len() >= UNANSWERED_MAX
+    fn is_stalled(&self) -> bool {
+        let is_late = self.requests.front().is_some_and(|request| request.is_late);
+        is_late && self.requests.len() >= UNANSWERED_MAX
     }
 }
 
 impl Inbound {
-    /// Nothing is announced yet.
     pub fn new(answer_ms: u64) -> Inbound {
-        let (messages, sources) = (BTreeMap::new(), BTreeMap::new());
-        Inbound { answer_ms, messages, sources, announcements: 0, again: Vec::new(), due: None }
+        Inbound { answer_ms, ..Inbound::default() }
     }
 
     /// When `tick` has something to do next.
@@ -88,7 +87,7 @@ impl Inbound {
         self.due
     }
 
-    /// A peer announces these messages, which we lack. Those for which nobody is asked are asked from it.
+    /// Records that a peer has these messages, and requests those that are not requested yet.
     pub fn announced(
         &mut self,
         ctx: &mut EventContext,
@@ -97,7 +96,7 @@ impl Inbound {
         peers: &mut Peers,
     ) {
         if peers.get(from).is_none() {
-            // Its block came a little early and was put off. Meanwhile the peer has disconnected.
+            // The announcement of an early block was deferred, and the peer has since left.
             return;
         }
         for id in ids {
@@ -106,7 +105,7 @@ impl Inbound {
         self.ask(ctx, ids, peers);
     }
 
-    /// A peer answers the oldest question with these messages. False when it was not asked for them: no honest node does
+    /// A peer answers the oldest request with these messages. False when it was not asked for them: no honest node does
     /// that.
     pub fn answered(
         &mut self,
@@ -116,28 +115,28 @@ impl Inbound {
         peers: &mut Peers,
     ) -> bool {
         let Some(source) = self.sources.get_mut(&from) else { return false };
-        let Some(question) = source.questions.pop_front() else { return false };
-        if ids.iter().any(|id| !question.ids.contains(id)) {
+        let Some(request) = source.requests.pop_front() else { return false };
+        if ids.iter().any(|id| !request.ids.contains(id)) {
             return false;
         }
         if let Some(peer) = peers.peer_mut(from) {
-            peer.unanswered = count(source.questions.len());
+            peer.unanswered = count_as_u32(source.requests.len());
         }
-        // The peer may be asked another question now. Messages that only waited for this are asked for at the next `tick`.
+        // The peer may be asked another request now. Messages that only waited for this are asked for at the next `tick`.
         let messages = &self.messages;
         let waits = |id: &&TxId| messages.get(*id).is_some_and(|it| it.asked.is_none());
-        self.again.extend(source.announced.iter().filter(waits).take(WANT_IDS_MAX));
-        let kept_back = question.ids.iter().copied().filter(|id| !ids.contains(id));
+        self.to_retry.extend(source.announced.iter().filter(waits).take(WANT_IDS_MAX));
+        let kept_back = request.ids.iter().copied().filter(|id| !ids.contains(id));
         let kept_back: Vec<TxId> = kept_back.collect();
-        if !question.is_late {
+        if !request.is_late {
             if !kept_back.is_empty() {
                 source.delivered = 0;
             }
             for id in kept_back {
-                self.failed(from, id);
+                self.mark_undelivered(from, id);
             }
         }
-        if !self.again.is_empty() {
+        if !self.to_retry.is_empty() {
             self.due = Some(now);
         }
         true
@@ -155,13 +154,13 @@ impl Inbound {
         for id in ids {
             if let Some(missing) = self.messages.get_mut(id) {
                 missing.asked = None;
-                self.again.push(*id);
+                self.to_retry.push(*id);
                 self.due = Some(now);
             }
         }
     }
 
-    /// A message has come, or we do not want it any more.
+    /// Stops tracking a message that has arrived or is no longer wanted.
     pub fn forget(&mut self, id: &TxId) {
         for peer in self.messages.remove(id).into_iter().flat_map(|missing| missing.announcers) {
             if self.sources.get_mut(&peer).is_some_and(|source| source.announced.remove(id)) {
@@ -173,14 +172,14 @@ impl Inbound {
     /// A connection has ended. Other peers are asked for the messages that this one still owed us.
     pub fn disconnected(&mut self, now: Monotonic, peer: PeerId) {
         let Some(source) = self.sources.get(&peer) else { return };
-        // Also go through the questions: an announcement may have been dropped for lack of room after the peer was asked.
-        let asked = source.questions.iter().flat_map(|question| &question.ids);
+        // Also go through the requests: an announcement may have been dropped for lack of room after the peer was asked.
+        let asked = source.requests.iter().flat_map(|request| &request.ids);
         let ids: Vec<TxId> = source.announced.iter().chain(asked).copied().collect();
         for id in ids {
-            self.failed(peer, id);
+            self.mark_undelivered(peer, id);
         }
         self.sources.remove(&peer);
-        if !self.again.is_empty() {
+        if !self.to_retry.is_empty() {
             self.due = Some(now);
         }
     }
@@ -192,30 +191,31 @@ impl Inbound {
         }
         let mut failed = Vec::new();
         for (peer, source) in &mut self.sources {
-            let is_due = |it: &&mut Question| !it.is_late && ctx.now.mono >= it.late_at;
-            for question in source.questions.iter_mut().filter(is_due) {
-                question.is_late = true;
+            let is_due = |it: &&mut Request| !it.is_late && ctx.now.mono >= it.late_at;
+            for request in source.requests.iter_mut().filter(is_due) {
+                request.is_late = true;
                 source.delivered = 0;
-                failed.extend(question.ids.iter().map(|id| (*peer, *id)));
+                failed.extend(request.ids.iter().map(|id| (*peer, *id)));
             }
-            if source.is_spent() {
+            if source.is_stalled() {
                 failed.extend(source.announced.iter().map(|id| (*peer, *id)));
             }
         }
         for (peer, id) in failed {
-            self.failed(peer, id);
+            self.mark_undelivered(peer, id);
         }
-        let questions = self.sources.values().flat_map(|source| &source.questions);
-        self.due = questions.filter(|it| !it.is_late).map(|it| it.late_at).min();
-        let again = std::mem::take(&mut self.again);
-        self.ask(ctx, &again, peers);
+        let requests = self.sources.values().flat_map(|source| &source.requests);
+        self.due = requests.filter(|it| !it.is_late).map(|it| it.late_at).min();
+        let to_retry = std::mem::take(&mut self.to_retry);
+        self.ask(ctx, &to_retry, peers);
     }
 
     /// Stores an announcement, unless this peer has failed to deliver the message before or owes us too many answers.
     fn add_announcement(&mut self, from: PeerId, id: TxId) {
+        debug_assert!(self.announcements <= ANNOUNCEMENTS_MAX);
         let source = self.sources.entry(from).or_default();
         let has_failed = self.messages.get(&id).is_some_and(|it| it.failed.contains(&from));
-        if has_failed || source.is_spent() || !source.announced.insert(id) {
+        if has_failed || source.is_stalled() || !source.announced.insert(id) {
             return;
         }
         self.announcements += 1;
@@ -230,12 +230,12 @@ impl Inbound {
         }
     }
 
-    /// A peer has not delivered what it has announced.
-    fn failed(&mut self, peer: PeerId, id: TxId) {
+    /// Drops a peer's announcement, and retries elsewhere if that peer was asked for the message.
+    fn mark_undelivered(&mut self, peer: PeerId, id: TxId) {
         if let Some(missing) = self.messages.get_mut(&id).filter(|it| it.asked == Some(peer)) {
             missing.asked = None;
             missing.failed.push(peer);
-            self.again.push(id);
+            self.to_retry.push(id);
         }
         self.drop_announcement(peer, &id);
     }
@@ -256,7 +256,7 @@ impl Inbound {
     /// Asks for those of these messages for which no peer is asked yet. If all peers that have a message owe us too many answers
     /// already, it waits until one of them answers.
     fn ask(&mut self, ctx: &mut EventContext, ids: &[TxId], peers: &mut Peers) {
-        let mut questions: BTreeMap<PeerId, Vec<TxId>> = BTreeMap::new();
+        let mut requests: BTreeMap<PeerId, Vec<TxId>> = BTreeMap::new();
         for id in ids {
             let Some(missing) = self.messages.get_mut(id).filter(|it| it.asked.is_none()) else {
                 continue;
@@ -264,24 +264,24 @@ impl Inbound {
             let sources = &self.sources;
             let candidates = missing.announcers.iter().filter_map(|peer| {
                 let source = sources.get(peer).filter(|_| peers.get(*peer).is_some())?;
-                let with_this = questions.get(peer).map_or(0, Vec::len) + 1;
-                let owed = source.questions.len() + with_this.div_ceil(WANT_IDS_MAX);
+                let with_this = requests.get(peer).map_or(0, Vec::len) + 1;
+                let owed = source.requests.len() + with_this.div_ceil(WANT_IDS_MAX);
                 (owed <= UNANSWERED_MAX).then_some((source.delivered, Reverse(*peer)))
             });
             if let Some((_, Reverse(peer))) = candidates.max() {
                 missing.asked = Some(peer);
-                questions.entry(peer).or_default().push(*id);
+                requests.entry(peer).or_default().push(*id);
             }
         }
         let late_at = ctx.now.mono.plus(self.answer_ms);
-        for (peer, ids) in questions {
+        for (peer, ids) in requests {
             let Some(source) = self.sources.get_mut(&peer) else { continue };
             for ids in ids.chunks(WANT_IDS_MAX).map(<[TxId]>::to_vec) {
                 ctx.out.send(peer, Message::Want(ids.clone()));
-                source.questions.push_back(Question { ids, late_at, is_late: false });
+                source.requests.push_back(Request { ids, late_at, is_late: false });
             }
             if let Some(peer) = peers.peer_mut(peer) {
-                peer.unanswered = count(source.questions.len());
+                peer.unanswered = count_as_u32(source.requests.len());
             }
             self.due = Some(self.due.map_or(late_at, |due| due.min(late_at)));
         }
@@ -299,6 +299,6 @@ impl Inbound {
     }
 }
 
-fn count(questions: usize) -> u32 {
-    u32::try_from(questions).expect("a few")
+fn count_as_u32(requests: usize) -> u32 {
+    u32::try_from(requests).expect("a few")
 }

@@ -56,7 +56,7 @@ impl Fixture {
         })
     }
 
-    /// A peer answers the oldest question with these messages. Returns what is asked next, or none if the answer was not
+    /// A peer answers the oldest request with these messages. Returns what is asked next, or none if the answer was not
     /// accepted.
     fn answer(&mut self, ms: u64, from: u64, ids: &[TxId]) -> Option<Vec<(u64, Message)>> {
         let mut is_answer = false;
@@ -180,7 +180,7 @@ fn messages_that_nobody_asked_for_are_reported() {
 #[test]
 fn made_up_announcements_displace_only_those_of_their_sender() {
     let mut test = Fixture::new();
-    // The one with the most announcements gives way, also when two flood the table together.
+    // The peer with the most announcements loses one, also when two flood the table together.
     let count = u32::try_from(ANNOUNCEMENTS_MAX).expect("small");
     for part in (1..count).map(id).collect::<Vec<_>>().chunks(IDS_MAX) {
         for flooder in [2, 3] {

@@ -4,11 +4,11 @@
 //! answered at once, one stranger keeps a board so busy that it neither forges nor votes; and a limit for each connection does
 //! not help against ten strangers.
 //!
-//! 1. Registered HNs together, and strangers together, may have so much read and sent in a second (`UNITS_PER_SECOND`);
-//!    strangers a tenth of what HNs may. An answer is paid for afterwards, when its cost is known.
+//! 1. All members share one budget for reading and sending (`UNITS_PER_SECOND`), and all strangers
+//!    share one that is a tenth as large. An answer is charged afterwards, when its cost is known.
 //! 2. While nothing is left, requests wait. Nobody is closed for asking too much: an honest node that fetches the whole chain
 //!    always asks as fast as it is answered.
-//! 3. Of those who wait, the one who has cost least so far is next: more requests, or dearer ones, take nothing from others.
+//! 3. The waiting peer that has cost least so far is next, so expensive requests starve nobody.
 //! 4. A peer has one waiting request of each kind, and ten for messages. A newer one takes the place of the oldest, since a node
 //!    that asks again has given up on the one before. So the queue is bounded by the number of connections.
 
@@ -21,17 +21,17 @@ use crate::p2p::peers::Peer;
 use crate::types::clock::Monotonic;
 use crate::types::message::Message;
 
-/// What HNs together may cost in a second, and strangers together: for these it is some two answers with 512 headers, or 600 KB
-/// of bodies.
+/// The budgets per second of all members and of all strangers. That of strangers is about two
+/// answers with 512 headers, or 600 KB of bodies.
 const UNITS_PER_SECOND: [i64; 2] = [3_000, 300];
-/// Rows and bytes that cost a unit.
+/// Reading this many rows costs one unit of the budget.
 const ROWS_PER_UNIT: u64 = 16;
 const BYTES_PER_UNIT: u64 = 2_048;
 
-/// Who waits for which answer.
+/// The requests of peers that we have not answered yet, scheduled fairly by cost.
 #[derive(Debug)]
 pub struct RequestQueue {
-    /// HNs, and strangers.
+    /// The members, then the strangers. A peer is in at most one group.
     groups: [Group; 2],
 }
 
@@ -39,13 +39,13 @@ pub struct RequestQueue {
 #[derive(Debug)]
 struct Group {
     units_per_second: i64,
-    /// Thousandths of a unit that may be spent now; below 0 after a dear answer.
+    /// Thousandths of a unit that may be spent now. Negative after an expensive answer.
     credit: i64,
     credit_at: Monotonic,
     peers: BTreeMap<PeerId, PeerRequests>,
-    /// What the peer answered last had cost before: a newcomer begins there, or it would go first until it had cost as much
-    /// as those who have been here for hours.
-    level: u64,
+    /// The total cost of the peer that was served last. A newcomer starts at this cost, or it would
+    /// go first until it had cost as much as peers that have been here for hours.
+    starting_cost: u64,
 }
 
 /// The requests of one peer, the oldest first, and what its answers have cost.
@@ -67,19 +67,19 @@ impl Default for RequestQueue {
 }
 
 impl RequestQueue {
-    /// Takes a request in.
+    /// Queues a request. If the peer has too many of that kind, its oldest is dropped.
     pub fn add(&mut self, peer: &Peer, request: Message) {
         let [members, strangers] = &mut self.groups;
         let (group, other) =
             if peer.masternode { (members, strangers) } else { (strangers, members) };
         if let Some(moved) = other.peers.remove(&peer.id) {
-            // Its key has been registered since, or is not any more.
+            // The peer has become a member, or has ceased to be one.
             group.peers.insert(peer.id, PeerRequests { cost: 0, ..moved });
         }
-        let level = group.level;
+        let starting_cost = group.starting_cost;
         let requests = group.peers.entry(peer.id).or_default();
         if requests.waiting.is_empty() || requests.cost == 0 {
-            requests.cost = requests.cost.max(level);
+            requests.cost = requests.cost.max(starting_cost);
         }
         let most = if matches!(request, Message::Want(_)) { UNANSWERED_MAX } else { 1 };
         let alike = |other: &Message| other.kind() == request.kind();
@@ -104,7 +104,7 @@ impl RequestQueue {
         self.groups.iter_mut().find_map(|group| group.next(now))
     }
 
-    /// The answer to a peer's request has cost so much.
+    /// Charges the cost of an answer to the peer and to its group's budget.
     pub fn pay(&mut self, peer: PeerId, cost: u64) {
         for group in &mut self.groups {
             if let Some(requests) = group.peers.get_mut(&peer) {
@@ -114,7 +114,6 @@ impl RequestQueue {
         }
     }
 
-    /// A peer is gone.
     pub fn disconnected(&mut self, peer: PeerId) {
         self.groups.iter_mut().for_each(|group| _ = group.peers.remove(&peer));
     }
@@ -129,7 +128,7 @@ impl Group {
     fn new(units_per_second: i64) -> Group {
         let credit = 1_000 * units_per_second;
         let (credit_at, peers) = (Monotonic(0), BTreeMap::new());
-        Group { units_per_second, credit, credit_at, peers, level: 0 }
+        Group { units_per_second, credit, credit_at, peers, starting_cost: 0 }
     }
 
     fn next(&mut self, now: Monotonic) -> Option<(PeerId, Message)> {
@@ -143,7 +142,7 @@ impl Group {
         if self.credit <= 0 {
             return None;
         }
-        self.level = requests.cost;
+        self.starting_cost = requests.cost;
         Some((*peer, requests.waiting.remove(0)))
     }
 

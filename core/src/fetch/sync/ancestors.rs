@@ -19,8 +19,8 @@
 use std::rc::Rc;
 
 use super::bodies::Purpose;
-use super::segments::linked;
-use super::{PATIENCE_MS, Sync, WINDOW_MAX};
+use super::segments::linked_points;
+use super::{RELAY_GRACE_MS, Sync, WINDOW_MAX};
 use crate::blocks::chain::{Chain, Entry, HeaderVerdict, previous_of};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
@@ -40,7 +40,7 @@ pub struct AncestorSearch {
     request: Option<(PeerId, u32)>,
     /// When the next peer is asked, unless a useful answer comes before.
     ask_at: Monotonic,
-    /// Who is asked first.
+    /// The member that proposed the block. It is asked first.
     proposer: Option<PublicKey>,
 }
 
@@ -52,7 +52,7 @@ impl AncestorSearch {
 }
 
 impl Sync {
-    /// Another block is wanted.
+    /// Wakes sync for a new wanted block, and restarts the search at its proposer if one is given.
     pub(crate) fn want(&mut self, block: Option<Point>, proposer: Option<PublicKey>) {
         if proposer.is_some() {
             let points = block.into_iter().collect();
@@ -94,7 +94,7 @@ impl Sync {
         let proposer =
             proposer.and_then(|key| peers.ready().find(|it| it.key == Some(key)).map(|it| it.id));
         let peer = proposer.unwrap_or_else(|| members[peers.draw_evenly(members.len())]);
-        let number = self.request_number();
+        let number = self.next_request_number();
         let search = &mut self.ancestors;
         search.points.truncate(lowest + 1);
         search.request = Some((peer, number));
@@ -104,15 +104,16 @@ impl Sync {
     }
 
     /// Takes the answer to our request for ancestors. An error is the peer's fault.
-    pub(super) fn take_ancestors(
+    pub(super) fn on_ancestors(
         &mut self,
         ctx: &mut EventContext,
-        (from, headers): (PeerId, &[SignedHeader]),
+        from: PeerId,
+        headers: &[SignedHeader],
         chain: &mut Chain,
     ) -> Result<(), ByeReason> {
         let search = &mut self.ancestors;
         let parent = headers.first().and_then(|first| previous_of(&first.header));
-        let points = parent.and_then(|parent| linked(&parent, headers)).unwrap_or_default();
+        let points = parent.and_then(|parent| linked_points(&parent, headers)).unwrap_or_default();
         if headers.len() > ANCESTORS_MAX || points.last() != search.points.last() {
             return Err(ByeReason::Invalid);
         }
@@ -142,9 +143,9 @@ impl Sync {
     }
 
     /// A peer answers that it lacks the block, too. That is no fault. The pause is for the case that nobody has it.
-    pub(super) fn ancestors_gone(&mut self, now: Monotonic, from: PeerId, number: u32) {
+    pub(super) fn on_ancestors_gone(&mut self, now: Monotonic, from: PeerId, number: u32) {
         if self.ancestors.end_request(from, number) {
-            self.ancestors.ask_at = now.plus(PATIENCE_MS);
+            self.ancestors.ask_at = now.plus(RELAY_GRACE_MS);
             self.wake();
         }
     }

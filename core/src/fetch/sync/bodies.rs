@@ -7,15 +7,24 @@
 //! A forger can show the header of a better chain and keep its body back. Nobody can deliver it then, and we must not wait
 //! for ever. So when no body comes for a while, this chain counts as *stalled*, and others are fetched first (`check_stall`).
 //! An honest chain can stall, too, when our line is down for some seconds. So stalled chains take turns, whatever they weigh.
+//!
+//! The target is chosen by the weight of its headers, and that alone is not enough. After an
+//! outage, a hostile juror can sign ever new chains through the missed slots, all heavier than the honest one, and keep their bodies
+//! back. One of them would always be the target. Honest nodes on different forks would never come together, and nothing would be sealed.
+//!
+//! But an honest member has all the bodies of the chain that it shows. So beside the target we ask one member at a time for its own
+//! chain, if that is better than ours. The member is drawn at random, because weights and failure scores can both be made to look good.
+//! We need the headers of its chain first. `headers.rs` fetches them, and `Lottery` sees to it that each member gets a turn there.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
-use super::{PATIENCE_MS, Sync, SyncInputs};
+use super::{RELAY_GRACE_MS, Sync, SyncInputs};
 use crate::blocks::chain::{Chain, Entry};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
+use crate::contract::tables::Overlay;
 use crate::fetch::serve::ANSWER_BYTES_MAX;
 use crate::p2p::peers::{Peer, Peers};
 use crate::rules::refusal::Refusal;
@@ -33,33 +42,22 @@ const STALLED_MS: u64 = 120_000;
 /// Stalled chains that are remembered: as many as the tree may have tips.
 const STALLED_MAX: usize = 64;
 
-/// A question for bodies that a peer has not answered yet.
+/// A request for bodies that a peer has not answered yet.
 #[derive(Debug)]
 pub struct BodyRequest {
     pub sent: Monotonic,
-    number: u32,
+    pub number: u32,
     points: Vec<Point>,
     purpose: Purpose,
 }
 
-/// What bodies are asked for.
+/// Why bodies were requested.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Purpose {
-    /// They lead to this target. We may have another one by now.
+    /// The bodies lead to this sync target, which may have been replaced since.
     Target(Option<BlockHash>),
-    /// They are on the peer's own chain, which is not that of the target (`other_chains.rs`).
+    /// The bodies are on another chain than the sync target's.
     OtherChain,
-}
-
-impl BodyRequest {
-    pub fn purpose(&self) -> Purpose {
-        self.purpose
-    }
-
-    #[cfg(test)]
-    pub fn number(&self) -> u32 {
-        self.number
-    }
 }
 
 impl Sync {
@@ -99,14 +97,15 @@ impl Sync {
         points: Vec<Point>,
         purpose: Purpose,
     ) {
-        let number = self.request_number();
+        debug_assert!(!self.bodies.contains_key(&peer), "one request for bodies per peer");
+        let number = self.next_request_number();
         ctx.out.send(peer, Message::WantBodies { request: number, points: points.clone() });
         self.bodies.insert(peer, BodyRequest { sent: ctx.now.mono, number, points, purpose });
     }
 
     /// Whether a peer can be asked for bodies now: it owes us none, and has not just failed us.
-    pub(super) fn is_idle(&self, peer: &Peer) -> bool {
-        !self.bodies.contains_key(&peer.id) && !self.passed_over.contains_key(&peer.id)
+    fn is_idle(&self, peer: &Peer) -> bool {
+        !self.bodies.contains_key(&peer.id) && !self.backoff.contains(peer.id)
     }
 
     /// Lists the peers that we can ask for bodies now, in the order in which to ask them, each with the height of its tip. `lowest`
@@ -115,14 +114,14 @@ impl Sync {
     /// The order matters because the first peer is asked for that block, and no later block can be applied without it. Members come
     /// before strangers. After that, a lower failure score comes first, and then a higher tip.
     ///
-    /// A hostile member can get to the front of that list: it can claim any height, and lower its score by answering easy questions.
+    /// A hostile member can get to the front of that list: it can claim any height, and lower its score by answering easy requests.
     /// Two of them could then pass the lowest range to and fro, and deliver one body each time. So after a peer has left bodies
     /// undelivered, a member drawn at random goes first.
     fn peers_in_asking_order(&mut self, lowest: &Point, peers: &mut Peers) -> Vec<(PeerId, u64)> {
         let mut idle: Vec<(&Peer, u64)> = peers
             .ready()
             .filter(|peer| self.is_idle(peer))
-            .filter(|peer| self.lacks.get(&peer.id) != Some(&self.target))
+            .filter(|peer| self.lacks_bodies_for.get(&peer.id) != Some(&self.target))
             .filter_map(|peer| Some((peer, peer.tip?.point.height.0)))
             .filter(|(_, height)| *height >= lowest.height.0)
             .collect();
@@ -131,7 +130,7 @@ impl Sync {
         });
         let members = idle.iter().filter(|(peer, _)| peer.masternode).count();
         let mut idle: Vec<_> = idle.into_iter().map(|(peer, height)| (peer.id, height)).collect();
-        if members > 1 && std::mem::take(&mut self.was_let_down) {
+        if members > 1 && std::mem::take(&mut self.had_undelivered_bodies) {
             idle.swap(0, peers.draw_evenly(members));
         }
         idle
@@ -142,17 +141,15 @@ impl Sync {
     pub fn bodies(
         &mut self,
         ctx: &mut EventContext,
-        (from, number): (PeerId, u32),
+        from: PeerId,
+        number: u32,
         bodies: &[Vec<Tx>],
         peers: &mut Peers,
         chain: &mut Chain,
     ) -> Result<bool, Refusal> {
         // An answer may come after we have given up waiting for it: that is no fault, but another peer has been asked by
         // now.
-        if self.bodies.get(&from).is_none_or(|request| request.number != number) {
-            return Ok(false);
-        }
-        let Some(mut request) = self.bodies.remove(&from) else { return Ok(false) };
+        let Some(mut request) = self.take_body_request(from, number) else { return Ok(false) };
         self.wake();
         self.is_refused = false;
         if request.purpose != Purpose::OtherChain {
@@ -174,7 +171,7 @@ impl Sync {
             || codec::encode(&bodies).len() >= ANSWER_BYTES_MAX / 2;
         if !whole {
             // There was room for more in the answer, so the peer does not have the rest.
-            self.note_lack(ctx.now.mono, from, request.purpose);
+            self.note_missing_bodies(ctx.now.mono, from, request.purpose);
         }
         peers.rate(from, whole, took_ms, self.answer_ms);
         request.points.drain(..bodies.len().min(request.points.len()));
@@ -185,37 +182,39 @@ impl Sync {
     /// The peer answers that it does not have these bodies, or not any more. That may be no fault. But a peer that always
     /// says so, and shows a new tip each time, would be asked again and again for the lowest bodies, for which all others
     /// wait. So it counts as a failure.
-    pub(super) fn bodies_gone(
+    pub(super) fn on_bodies_gone(
         &mut self,
         now: Monotonic,
         peers: &mut Peers,
         from: PeerId,
         number: u32,
     ) {
-        if self.bodies.get(&from).is_some_and(|request| request.number == number) {
-            if let Some(request) = self.bodies.remove(&from) {
-                self.note_lack(now, from, request.purpose);
-                peers.failed(from);
-                self.requeue(request);
-            }
-            self.wake();
-        }
+        let Some(request) = self.take_body_request(from, number) else { return };
+        self.note_missing_bodies(now, from, request.purpose);
+        peers.failed(from);
+        self.requeue(request);
+        self.wake();
+    }
+
+    fn take_body_request(&mut self, peer: PeerId, number: u32) -> Option<BodyRequest> {
+        self.bodies.get(&peer).filter(|request| request.number == number)?;
+        self.bodies.remove(&peer)
     }
 
     /// Notes that a peer does not have what we asked for, so that it is not asked for the same again at once.
-    fn note_lack(&mut self, now: Monotonic, peer: PeerId, purpose: Purpose) {
+    fn note_missing_bodies(&mut self, now: Monotonic, peer: PeerId, purpose: Purpose) {
         match purpose {
             // Only towards this target: the peer may be on another fork, and have all bodies there.
-            Purpose::Target(target) => _ = self.lacks.insert(peer, target),
-            Purpose::OtherChain => self.pass_over(peer, now),
+            Purpose::Target(target) => _ = self.lacks_bodies_for.insert(peer, target),
+            Purpose::OtherChain => self.backoff.pass_over(peer, now, self.answer_ms),
         }
     }
 
     /// Puts what a peer has not delivered back into the queue.
     pub(super) fn requeue(&mut self, request: BodyRequest) {
-        self.was_let_down |= !request.points.is_empty();
+        self.had_undelivered_bodies |= !request.points.is_empty();
         if request.purpose != Purpose::Target(self.target) {
-            // The queue leads elsewhere now. If these are needed there, too, `plan_queue` finds them.
+            // The target has changed. If it needs these bodies too, `plan_queue` finds them.
             return;
         }
         for point in request.points.into_iter().rev() {
@@ -251,20 +250,15 @@ impl Sync {
     }
 
     /// The blocks up to `tip` whose bodies sync has to fetch now, lowest first.
-    pub(super) fn bodies_to_fetch(
-        &mut self,
-        now: Monotonic,
-        tip: &Entry,
-        inputs: &SyncInputs,
-    ) -> Vec<Point> {
+    fn bodies_to_fetch(&mut self, now: Monotonic, tip: &Entry, inputs: &SyncInputs) -> Vec<Point> {
         let mut lacking = inputs.chain.lacking(tip);
         // The messages of a single new block are mostly in the mempool, and the relay completes it from there. We fetch its
         // body only when that takes too long.
         if lacking.len() == 1
             && !tip.proven
-            && (inputs.relay.is_pending(&tip.point.hash) || now.since(tip.seen) < PATIENCE_MS)
+            && (inputs.relay.is_pending(&tip.point.hash) || now.since(tip.seen) < RELAY_GRACE_MS)
         {
-            self.due = self.due.min(now.plus(PATIENCE_MS));
+            self.due = self.due.min(now.plus(RELAY_GRACE_MS));
             lacking.clear();
         }
         lacking
@@ -294,5 +288,54 @@ impl Sync {
             self.stalled.insert(point.hash, now);
             self.queue.clear();
         }
+    }
+
+    /// Asks a member for the lowest bodies that we lack of its own chain, unless such a request is open already.
+    fn ask_for_other_chain(
+        &mut self,
+        ctx: &mut EventContext,
+        inputs: &SyncInputs,
+        peers: &mut Peers,
+    ) {
+        let chain = inputs.chain;
+        let is_open = self.bodies.values().any(|it| it.purpose == Purpose::OtherChain);
+        // While a sealed block is missing, no other chain matters.
+        if is_open || self.bodies.len() >= self.asked_max || chain.awaits_seal() {
+            return;
+        }
+        let members = peers.ready().filter(|peer| peer.masternode && self.is_idle(peer));
+        let offers: Vec<_> = members
+            .filter_map(|peer| Some((peer.id, self.tip_to_fetch(peer, chain, &ctx.db)?)))
+            .collect();
+        if offers.is_empty() {
+            return;
+        }
+        let target = self.target.and_then(|target| chain.entry(&target));
+        let towards_target = target.map_or(Vec::new(), |target| chain.lacking(target));
+        let mut others = Vec::new();
+        for (peer, end) in offers {
+            let lacking = self.bodies_to_fetch(ctx.now.mono, end, inputs);
+            // If the highest missing body leads to the target, the queue has them all.
+            if lacking.last().is_some_and(|highest| !towards_target.contains(highest)) {
+                others.push((peer, lacking));
+            }
+        }
+        if !others.is_empty() {
+            let (peer, mut points) = others.swap_remove(peers.draw_evenly(others.len()));
+            points.truncate(RANGE_MAX);
+            self.request_bodies(ctx, peer, points, Purpose::OtherChain);
+        }
+    }
+
+    /// The last header that we have of a peer's chain, if that chain lacks bodies, is worth fetching, and is not the target.
+    fn tip_to_fetch<'a>(&self, peer: &Peer, chain: &'a Chain, db: &Overlay) -> Option<&'a Entry> {
+        let request = self.headers.as_ref().filter(|request| request.peer == peer.id);
+        // If its request for headers waits for bodies, those are the ones that we need. We may not have its tip yet.
+        let paused_at = request.and_then(|request| request.paused_at());
+        let end = paused_at.or(peer.tip.map(|tip| tip.point))?;
+        let end = chain.entry(&end.hash).filter(|it| !it.full && Some(end.hash) != self.target)?;
+        // A long chain comes a window at a time, and its first window may be lighter than ours. We learn whether the whole is better only
+        // if we fetch these bodies, and so make room for the next headers.
+        (paused_at.is_some() || chain.is_better_than_ours(end, db)).then_some(end)
     }
 }

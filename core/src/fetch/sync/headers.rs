@@ -1,9 +1,9 @@
 //! Fetching headers: which blocks does a peer have that we lack?
 //!
-//! One peer is asked at a time, and the request goes through these states ([`Asked`]): `Find`, where does your chain leave
+//! One peer is asked at a time, and the request goes through these states ([`Stage`]): `Find`, where does your chain leave
 //! ours? `Above`, which headers follow from there? `Checking`, the answer is here, and some of it is checked in each event.
 //! Then `Above` again for the next headers, until the peer has no more. When too many headers are ahead of our chain, the
-//! request is `Later`: it waits until their bodies have come, but only for a while.
+//! request is `WindowFull`: it waits until their bodies have come, but only for a while.
 //!
 //! Usually the request ends with the peer's last header. But hostile members can fill the tree with heavy chains. The headers of the
 //! next peer would then push out the honest ones that we have just fetched, each time before we have asked for their bodies. So if a
@@ -15,7 +15,7 @@
 use std::collections::VecDeque;
 use std::rc::Rc;
 
-use super::{PAUSE_MAX, Sync, SyncInputs, WINDOW_MAX};
+use super::{BODY_WAIT_TIMEOUTS, Sync, SyncInputs, WINDOW_MAX};
 use crate::blocks::chain::{Chain, HeaderVerdict, Unvouched};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
@@ -25,27 +25,27 @@ use crate::types::header::SignedHeader;
 use crate::types::message::{ByeReason, HEADERS_MAX, Message, Tip};
 use crate::types::point::Point;
 
-/// What one peer is being asked.
+/// The exchange in which we fetch the headers of one peer's chain.
 #[derive(Debug)]
 pub struct HeaderRequest {
     pub peer: PeerId,
-    /// When the last question was sent. In the states `Later` and `Ended`, when the pause began.
+    /// When the last request was sent. In the states `WindowFull` and `Ended`, when the pause began.
     pub sent: Monotonic,
     /// How long the answer took that is being checked.
     pub took_ms: u64,
     pub number: u32,
-    pub asked: Asked,
+    pub stage: Stage,
     /// The tip that made us ask: the peer has promised this chain.
     pub promised: Tip,
     /// Only for headers up to a certified block: the last header of each answer that has come and is not proven yet.
-    pub trail: Option<Vec<Point>>,
+    pub batch_ends: Option<Vec<Point>>,
     /// The last headers that have come, if they are too many for their slots and wait for vouchers (`chain/surplus.rs`).
     pub unvouched: Unvouched,
 }
 
-/// How far a request is. `Find` asks which of these points is on the peer's chain, `Above` asks for the headers after one.
+/// The stage of a header request: first `Find` the common block, then fetch the headers `Above` it.
 #[derive(Debug)]
-pub enum Asked {
+pub enum Stage {
     Find(Vec<Point>),
     Above(Point),
     /// The answer is here: the last header checked, those left, and whether the peer may have more.
@@ -55,28 +55,28 @@ pub enum Asked {
         full: bool,
     },
     /// So many headers are ahead of our chain that we wait for their bodies before we ask for the next ones.
-    Later(Point),
+    WindowFull(Point),
     /// The peer's chain ends here. We wait for its bodies, because the headers of another peer could push it out of the tree.
     Ended(Point),
 }
 
 impl HeaderRequest {
-    pub fn new(peer: PeerId, number: u32, sent: Monotonic, asked: Asked, promised: Tip) -> Self {
-        let (trail, unvouched) = (None, Unvouched::default());
-        HeaderRequest { peer, sent, took_ms: 0, number, asked, promised, trail, unvouched }
+    pub fn new(peer: PeerId, number: u32, sent: Monotonic, stage: Stage, promised: Tip) -> Self {
+        let (batch_ends, unvouched) = (None, Unvouched::default());
+        HeaderRequest { peer, sent, took_ms: 0, number, stage, promised, batch_ends, unvouched }
     }
 
     /// The last header that has come, if we wait for bodies before we ask for more.
     pub fn paused_at(&self) -> Option<Point> {
-        match self.asked {
-            Asked::Later(last) | Asked::Ended(last) => Some(last),
-            Asked::Find(_) | Asked::Above(_) | Asked::Checking { .. } => None,
+        match self.stage {
+            Stage::WindowFull(last) | Stage::Ended(last) => Some(last),
+            Stage::Find(_) | Stage::Above(_) | Stage::Checking { .. } => None,
         }
     }
 
     /// Whether the peer owes an answer.
     pub fn is_open(&self) -> bool {
-        matches!(self.asked, Asked::Find(_) | Asked::Above(_))
+        matches!(self.stage, Stage::Find(_) | Stage::Above(_))
     }
 }
 
@@ -88,11 +88,11 @@ impl Sync {
         inputs: &SyncInputs,
         peers: &mut Peers,
     ) {
-        match self.headers.as_ref().map(|request| &request.asked) {
-            Some(&Asked::Later(above)) if inputs.chain.ahead(&above) <= WINDOW_MAX / 2 => {
+        match self.headers.as_ref().map(|request| &request.stage) {
+            Some(&Stage::WindowFull(above)) if inputs.chain.ahead(&above) <= WINDOW_MAX / 2 => {
                 return self.ask_above(ctx, above);
             }
-            Some(Asked::Ended(end)) if !is_at_risk(end, inputs.chain) => self.headers = None,
+            Some(Stage::Ended(end)) if !may_be_trimmed(end, inputs.chain) => self.headers = None,
             Some(_) => return,
             None => {}
         }
@@ -103,38 +103,40 @@ impl Sync {
         let mut better: Vec<PeerId> = Vec::new();
         for peer in peers.ready() {
             let Some(tip) = peer.tip else { continue };
-            let asked = self.looked_at.get(&peer.id).filter(|(hash, _)| *hash == tip.point.hash);
-            if let Some(again_at) = asked.map(|(_, asked_at)| asked_at.plus(self.look_again_ms())) {
+            let asked = self.asked_tips.get(&peer.id).filter(|(hash, _)| *hash == tip.point.hash);
+            if let Some(again_at) =
+                asked.map(|(_, asked_at)| asked_at.plus(super::REASK_TIMEOUTS * self.answer_ms))
+            {
                 if again_at > ctx.now.mono {
                     self.due = self.due.min(again_at);
                     continue;
                 }
             }
-            if self.passed_over.contains_key(&peer.id) {
+            if self.backoff.contains(peer.id) {
                 continue;
             }
-            if self.is_of_interest(ctx, peer.id, &tip, inputs) {
+            if self.may_have_better_chain(ctx, peer.id, &tip, inputs) {
                 better.push(peer.id);
             }
         }
         let drawn = self.lottery.draw(ctx.now.mono, &better, peers);
         if let Some((peer, promised)) = drawn.and_then(|id| Some((id, peers.get(id)?.tip?))) {
             let locator = inputs.chain.locator(&ctx.db);
-            let number = self.request_number();
-            self.looked_at.insert(peer, (promised.point.hash, ctx.now.mono));
+            let number = self.next_request_number();
+            self.asked_tips.insert(peer, (promised.point.hash, ctx.now.mono));
             ctx.out.send(peer, Message::Find { request: number, locator: locator.clone() });
-            let asked = Asked::Find(locator);
+            let asked = Stage::Find(locator);
             let sent = ctx.now.mono;
             self.headers = Some(HeaderRequest::new(peer, number, sent, asked, promised));
         }
     }
 
     fn ask_above(&mut self, ctx: &mut EventContext, above: Point) {
-        let number = self.request_number();
+        let number = self.next_request_number();
         if let Some(request) = &mut self.headers {
             request.number = number;
             request.sent = ctx.now.mono;
-            request.asked = Asked::Above(above);
+            request.stage = Stage::Above(above);
             ctx.out.send(request.peer, Message::WantHeaders { request: number, above });
         }
     }
@@ -149,14 +151,14 @@ impl Sync {
         chain: &Chain,
     ) -> Option<ByeReason> {
         let request = self.request_of(from, number)?;
-        let Asked::Find(locator) = &request.asked else {
+        let Stage::Find(locator) = &request.stage else {
             return Some(ByeReason::Protocol);
         };
         if !locator.contains(&point) {
             self.headers = None;
             return Some(ByeReason::Protocol);
         }
-        self.go_on(ctx, point, chain.ahead(&point));
+        self.continue_or_pause(ctx, point, chain.ahead(&point));
         self.wake();
         None
     }
@@ -172,16 +174,16 @@ impl Sync {
     ) -> bool {
         let asked = self.headers.as_mut().filter(|it| it.peer == from && it.number == number);
         let Some(request) = asked else { return false };
-        let Asked::Above(above) = request.asked else { return false };
+        let Stage::Above(above) = request.stage else { return false };
         let full = headers.len() == HEADERS_MAX;
         request.took_ms = now.since(request.sent);
-        request.asked = Asked::Checking { above, left: headers.to_vec().into(), full };
+        request.stage = Stage::Checking { above, left: headers.to_vec().into(), full };
         true
     }
 
     /// Whether `check_headers` has something to do.
     pub fn has_headers(&self) -> bool {
-        self.headers.as_ref().is_some_and(|it| matches!(it.asked, Asked::Checking { .. }))
+        self.headers.as_ref().is_some_and(|it| matches!(it.stage, Stage::Checking { .. }))
     }
 
     /// Checks as many of the headers received as one event may. When all are checked, asks for the next ones. Returns who is
@@ -192,15 +194,15 @@ impl Sync {
         peers: &mut Peers,
         chain: &mut Chain,
     ) -> Option<(PeerId, ByeReason)> {
-        let mut request = self.headers.take_if(|it| matches!(it.asked, Asked::Checking { .. }))?;
+        let mut request = self.headers.take_if(|it| matches!(it.stage, Stage::Checking { .. }))?;
         self.wake();
-        if request.trail.is_some() {
+        if request.batch_ends.is_some() {
             return self.check_segment(ctx, peers, chain, request);
         }
         let member_tips = peers.ready().filter(|peer| peer.masternode).filter_map(|peer| peer.tip);
         chain.set_member_tips(member_tips.map(|tip| tip.point.hash).collect());
         let from = request.peer;
-        let Asked::Checking { above, left, full } = &mut request.asked else { return None };
+        let Stage::Checking { above, left, full } = &mut request.stage else { return None };
         let empty = left.is_empty();
         while ctx.budget.left_for(Consumer::Headers) > 0 {
             let Some(header) = left.pop_front().map(Rc::new) else { break };
@@ -227,7 +229,7 @@ impl Sync {
                 | HeaderVerdict::Surplus
                 | HeaderVerdict::Invalid => {
                     // We cannot follow this chain. Whether that is the peer's fault or ours does not show here.
-                    self.end_headers(from, ctx.now.mono);
+                    self.abandon_headers(from, ctx.now.mono);
                     return None;
                 }
             }
@@ -241,19 +243,19 @@ impl Sync {
         let delivered = above == promised.point || above.height >= promised.point.height;
         peers.rate(from, full || delivered, took_ms, self.answer_ms);
         if full {
-            self.go_on(ctx, above, chain.ahead(&above));
+            self.continue_or_pause(ctx, above, chain.ahead(&above));
             return None;
         }
         // The answer was not full, so these were the last headers of the peer's chain.
         let is_member = peers.get(from).is_some_and(|peer| peer.masternode);
-        if is_member && is_at_risk(&above, chain) {
-            self.pause(ctx.now.mono, Asked::Ended(above));
+        if is_member && may_be_trimmed(&above, chain) {
+            self.pause(ctx.now.mono, Stage::Ended(above));
         } else {
             self.headers = None;
         }
         if empty {
             // Otherwise a peer that shows a new tip each time, and never a header, would keep us from asking the others.
-            self.pass_over(from, ctx.now.mono);
+            self.backoff.pass_over(from, ctx.now.mono, self.answer_ms);
         }
         let latest = peers.get(from).and_then(|peer| peer.tip);
         let moved = latest.is_none_or(|tip| tip.point != promised.point);
@@ -261,34 +263,34 @@ impl Sync {
     }
 
     /// The peer answers that the point we asked about is not on its chain, or not any more. That breaks no promise.
-    pub(super) fn headers_gone(&mut self, now: Now, from: PeerId, number: u32) {
+    pub(super) fn on_headers_gone(&mut self, now: Now, from: PeerId, number: u32) {
         if self.request_of(from, number).is_some() {
-            self.end_headers(from, now.mono);
+            self.abandon_headers(from, now.mono);
             self.wake();
         }
     }
 
-    pub(super) fn go_on(&mut self, ctx: &mut EventContext, above: Point, ahead: usize) {
+    pub(super) fn continue_or_pause(&mut self, ctx: &mut EventContext, above: Point, ahead: usize) {
         if ahead < WINDOW_MAX {
             self.ask_above(ctx, above);
         } else {
-            self.pause(ctx.now.mono, Asked::Later(above));
+            self.pause(ctx.now.mono, Stage::WindowFull(above));
         }
     }
 
     /// Lets the request wait for bodies from now on. `state` says why.
-    fn pause(&mut self, now: Monotonic, state: Asked) {
+    fn pause(&mut self, now: Monotonic, state: Stage) {
         if let Some(request) = &mut self.headers {
             request.sent = now;
-            request.asked = state;
+            request.stage = state;
         }
     }
 
     /// Gives the request up. The peer may be asked about the same tip again later.
-    fn end_headers(&mut self, peer: PeerId, now: Monotonic) {
+    pub(super) fn abandon_headers(&mut self, peer: PeerId, now: Monotonic) {
         self.headers = None;
-        self.looked_at.remove(&peer);
-        self.pass_over(peer, now);
+        self.asked_tips.remove(&peer);
+        self.backoff.pass_over(peer, now, self.answer_ms);
     }
 
     fn request_of(&self, from: PeerId, number: u32) -> Option<&HeaderRequest> {
@@ -296,20 +298,20 @@ impl Sync {
         self.headers.as_ref().filter(|request| request.peer == from && request.number == number)
     }
 
-    /// When the request is given up if nothing happens. Nothing while headers are being checked.
+    /// When the request is given up if nothing happens. `None` while headers are being checked.
     pub(super) fn headers_deadline(&self) -> Option<Monotonic> {
         let request = self.headers.as_ref()?;
-        match request.asked {
-            Asked::Find(_) | Asked::Above(_) => Some(request.sent.plus(self.answer_ms)),
-            Asked::Later(_) | Asked::Ended(_) => {
-                Some(request.sent.plus(PAUSE_MAX * self.answer_ms))
+        match request.stage {
+            Stage::Find(_) | Stage::Above(_) => Some(request.sent.plus(self.answer_ms)),
+            Stage::WindowFull(_) | Stage::Ended(_) => {
+                Some(request.sent.plus(BODY_WAIT_TIMEOUTS * self.answer_ms))
             }
-            Asked::Checking { .. } => None,
+            Stage::Checking { .. } => None,
         }
     }
 }
 
 /// Whether the chain that ends here lacks bodies, and other headers are likely to push it out of the tree.
-fn is_at_risk(end: &Point, chain: &Chain) -> bool {
+fn may_be_trimmed(end: &Point, chain: &Chain) -> bool {
     chain.was_overfull() && chain.entry(&end.hash).is_some_and(|entry| !entry.full)
 }

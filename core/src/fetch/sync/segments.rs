@@ -5,15 +5,15 @@
 //! and no signature or juror has to be checked.
 //!
 //! But headers are asked for from below, at most 512 in one answer (a *batch*), and the proof comes from above. When a
-//! segment is longer than a batch, the first ones cannot be proven when they come. They only hang together, and anybody can
+//! segment is longer than a batch, the first ones cannot be proven when they come. They only link to each other, and anybody can
 //! make up any number of those. If we kept them all, a peer could fill our memory. So a long segment is fetched twice:
 //!
-//! 1. The first time one peer shows all of it, and we keep only the last point of each batch (`HeaderRequest::trail`).
+//! 1. The first time one peer shows all of it, and we keep only the last point of each batch (`HeaderRequest::batch_ends`).
 //! 2. When a batch reaches the sealed block, these points are proven, too. They become the `skeleton`.
 //! 3. The second time each batch is proven by its point in the skeleton, and is taken at once. Now each batch may come from
 //!    another peer.
 
-use super::headers::{Asked, HeaderRequest};
+use super::headers::{HeaderRequest, Stage};
 use super::{Sync, SyncInputs, WINDOW_MAX};
 use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
@@ -29,12 +29,12 @@ use crate::types::point::Point;
 const SKELETON_MAX: usize = 4_096;
 
 /// How far a batch of headers is proven.
-enum Proof {
-    /// The first headers are, so many of them.
-    Up(usize),
-    /// It does not reach a proven point yet.
-    Open,
-    /// It is false: it has another block at the height of a proven one.
+enum BatchProof {
+    /// This many headers at the start of the batch are proven.
+    Prefix(usize),
+    /// The batch does not reach a proven point yet.
+    Unproven,
+    /// The batch has another block at the height of a proven one.
     Conflict,
 }
 
@@ -56,16 +56,16 @@ impl Sync {
         let holds = |peer: &&Peer| {
             let shown = peer.tip.is_some_and(|tip| leads_to(&tip, &next, inputs.chain));
             let is_pruned = peer.floor.is_some_and(|floor| pruned::is_above(floor, above.height));
-            shown && !is_pruned && !self.passed_over.contains_key(&peer.id)
+            shown && !is_pruned && !self.backoff.contains(peer.id)
         };
         let holders: Vec<PeerId> = peers.ready().filter(holds).map(|peer| peer.id).collect();
         let Some(peer) = self.lottery.draw(ctx.now.mono, &holders, peers) else { return };
         let Some(promised) = peers.get(peer).and_then(|peer| peer.tip) else { return };
-        let number = self.request_number();
+        let number = self.next_request_number();
         ctx.out.send(peer, Message::WantHeaders { request: number, above });
-        let (asked, sent) = (Asked::Above(above), ctx.now.mono);
+        let (asked, sent) = (Stage::Above(above), ctx.now.mono);
         let request = HeaderRequest::new(peer, number, sent, asked, promised);
-        self.headers = Some(HeaderRequest { trail: Some(Vec::new()), ..request });
+        self.headers = Some(HeaderRequest { batch_ends: Some(Vec::new()), ..request });
     }
 
     /// Checks a batch of a segment. When it is proven, the next batch is asked from a peer that is drawn anew
@@ -79,73 +79,78 @@ impl Sync {
         mut request: HeaderRequest,
     ) -> Option<(PeerId, ByeReason)> {
         let from = request.peer;
-        let Asked::Checking { above, left, full } = &mut request.asked else { return None };
+        let Stage::Checking { above, left, full } = &mut request.stage else { return None };
         let (above, full) = (*above, *full);
         let (promised, took_ms) = (request.promised, request.took_ms);
-        let headers: Vec<SignedHeader> = std::mem::take(left).into();
-        let Some(points) = linked(&above, &headers) else {
+        let mut headers: Vec<SignedHeader> = std::mem::take(left).into();
+        let Some(points) = linked_points(&above, &headers) else {
             return Some((from, ByeReason::Invalid));
         };
         // If no certified block is missing any more, what we asked for has come in another way.
         chain.unproven(&ctx.db)?;
         let end = points.last().copied().unwrap_or(above);
-        let trail = request.trail.get_or_insert_with(Vec::new);
-        match self.proof(&above, &points, chain, ctx) {
-            Proof::Up(_) if !trail.is_empty() => {
+        let batch_ends = request.batch_ends.get_or_insert_with(Vec::new);
+        match self.prove_batch(&above, &points, chain, ctx) {
+            BatchProof::Prefix(_) if !batch_ends.is_empty() => {
                 // The points of all batches are proven. Now the headers are fetched for the second time.
-                self.skeleton = std::mem::take(trail);
+                self.skeleton = std::mem::take(batch_ends);
             }
-            Proof::Up(count) => {
-                let mut headers = headers;
+            BatchProof::Prefix(count) => {
                 headers.truncate(count);
                 chain.add_proven(ctx.now.mono, headers, &ctx.db);
                 let whole = full || end.height >= promised.point.height;
                 peers.rate(from, whole, took_ms, self.answer_ms);
             }
-            Proof::Open if full && trail.len() < SKELETON_MAX => {
-                trail.push(end);
+            BatchProof::Unproven if full && batch_ends.len() < SKELETON_MAX => {
+                batch_ends.push(end);
                 self.headers = Some(request);
-                self.go_on(ctx, end, chain.ahead(&end));
+                self.continue_or_pause(ctx, end, chain.ahead(&end));
             }
-            Proof::Open | Proof::Conflict => {
+            BatchProof::Unproven | BatchProof::Conflict => {
                 peers.failed(from);
-                self.pass_over(from, ctx.now.mono);
+                self.backoff.pass_over(from, ctx.now.mono, self.answer_ms);
                 // The peer has shown the seal, and a tip above the sealed block. If it still does, it has promised a chain
                 // that it does not have. If its tip has changed since, it broke no promise.
                 let latest = peers.get(from).and_then(|peer| peer.tip);
-                let stands =
+                let is_unchanged =
                     latest.is_some_and(|it| (it.point, it.seal) == (promised.point, promised.seal));
                 let next = chain.unproven(&ctx.db).map(|(_, next)| next.index);
-                let said = next.is_some_and(|index| promised.seal.index >= index);
-                return (stands && said).then_some((from, ByeReason::Promise));
+                let showed_seal = next.is_some_and(|index| promised.seal.index >= index);
+                return (is_unchanged && showed_seal).then_some((from, ByeReason::Promise));
             }
         }
         None
     }
 
     /// Compares a batch with the points that are proven: those of the skeleton, and the certified blocks that we lack.
-    fn proof(&self, above: &Point, points: &[Point], chain: &Chain, ctx: &EventContext) -> Proof {
+    fn prove_batch(
+        &self,
+        above: &Point,
+        points: &[Point],
+        chain: &Chain,
+        ctx: &EventContext,
+    ) -> BatchProof {
         let mut proven = 0;
         let mut fits = |point: &Point| {
-            let Some(place) = point.height.0.checked_sub(above.height.0 + 1) else { return true };
-            let Some(found) = usize::try_from(place).ok().and_then(|at| points.get(at)) else {
+            let Some(offset) = point.height.0.checked_sub(above.height.0 + 1) else { return true };
+            let Some(found) = usize::try_from(offset).ok().and_then(|at| points.get(at)) else {
                 return true;
             };
-            proven = proven.max(usize::try_from(place).map_or(0, |at| at + 1));
+            proven = proven.max(usize::try_from(offset).map_or(0, |at| at + 1));
             found == point
         };
         if !self.skeleton.iter().all(&mut fits) {
-            return Proof::Conflict;
+            return BatchProof::Conflict;
         }
         let end = points.last().map_or(above.height, |point| point.height);
         let mut seal = chain.unproven(&ctx.db).map(|(_, next)| next);
         while let Some(next) = seal.filter(|next| next.height <= end) {
             if !fits(&next.point()) {
-                return Proof::Conflict;
+                return BatchProof::Conflict;
             }
             seal = chain.seal_after(next.index, &ctx.db);
         }
-        if proven > 0 { Proof::Up(proven) } else { Proof::Open }
+        if proven > 0 { BatchProof::Prefix(proven) } else { BatchProof::Unproven }
     }
 }
 
@@ -156,8 +161,8 @@ fn leads_to(tip: &Tip, next: &Checkpoint, chain: &Chain) -> bool {
         && (tip.seal.index >= next.index || chain.network().listed(next.index).is_some())
 }
 
-/// The points of these headers, if each is the parent of the next and the first is a child of `above`. Otherwise nothing.
-pub(super) fn linked(above: &Point, headers: &[SignedHeader]) -> Option<Vec<Point>> {
+/// The points of these headers, if each is the parent of the next and the first is a child of `above`. Otherwise `None`.
+pub(super) fn linked_points(above: &Point, headers: &[SignedHeader]) -> Option<Vec<Point>> {
     let mut points = Vec::with_capacity(headers.len().min(HEADERS_MAX));
     let mut below = *above;
     for header in headers {

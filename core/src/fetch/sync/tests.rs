@@ -29,10 +29,10 @@ const START: u64 = 1_000 * 20 * SLOT_MS;
 
 /// How a peer answers.
 #[derive(Clone)]
-enum Nature {
+enum Behaviour {
     /// Serves these blocks.
     Honest(Rc<Vec<Block>>),
-    /// Serves them, too, but one header or body in each answer, just before the deadline.
+    /// Serves these blocks, but only one header or body in each answer, just before the deadline.
     Drips(Rc<Vec<Block>>),
     /// Serves headers, and has no bodies.
     Hollow(Rc<Vec<Block>>),
@@ -49,9 +49,9 @@ struct Fixture {
     peers: Peers,
     relay: Relay,
     sync: Sync,
-    natures: BTreeMap<PeerId, Nature>,
+    natures: BTreeMap<PeerId, Behaviour>,
     ms: u64,
-    /// From asking to the answer.
+    /// The time from a request to its answer.
     trip_ms: u64,
     blamed: Vec<(u64, ByeReason)>,
     /// How many blocks were refused for their messages.
@@ -140,16 +140,16 @@ impl Fixture {
             points.iter().for_each(|point| *self.asked.entry(*point).or_default() += 1);
             self.asked_of.insert(peer);
         }
-        let nature = self.natures.get(&peer).cloned().unwrap_or(Nature::Stalls);
-        let late = matches!(nature, Nature::Drips(_));
-        if let Some(answer) = answer(genesis(&self.builder.network), &nature, message) {
+        let behaviour = self.natures.get(&peer).cloned().unwrap_or(Behaviour::Stalls);
+        let late = matches!(behaviour, Behaviour::Drips(_));
+        if let Some(answer) = answer(genesis(&self.builder.network), &behaviour, message) {
             let trip = if late { ANSWER_MS - 100 } else { self.trip_ms };
             self.under_way.push((self.ms + trip, peer, answer));
         }
     }
 
-    fn join(&mut self, id: u64, number: u8, tip: Tip, nature: Nature) {
-        self.natures.insert(PeerId(id), nature);
+    fn join(&mut self, id: u64, number: u8, tip: Tip, behaviour: Behaviour) {
+        self.natures.insert(PeerId(id), behaviour);
         self.event(|test, ctx| {
             assert!(test.builder.connect(&mut test.peers, ctx, id, number, true));
             test.show(id, tip);
@@ -171,17 +171,17 @@ impl Fixture {
                 wrong.into_iter().for_each(|reason| test.ban(ctx, from, reason));
             }
             Message::Headers { request, headers } => {
-                let verdict = test.sync.headers(ctx, (from, *request), headers, &mut test.chain);
+                let verdict = test.sync.headers(ctx, from, *request, headers, &mut test.chain);
                 verdict.err().into_iter().for_each(|reason| test.ban(ctx, from, reason));
             }
             Message::Bodies { request, bodies } => {
                 let (peers, chain) = (&mut test.peers, &mut test.chain);
-                if test.sync.bodies(ctx, (from, *request), bodies, peers, chain).is_err() {
+                if test.sync.bodies(ctx, from, *request, bodies, peers, chain).is_err() {
                     test.ban(ctx, from, ByeReason::Invalid);
                 }
             }
             Message::Gone { request } => {
-                test.sync.gone(ctx.now, (from, *request), &mut test.peers);
+                test.sync.gone(ctx.now, from, *request, &mut test.peers);
             }
             Message::Hello(_)
             | Message::Ping { .. }
@@ -253,13 +253,13 @@ fn index_in(blocks: &[Block], point: &Point) -> Option<usize> {
     blocks.get(index).filter(|block| block.header.point() == *point).map(|_| index)
 }
 
-fn answer(first: Point, nature: &Nature, message: &Message) -> Option<Message> {
-    let (blocks, most, hollow) = match nature {
-        Nature::Honest(blocks) => (blocks, HEADERS_MAX, false),
-        Nature::Drips(blocks) => (blocks, 1, false),
-        Nature::Hollow(blocks) => (blocks, HEADERS_MAX, true),
-        Nature::Gone => (&Rc::default(), 0, true),
-        Nature::Stalls => return None,
+fn answer(first: Point, behaviour: &Behaviour, message: &Message) -> Option<Message> {
+    let (blocks, most, hollow) = match behaviour {
+        Behaviour::Honest(blocks) => (blocks, HEADERS_MAX, false),
+        Behaviour::Drips(blocks) => (blocks, 1, false),
+        Behaviour::Hollow(blocks) => (blocks, HEADERS_MAX, true),
+        Behaviour::Gone => (&Rc::default(), 0, true),
+        Behaviour::Stalls => return None,
     };
     let index_of = |point: &Point| index_in(blocks, point);
     Some(match message {
@@ -330,7 +330,7 @@ fn each_block_is_fetched_once_and_from_several_peers() {
     let blocks = test.line(0, 1, 700);
     for id in 2..=4 {
         let number = u8::try_from(id).expect("few");
-        test.join(id, number, tip_of(&blocks), Nature::Honest(blocks.clone()));
+        test.join(id, number, tip_of(&blocks), Behaviour::Honest(blocks.clone()));
     }
     assert!(test.run(&blocks, 60_000).is_some());
     assert!(test.asked.values().all(|times| *times == 1), "nothing is fetched twice");
@@ -344,8 +344,8 @@ fn each_block_is_fetched_once_and_from_several_peers() {
 fn peer_without_the_blocks_is_passed_over_and_not_blamed() {
     let mut test = Fixture::new();
     let blocks = test.line(0, 1, 100);
-    test.join(2, 2, tip_at(tip_of(&blocks).point, 900), Nature::Gone);
-    test.join(3, 3, tip_of(&blocks), Nature::Honest(blocks.clone()));
+    test.join(2, 2, tip_at(tip_of(&blocks).point, 900), Behaviour::Gone);
+    test.join(3, 3, tip_of(&blocks), Behaviour::Honest(blocks.clone()));
     assert!(test.run(&blocks, 20_000).is_some());
     assert_eq!(test.blamed, []);
 }
@@ -356,11 +356,11 @@ fn peer_breaks_a_promise_only_if_its_tip_has_not_moved() {
         let mut test = Fixture::new();
         let blocks = test.line(0, 1, 30);
         let lie = Point { height: Height(99), hash: BlockHash(Hash([9; 32])) };
-        test.join(2, 2, tip_at(lie, 99), Nature::Honest(blocks.clone()));
+        test.join(2, 2, tip_at(lie, 99), Behaviour::Honest(blocks.clone()));
         if moves {
             test.event(|test, _| test.show(2, tip_of(&blocks)));
         }
-        test.join(3, 3, tip_of(&blocks), Nature::Honest(blocks.clone()));
+        test.join(3, 3, tip_of(&blocks), Behaviour::Honest(blocks.clone()));
         assert!(test.run(&blocks, 20_000).is_some());
         assert_eq!(test.blamed, if moves { vec![] } else { vec![(2, ByeReason::Promise)] });
     }
@@ -370,7 +370,7 @@ fn peer_breaks_a_promise_only_if_its_tip_has_not_moved() {
 fn peer_with_unlinked_headers_or_foreign_bodies_is_blamed() {
     let mut test = Fixture::new();
     let blocks = test.line(0, 1, 30);
-    test.join(2, 2, tip_of(&blocks), Nature::Stalls);
+    test.join(2, 2, tip_of(&blocks), Behaviour::Stalls);
     let headers: Vec<_> = blocks.iter().skip(1).map(|block| block.header.clone()).collect();
     let start = genesis(&test.builder.network);
     test.receive(PeerId(2), &Message::Intersect { request: 1, point: start });
@@ -378,7 +378,7 @@ fn peer_with_unlinked_headers_or_foreign_bodies_is_blamed() {
     assert_eq!(test.blamed, [(2, ByeReason::Invalid)], "the first header is left out");
 
     test.blamed.clear();
-    test.join(3, 3, tip_of(&blocks), Nature::Stalls);
+    test.join(3, 3, tip_of(&blocks), Behaviour::Stalls);
     let elsewhere = Point { height: Height(1), hash: BlockHash(Hash([9; 32])) };
     test.receive(PeerId(3), &Message::Intersect { request: 3, point: elsewhere });
     assert_eq!(test.blamed, [(3, ByeReason::Protocol)], "a point that was not among those sent");
@@ -388,14 +388,14 @@ fn peer_with_unlinked_headers_or_foreign_bodies_is_blamed() {
 fn wrong_bodies_are_an_error_and_late_ones_are_not() {
     let mut test = Fixture::new();
     let blocks = test.line(0, 1, 30);
-    test.join(2, 2, tip_of(&blocks), Nature::Hollow(blocks.clone()));
-    test.join(3, 3, tip_of(&blocks), Nature::Stalls);
+    test.join(2, 2, tip_of(&blocks), Behaviour::Hollow(blocks.clone()));
+    test.join(3, 3, tip_of(&blocks), Behaviour::Stalls);
     assert_eq!(test.run(&blocks, 3_000), None);
-    let number = test.sync.bodies.get(&PeerId(3)).expect("asked").number();
+    let number = test.sync.bodies.get(&PeerId(3)).expect("asked").number;
     let wrong = vec![vec![test.builder.heartbeat(&fixture::key(2), Round(0), 1)]];
     test.event(|test, ctx| {
         let (peers, chain) = (&mut test.peers, &mut test.chain);
-        let mut take = |number| test.sync.bodies(ctx, (PeerId(3), number), &wrong, peers, chain);
+        let mut take = |number| test.sync.bodies(ctx, PeerId(3), number, &wrong, peers, chain);
         let late = take(number + 1);
         assert_eq!(late, Ok(false), "another request");
         let verdict = take(number);
@@ -409,8 +409,8 @@ fn wrong_bodies_are_an_error_and_late_ones_are_not() {
 fn blocks_owed_by_a_disconnected_peer_are_asked_from_others() {
     let mut test = Fixture::new();
     let blocks = test.line(0, 1, 300);
-    test.join(2, 2, tip_of(&blocks), Nature::Honest(blocks.clone()));
-    test.join(3, 3, tip_at(tip_of(&blocks).point, 300), Nature::Stalls);
+    test.join(2, 2, tip_of(&blocks), Behaviour::Honest(blocks.clone()));
+    test.join(3, 3, tip_at(tip_of(&blocks).point, 300), Behaviour::Stalls);
     test.run(&blocks, 1_000);
     assert!(test.sync.bodies.contains_key(&PeerId(3)));
     test.event(|test, ctx| test.peers.disconnected(ctx, PeerId(3), Fault::None));
@@ -424,9 +424,9 @@ fn sync_finishes_despite_three_stalling_peers_with_the_best_tips() {
     let blocks = test.line(0, 1, 2_400);
     for id in 2..=4 {
         let lie = Point { height: Height(9_999), hash: BlockHash(Hash([9; 32])) };
-        test.join(id, u8::try_from(id).expect("few"), tip_at(lie, 9_999), Nature::Stalls);
+        test.join(id, u8::try_from(id).expect("few"), tip_at(lie, 9_999), Behaviour::Stalls);
     }
-    test.join(5, 5, tip_of(&blocks), Nature::Honest(blocks.clone()));
+    test.join(5, 5, tip_of(&blocks), Behaviour::Honest(blocks.clone()));
     let took = test.run(&blocks, 10 * 60_000).expect("one is honest");
     assert!(took < 12 * ANSWER_MS, "each costs its waiting time a few times only: {took}");
 }
@@ -436,8 +436,8 @@ fn sync_turns_to_others_when_a_peer_sends_single_blocks() {
     let mut test = Fixture::new();
     let blocks = test.line(0, 1, 400);
     let lie = tip_at(Point { height: Height(9_999), hash: BlockHash(Hash([9; 32])) }, 9_999);
-    test.join(2, 2, lie, Nature::Drips(blocks.clone()));
-    test.join(3, 3, tip_of(&blocks), Nature::Honest(blocks.clone()));
+    test.join(2, 2, lie, Behaviour::Drips(blocks.clone()));
+    test.join(3, 3, tip_of(&blocks), Behaviour::Honest(blocks.clone()));
     let took = test.run(&blocks, 10 * 60_000).expect("one is honest");
     assert!(took < 6 * ANSWER_MS, "{took}");
 }
@@ -447,10 +447,10 @@ fn better_of_two_chains_of_equal_weight_is_fetched() {
     let mut test = Fixture::new();
     // Both chains have one block in each of the same rounds. The better chain has them in earlier slots.
     let (better, ours) = (test.line(0, 19, 8), test.line(1, 19, 8));
-    test.join(2, 2, tip_of(&ours), Nature::Honest(ours.clone()));
+    test.join(2, 2, tip_of(&ours), Behaviour::Honest(ours.clone()));
     assert!(test.run(&ours, 20_000).is_some());
     let weight = test.chain.tip().weight;
-    test.join(3, 3, tip_at(tip_of(&better).point, weight), Nature::Honest(better.clone()));
+    test.join(3, 3, tip_at(tip_of(&better).point, weight), Behaviour::Honest(better.clone()));
     assert!(test.run(&better, 20_000).is_some());
 }
 
@@ -459,7 +459,7 @@ fn better_of_two_chains_of_equal_weight_is_fetched() {
 fn peer_is_asked_again_about_a_tip_whose_blocks_we_have_lost() {
     let mut test = Fixture::new();
     let blocks = test.line(0, 1, 9);
-    test.join(2, 2, tip_of(&blocks), Nature::Honest(blocks.clone()));
+    test.join(2, 2, tip_of(&blocks), Behaviour::Honest(blocks.clone()));
     assert!(test.run(&blocks, 5_000).is_some());
     test.disk = Disk::default();
     test.chain = test.builder.chain(&test.disk);

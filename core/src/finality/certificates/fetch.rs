@@ -1,11 +1,11 @@
 //! Fetching certificates (`docs/protocol.md` §12).
 //!
-//! When the tip of a peer shows a newer seal than ours, we ask for the seals after ours: one question at a time, a page in
+//! When the tip of a peer shows a newer seal than ours, we ask for the seals after ours: one request at a time, a page in
 //! each answer. A newcomer goes from genesis to the newest seal in this way, before it has a block. Each page is asked from
 //! a peer drawn by lot (`peers/reliability.rs`), and a page is verified over several events (`check`).
 //!
 //! A network can split into two halves that seal different blocks. Nobody would notice if each only asked the other for
-//! newer seals. So each question begins with our own newest seal, and a peer that has another one for this index shows the
+//! newer seals. So each request begins with our own newest seal, and a peer that has another one for this index shows the
 //! conflict. If neither half can seal anything more, no peer ever shows a newer seal. So a peer is also asked when its tip
 //! shows another seal for the index of ours.
 //!
@@ -21,6 +21,7 @@ use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
 use crate::contract::pruned;
 use crate::contract::tables::{self, Table};
+use crate::finality::backoff::Backoff;
 use crate::p2p::peers::{Lottery, Peers, answer_ms};
 use crate::types::clock::Monotonic;
 use crate::types::codec;
@@ -30,19 +31,18 @@ use crate::types::seal::{Seal, Step};
 /// Seals checked in one event, however few signatures they have: each costs a hash over the registry and voters it brings.
 const SEALS_CHECKED_MAX: usize = 16;
 
-/// The open question, the page that is being checked, and what we know of peers from earlier ones.
-pub struct Fetch {
+/// The state of fetching seals: the open request, the page being verified, and notes on peers.
+pub struct SealFetcher {
     /// How long an answer may take.
     answer_ms: u64,
-    next_request: u32,
+    last_request: u32,
     request: Option<Request>,
     page: Option<Page>,
     lottery: Lottery,
-    /// Peers that are not asked until then.
-    passed_over: BTreeMap<PeerId, Monotonic>,
+    backoff: Backoff,
     /// Members whom we need not ask for the certificate of a listed checkpoint: we have asked them, or lacked none when they came.
     asked_for_listed: BTreeSet<PeerId>,
-    /// How many of our own seals a question to this peer asks for again; 1 for all others.
+    /// How many seals that we already hold are requested again from each peer. The default is 1.
     overlaps: BTreeMap<PeerId, u64>,
     /// Who sent our last seal. If that is discarded, others are asked first.
     source: Option<PeerId>,
@@ -50,7 +50,7 @@ pub struct Fetch {
     due: Monotonic,
 }
 
-/// A question that the peer has not answered yet.
+/// A request for seals that the peer has not answered yet.
 #[derive(Debug)]
 struct Request {
     peer: PeerId,
@@ -58,24 +58,24 @@ struct Request {
     /// The seals after this index were asked for.
     after: u64,
     sent: Monotonic,
-    /// The newest seal that the peer showed. Nothing if we ask for a certificate that it need not have.
+    /// The newest seal that the peer showed. `None` if we ask for a certificate that it need not have.
     promised: Option<u64>,
 }
 
-/// An answer that is being checked.
+/// The seals of one answer, while they are being verified.
 #[derive(Debug)]
 struct Page {
     from: PeerId,
     /// The seals not checked yet.
     left: VecDeque<Seal>,
-    /// How many signatures of the first of them have been found good.
+    /// How many signatures of the first seal in `left` are verified.
     checked: usize,
     /// Whether the peer and we have had a seal in common before these: from there on a wrong one is the peer's fault.
-    common: bool,
+    has_common_seal: bool,
     /// Whether any seal of the page was new to us.
-    new: bool,
-    /// Whether it held as many seals as fit, or all that the peer had promised; and how long the answer took.
-    whole: bool,
+    has_new_seal: bool,
+    /// Whether the page held as many seals as fit, or all that the peer had announced.
+    is_complete: bool,
     took_ms: u64,
 }
 
@@ -86,25 +86,20 @@ pub struct Checked {
     pub conflict: Option<Box<Conflict>>,
 }
 
-impl Fetch {
-    pub fn new(slot_ms: u64) -> Fetch {
-        Fetch {
+impl SealFetcher {
+    pub fn new(slot_ms: u64, last_request: u32) -> SealFetcher {
+        SealFetcher {
             answer_ms: answer_ms(slot_ms),
-            next_request: 0,
+            last_request,
             request: None,
             page: None,
             lottery: Lottery::new(answer_ms(slot_ms)),
-            passed_over: BTreeMap::new(),
+            backoff: Backoff::default(),
             asked_for_listed: BTreeSet::new(),
             overlaps: BTreeMap::new(),
             source: None,
             due: Monotonic(0),
         }
-    }
-
-    /// The same, with requests numbered from here on.
-    pub fn numbered_from(self, next_request: u32) -> Fetch {
-        Fetch { next_request, ..self }
     }
 
     pub fn wake(&mut self) {
@@ -113,22 +108,21 @@ impl Fetch {
 
     /// Asks a peer for the seals after an index.
     fn send(&mut self, ctx: &mut EventContext, peer: PeerId, after: u64, promised: Option<u64>) {
-        self.next_request = self.next_request.wrapping_add(1);
-        let number = self.next_request;
+        self.last_request = self.last_request.wrapping_add(1);
+        let number = self.last_request;
         ctx.out.send(peer, Message::WantSeals { request: number, after });
         self.request = Some(Request { peer, number, after, sent: ctx.now.mono, promised });
     }
 
-    /// The peer was late, did not have what it had shown, or has other seals than we: it is asked less often, and not for a
-    /// while.
+    /// Counts a failure against a peer, and stops asking it for a while.
     fn pass_over(&mut self, peers: &mut Peers, peer: PeerId, now: Monotonic) {
         peers.failed(peer);
-        self.rest(peer, now);
+        self.back_off(peer, now);
     }
 
-    /// The peer is not asked for a while, but nothing is held against it.
-    fn rest(&mut self, peer: PeerId, now: Monotonic) {
-        self.passed_over.insert(peer, now.plus(2 * self.answer_ms));
+    /// Stops asking a peer for a while, without counting a failure.
+    fn back_off(&mut self, peer: PeerId, now: Monotonic) {
+        self.backoff.pass_over(peer, now, self.answer_ms);
         self.wake();
     }
 }
@@ -139,9 +133,9 @@ impl Certificates {
         self.fetch.wake();
     }
 
-    /// A peer is gone. Returns whether it owed an answer.
+    /// Forgets a disconnected peer. Returns whether it owed us an answer.
     pub fn disconnected(&mut self, peer: PeerId) -> bool {
-        self.fetch.passed_over.remove(&peer);
+        self.fetch.backoff.remove(peer);
         self.fetch.asked_for_listed.remove(&peer);
         self.fetch.overlaps.remove(&peer);
         self.fetch.wake();
@@ -166,22 +160,22 @@ impl Certificates {
         }
         let answer_ms = self.fetch.answer_ms;
         self.fetch.due = now.plus(60_000);
-        self.fetch.passed_over.retain(|_, until| *until > now);
+        self.fetch.backoff.expire(now);
         if let Some(late) = self.fetch.request.take_if(|it| now.since(it.sent) >= answer_ms) {
             self.fetch.pass_over(peers, late.peer, now);
         }
         let brings = self.listed_next().is_some_and(|listed| listed.voters.is_some());
         let asked = self.fetch.request.is_some() || !brings && self.ask(ctx, peers);
         if !asked && self.listed_next().is_some() {
-            // Nobody is left to ask for its certificate; or it brings its own voters, and then nobody can have one.
-            self.take_listed(&mut ctx.db);
+            // No peer can supply a certificate. A checkpoint that replaces the voters has none.
+            self.store_listed(&mut ctx.db);
             self.fetch.asked_for_listed.clear();
         } else if !asked {
             self.ask_for_listed(ctx, peers);
         }
         let deadline = self.fetch.request.as_ref().map(|request| request.sent.plus(answer_ms));
-        let retries = self.fetch.passed_over.values().copied();
-        if let Some(next) = retries.chain(deadline).min() {
+        let retries = self.fetch.backoff.next_expiry();
+        if let Some(next) = retries.into_iter().chain(deadline).min() {
             self.fetch.due = self.fetch.due.min(next);
         }
     }
@@ -194,7 +188,7 @@ impl Certificates {
             let differs = seal.index == ours.index && seal.index > 0 && seal != ours;
             let is_pruned = peer.floor.is_some_and(|floor| pruned::is_above(floor, height));
             let of_use = seal.index > ours.index && !is_pruned || differs;
-            let willing = of_use && !fetch.passed_over.contains_key(&peer.id);
+            let willing = of_use && !fetch.backoff.contains(peer.id);
             willing.then_some(peer.id)
         });
         let useful: Vec<PeerId> = useful.collect();
@@ -225,7 +219,8 @@ impl Certificates {
         &mut self,
         ctx: &EventContext,
         peers: &mut Peers,
-        (from, number): (PeerId, u32),
+        from: PeerId,
+        number: u32,
         seals: &[Seal],
     ) -> Result<bool, ByeReason> {
         // An answer may come after we have given up waiting for it: that is no fault.
@@ -243,19 +238,27 @@ impl Certificates {
             }
             return Ok(true);
         }
-        let whole = seals
+        let is_complete = seals
             .last()
             .is_some_and(|it| Some(it.certificate.checkpoint.index) >= request.promised)
             || seals.len() == SEALS_MAX
             || codec::encode(&seals).len() > SEALS_BYTES_MAX / 2;
         let took_ms = ctx.now.mono.since(request.sent);
-        let (left, common) = (seals.to_vec().into(), request.after == 0);
-        self.fetch.page = Some(Page { from, left, checked: 0, common, new: false, whole, took_ms });
+        let (left, has_common_seal) = (seals.to_vec().into(), request.after == 0);
+        self.fetch.page = Some(Page {
+            from,
+            left,
+            checked: 0,
+            has_common_seal,
+            has_new_seal: false,
+            is_complete,
+            took_ms,
+        });
         Ok(true)
     }
 
-    /// Forgets the seals from an index on, because they are not those of the chain that the network file lists
-    /// (`chain/listed.rs`). Returns who sent the last of them: others are asked first now.
+    /// Deletes the seals from an index on, because they lose against a listed checkpoint. Returns
+    /// the peer that sent the last of them, which is not asked for a while.
     pub fn discard(
         &mut self,
         ctx: &mut EventContext,
@@ -266,12 +269,12 @@ impl Certificates {
             ctx.db.delete(Table::Seals, tables::index_key(index));
         }
         let source = self.fetch.source.take();
-        self.fetch.passed_over.clear();
+        self.fetch.backoff = Backoff::default();
         (self.fetch.page, self.fetch.request) = (None, None);
         if let Some(peer) = source {
             self.fetch.pass_over(peers, peer, ctx.now.mono);
         }
-        self.go_back(&ctx.db);
+        self.reload(&ctx.db);
         source
     }
 
@@ -289,7 +292,7 @@ impl Certificates {
             let class = match self.classify(&seal, &ctx.db) {
                 Ok(class) => class,
                 Err(_) => {
-                    checked.blamed = self.give_up(ctx, peers, &page);
+                    checked.blamed = self.on_invalid_seal(ctx, peers, &page);
                     break;
                 }
             };
@@ -299,7 +302,7 @@ impl Certificates {
                     electorate.clone()
                 }
                 SealClass::Known => {
-                    page.common = true;
+                    page.has_common_seal = true;
                     self.fetch.page = Some(page);
                     continue;
                 }
@@ -318,14 +321,14 @@ impl Certificates {
                     break;
                 }
                 Err(_) => {
-                    checked.blamed = self.give_up(ctx, peers, &page);
+                    checked.blamed = self.on_invalid_seal(ctx, peers, &page);
                     break;
                 }
             }
-            match self.take(&mut ctx.db, class, seal) {
+            match self.accept_verified(&mut ctx.db, class, seal) {
                 SealVerdict::Added => {
                     self.fetch.source = Some(page.from);
-                    (page.new, page.common) = (true, true);
+                    (page.has_new_seal, page.has_common_seal) = (true, true);
                     self.fetch.page = Some(page);
                 }
                 SealVerdict::Conflict(conflict) => {
@@ -347,26 +350,26 @@ impl Certificates {
 
     /// All seals of a page are checked: the peer is rated by its answer.
     fn end_page(&mut self, ctx: &EventContext, peers: &mut Peers, page: &Page) {
-        if page.new || !page.whole {
-            peers.rate(page.from, page.whole, page.took_ms, self.fetch.answer_ms);
+        if page.has_new_seal || !page.is_complete {
+            peers.rate(page.from, page.is_complete, page.took_ms, self.fetch.answer_ms);
         }
-        if !page.new {
+        if !page.has_new_seal {
             // Otherwise we might ask the same again and again. It is no fault: others may have sent these seals meanwhile.
-            self.fetch.rest(page.from, ctx.now.mono);
+            self.fetch.back_off(page.from, ctx.now.mono);
         }
         self.fetch.wake();
     }
 
     /// A seal is wrong. After a seal that the peer and we have in common this is the peer's fault. Before that its voters
-    /// may just be others, and the next question to it goes back twice as far.
-    fn give_up(
+    /// may just be others, and the next request to it goes back twice as far.
+    fn on_invalid_seal(
         &mut self,
         ctx: &EventContext,
         peers: &mut Peers,
         page: &Page,
     ) -> Option<(PeerId, ByeReason)> {
         self.fetch.pass_over(peers, page.from, ctx.now.mono);
-        if page.common {
+        if page.has_common_seal {
             return Some((page.from, ByeReason::Invalid));
         }
         let overlap = self.fetch.overlaps.entry(page.from).or_insert(1);

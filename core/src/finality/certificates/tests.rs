@@ -26,7 +26,7 @@ const FOUNDERS: u8 = 7;
 const ANSWER_MS: u64 = 15_000;
 
 /// A row of seals, and who votes on the next one. Their blocks do not exist: here nobody looks at one.
-struct Line {
+struct SealChain {
     seals: Vec<Seal>,
     last: Checkpoint,
     electorate: Electorate,
@@ -43,11 +43,11 @@ fn voters(network: &Network, numbers: &[u8]) -> Vec<Voter> {
     voters
 }
 
-impl Line {
-    fn new(builder: &ChainBuilder) -> Line {
+impl SealChain {
+    fn new(builder: &ChainBuilder) -> SealChain {
         let genesis = Anchor::genesis(&builder.network).state;
         let last = genesis.checkpoint(0, Height(0), BlockHash(Hash([0; 32])));
-        Line { seals: Vec::new(), last, electorate: Electorate::new(&genesis.voters) }
+        SealChain { seals: Vec::new(), last, electorate: Electorate::new(&genesis.voters) }
     }
 
     /// The next checkpoint; `about` makes it differ from others of its index.
@@ -103,7 +103,7 @@ struct Fixture {
     certificates: Certificates,
     peers: Peers,
     ms: u64,
-    /// The last question that we asked: whom, its number, and after which seal.
+    /// The last request that we asked: whom, its number, and after which seal.
     question: Option<(PeerId, u32, u64)>,
 }
 
@@ -160,9 +160,9 @@ impl Fixture {
 
     /// A peer answers, and the answer is checked. Returns how many events that took, and the result.
     fn answer(&mut self, from: PeerId, number: u32, seals: &[Seal]) -> (usize, Checked) {
-        let reply = (from, number);
-        let (taken, _) =
-            self.event(|test, ctx| test.certificates.receive(ctx, &mut test.peers, reply, seals));
+        let (taken, _) = self.event(|test, ctx| {
+            test.certificates.receive(ctx, &mut test.peers, from, number, seals)
+        });
         if let Err(reason) = taken {
             return (0, Checked { blamed: Some((from, reason)), conflict: None });
         }
@@ -199,7 +199,7 @@ fn asked(sent: &[(PeerId, Message)]) -> Option<(PeerId, u32, u64)> {
 #[test]
 fn next_seal_with_valid_contents_and_certificate_is_added() {
     let mut test = Fixture::new(network());
-    let mut line = Line::new(&test.builder);
+    let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 4, "a");
     let [first, second, third, fourth] = &line.seals[..] else { panic!("four seals") };
     assert_eq!(test.add(second), SealVerdict::Gap);
@@ -236,7 +236,7 @@ fn next_seal_with_valid_contents_and_certificate_is_added() {
 #[test]
 fn seal_with_round_or_height_of_the_seal_before_is_refused() {
     let mut test = Fixture::new(network());
-    let mut line = Line::new(&test.builder);
+    let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 1, "a");
     assert_eq!(test.add(&line.seals[0]), SealVerdict::Added);
     let electorate = test.certificates.electorate().clone();
@@ -253,13 +253,13 @@ fn seal_with_round_or_height_of_the_seal_before_is_refused() {
 #[test]
 fn damaged_record_is_an_error_at_open() {
     let mut test = Fixture::new(network());
-    let mut line = Line::new(&test.builder);
+    let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 4, "a");
     for seal in &line.seals {
         assert_eq!(test.add(seal), SealVerdict::Added);
     }
     assert!(open(&test.builder, &test.disk).is_ok());
-    // The last one, and the one that brought the voters of the last one.
+    // Damage the last seal, or the seal that brought its voters.
     for index in [4, 3] {
         let mut disk = test.disk.clone();
         let record = disk.entries.get_mut(&(Table::Seals, index_key(index))).expect("there");
@@ -271,7 +271,7 @@ fn damaged_record_is_an_error_at_open() {
 #[test]
 fn newcomer_fetches_all_seals_page_by_page() {
     let mut server = Fixture::new(network());
-    let mut line = Line::new(&server.builder);
+    let mut line = SealChain::new(&server.builder);
     line.grow(&server.builder, 200, "a");
     for seal in &line.seals {
         assert_eq!(server.add(seal), SealVerdict::Added);
@@ -302,7 +302,7 @@ fn newcomer_fetches_all_seals_page_by_page() {
 #[test]
 fn late_peer_is_passed_over_and_another_one_is_asked() {
     let mut test = Fixture::new(network());
-    let mut line = Line::new(&test.builder);
+    let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 2, "a");
     let (first, ..) = test.join(2, 2).expect("it has newer ones");
     assert_eq!((first, test.join(3, 2)), (PeerId(2), None), "one at a time");
@@ -321,7 +321,7 @@ fn late_peer_is_passed_over_and_another_one_is_asked() {
 #[test]
 fn peer_with_empty_answer_is_passed_over_and_with_missing_seals_is_blamed() {
     let mut test = Fixture::new(network());
-    let mut line = Line::new(&test.builder);
+    let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 2, "a");
     let (peer, number, _) = test.join(2, 2).expect("it has newer ones");
     assert_eq!(test.answer(peer, number, &[]).1, Checked::default());
@@ -334,7 +334,7 @@ fn peer_with_empty_answer_is_passed_over_and_with_missing_seals_is_blamed() {
 #[test]
 fn peer_is_blamed_for_wrong_certificate_only_after_a_common_seal() {
     let mut test = Fixture::new(network());
-    let mut line = Line::new(&test.builder);
+    let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 5, "a");
     for seal in &line.seals[..2] {
         assert_eq!(test.add(seal), SealVerdict::Added);
@@ -347,7 +347,7 @@ fn peer_is_blamed_for_wrong_certificate_only_after_a_common_seal() {
     assert_eq!(checked.blamed, Some((peer, ByeReason::Invalid)));
     assert_eq!(test.certificates.last().index, 2);
     // A peer with other voters from the first seal on: nothing shows who is right, so it is not blamed.
-    let mut other = Line::new(&test.builder);
+    let mut other = SealChain::new(&test.builder);
     let changed = voters(&test.builder.network, &[30, 31, 32, 33]);
     other.push(&test.builder, other.next("b"), Some(changed));
     other.grow(&test.builder, 3, "b");
@@ -361,10 +361,13 @@ fn peer_is_blamed_for_wrong_certificate_only_after_a_common_seal() {
 #[test]
 fn halves_with_different_voters_find_their_last_common_seal() {
     let mut test = Fixture::new(network());
-    let mut line = Line::new(&test.builder);
+    let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 1, "a");
-    let mut other =
-        Line { seals: line.seals.clone(), last: line.last, electorate: line.electorate.clone() };
+    let mut other = SealChain {
+        seals: line.seals.clone(),
+        last: line.last,
+        electorate: line.electorate.clone(),
+    };
     line.grow(&test.builder, 3, "a");
     for seal in &line.seals {
         assert_eq!(test.add(seal), SealVerdict::Added);
@@ -392,7 +395,7 @@ fn halves_with_different_voters_find_their_last_common_seal() {
 #[test]
 fn peer_is_asked_when_its_tip_shows_another_seal_for_the_index_of_ours() {
     let mut test = Fixture::new(network());
-    let (mut line, mut other) = (Line::new(&test.builder), Line::new(&test.builder));
+    let (mut line, mut other) = (SealChain::new(&test.builder), SealChain::new(&test.builder));
     line.grow(&test.builder, 1, "a");
     other.grow(&test.builder, 1, "b");
     assert_eq!(test.add(&line.seals[0]), SealVerdict::Added);
@@ -406,9 +409,10 @@ fn peer_is_asked_when_its_tip_shows_another_seal_for_the_index_of_ours() {
 #[test]
 fn second_checkpoint_halts_for_the_newest_seal_and_is_only_recorded_for_older_ones() {
     let mut test = Fixture::new(network());
-    let mut line = Line::new(&test.builder);
+    let mut line = SealChain::new(&test.builder);
     line.grow(&test.builder, 1, "a");
-    let first = Line { seals: Vec::new(), last: line.last, electorate: line.electorate.clone() };
+    let first =
+        SealChain { seals: Vec::new(), last: line.last, electorate: line.electorate.clone() };
     line.grow(&test.builder, 1, "a");
     let mut other = first;
     other.grow(&test.builder, 2, "b");

@@ -33,7 +33,7 @@ impl Blocks {
         request: u32,
         seals: &[Seal],
     ) -> Result<bool, ByeReason> {
-        self.certificates.receive(ctx, peers, (from, request), seals)
+        self.certificates.receive(ctx, peers, from, request, seals)
     }
 
     /// Verifies the seals that peers have sent.
@@ -190,7 +190,7 @@ impl Blocks {
         self.halt.halt(ctx, reason, &voters);
     }
 
-    /// Forgets the seals that the chain has discarded (`chain/listed.rs`).
+    /// Forgets the seals that the chain has discarded (`chain/finality.rs`).
     fn drop_discarded(&mut self, ctx: &mut EventContext, peers: &mut Peers) {
         let Some(Discarded { index, .. }) = self.chain.take_discarded() else { return };
         if let Some(stored) = tables::seal(&ctx.db, index) {

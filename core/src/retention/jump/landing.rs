@@ -1,9 +1,9 @@
-//! The one batch with which a jump ends.
+//! Stores the result of a jump in one atomic batch.
 
 use crate::contract::pruned::{self, Fetched, Floor, Gap};
 use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
 use crate::records::index::RecordIndex;
-use crate::retention::base::Start;
+use crate::retention::base::PendingBase;
 use crate::retention::old_blocks;
 use crate::rules::proof::SignedSeal;
 use crate::rules::sealed::{Anchor, SealedState};
@@ -12,20 +12,16 @@ use crate::types::point::Point;
 use crate::types::seal::Quorum;
 use crate::types::tx::Tx;
 
-/// So many blocks are read to find our last one with records. If it is not among them, all records are fetched.
-const LOOKED_AT_MAX: usize = 256;
+/// How many blocks are searched for our last one with records, before we refetch all records.
+const SEARCHED_BLOCKS_MAX: usize = 256;
 
-/// A verified start, and the links that lead to it.
+/// The verified result of a jump: the base to start from, and the links that lead to it.
 pub struct Landing {
-    links: Vec<SignedSeal>,
-    start: Start,
+    pub(super) links: Vec<SignedSeal>,
+    pub(super) start: PendingBase,
 }
 
 impl Landing {
-    pub(super) fn new(links: Vec<SignedSeal>, start: Start) -> Landing {
-        Landing { links, start }
-    }
-
     /// The certificate that we trusted, if the new state contradicts the seal that we have adopted.
     pub fn contradiction(&self, db: &dyn Reader, adopted: &Anchor) -> Option<&Quorum> {
         let keeps = |state: &SealedState| {
@@ -36,7 +32,7 @@ impl Landing {
         self.links.last().filter(|_| !fits).map(|link| &link.certificate)
     }
 
-    /// Whether it is still ahead of this seal. The node may have caught up meanwhile.
+    /// Whether the jump leads beyond the seal `index`. The node may have caught up meanwhile.
     pub fn is_above(&self, index: u64) -> bool {
         self.start.seal().index > index
     }
@@ -45,7 +41,7 @@ impl Landing {
     pub fn store(&self, db: &mut Overlay, adopted: &Anchor, index: &RecordIndex) {
         let (seal, above) = (self.start.seal(), adopted.checkpoint.height.next());
         let Some(state) = self.start.state() else { return };
-        let gap = self.gap(db, adopted, state, index);
+        let gap = self.missing_records(db, adopted, state, index);
         let blocks = [Table::Main, Table::Headers, Table::Bodies, Table::History];
         let unsealed = blocks.map(|table| (table, tables::height_key(above)));
         for (table, from) in
@@ -67,7 +63,7 @@ impl Landing {
 
     /// The records to fetch. Our last block with records is among them: its path shows that the new history holds our old
     /// one, and completes the paths of all blocks below it.
-    fn gap(
+    fn missing_records(
         &self,
         db: &dyn Reader,
         adopted: &Anchor,
@@ -78,7 +74,7 @@ impl Landing {
         let mut gap = pruned::get(db, Extra::Gap, &[]).unwrap_or_else(|| {
             let last = last_with_records(db, sealed, index);
             let from = last.as_ref().map_or(Height(1), |(point, _)| point.height);
-            let numbers = last.map(|(_, messages)| old_blocks::numbers(&messages));
+            let numbers = last.map(|(_, messages)| old_blocks::record_number_ranges(&messages));
             let writers = adopted.state.writers.iter().filter_map(|it| {
                 let first =
                     numbers.as_ref()?.get(&it.public_key).map_or(it.last + 1, |(low, _)| *low);
@@ -109,7 +105,7 @@ fn last_with_records(
     index: &RecordIndex,
 ) -> Option<(Point, Vec<Tx>)> {
     let heights = std::iter::successors(index.below(db, sealed.next()), |it| index.below(db, *it));
-    heights.take(LOOKED_AT_MAX).find_map(|height| {
+    heights.take(SEARCHED_BLOCKS_MAX).find_map(|height| {
         let point = Point { height, hash: tables::main_hash(db, height)? };
         tables::body(db, &point).filter(|it| old_blocks::has_records(it)).map(|it| (point, it))
     })

@@ -1,37 +1,37 @@
 //! Asks one peer for the links from our root to its newest seal, and verifies them.
 
 use crate::contract::event_context::{Consumer, EventContext};
-use crate::finality::links::{LINKS_MAX, Probe};
+use crate::finality::links::{LINKS_MAX, LinkProbe};
 use crate::rules::proof::{SignedSeal, Trusted};
 use crate::types::checkpoint::Checkpoint;
 use crate::types::key::Verifier;
 use crate::types::network::Network;
 use crate::types::seal::Step;
 
-/// The search with one peer.
+/// The search for verified links from our trusted seal to one peer's newest seal.
 pub struct Search {
     trusted: Trusted,
     /// A listed checkpoint above the root. Links must go through it, or through a seal that its voters have signed.
     listed: Option<Checkpoint>,
-    /// The seal to reach, and how the way there is looked for.
+    /// The seal that the links must reach next: the listed checkpoint's, or the peer's newest.
     goal: Option<SignedSeal>,
-    probe: Option<Probe>,
+    probe: Option<LinkProbe>,
     /// The next link, and how many of its signatures are verified.
     next: Option<(SignedSeal, usize)>,
     links: Vec<SignedSeal>,
     /// What the peer says the chain weighs at its newest seal.
-    weight: Option<u64>,
+    pub weight: Option<u64>,
     is_complete: bool,
 }
 
 /// What a search needs next.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Need {
-    /// The first link from this index on.
+pub enum SearchStep {
+    /// The peer must be asked for its first link from this seal index on.
     Link(u64),
-    /// Another event, to verify more signatures.
-    Time,
-    Nothing,
+    /// The signature budget is spent, so the search continues in the next event.
+    Yield,
+    Done,
 }
 
 /// Why a search has ended without a result.
@@ -39,12 +39,11 @@ pub enum Need {
 pub enum Failure {
     /// The peer has nothing that follows from our root. It may be on another chain.
     Unconnected,
-    /// It has sent a certificate that is wrong on every chain.
+    /// The peer has sent a certificate that is invalid on every chain.
     Invalid,
 }
 
 impl Search {
-    /// From a root on.
     pub fn new(root: Trusted, network: &Network) -> Search {
         let listed = network.checkpoints.last().map(|it| it.checkpoint);
         let listed = listed.filter(|it| it.index > root.checkpoint.index);
@@ -65,14 +64,9 @@ impl Search {
         self.is_complete.then_some(&self.links)
     }
 
-    /// That seal.
+    /// The peer's newest seal, once verified links reach it.
     pub fn newest(&self) -> Option<&Trusted> {
         self.is_complete.then_some(&self.trusted)
-    }
-
-    /// What the peer says the chain weighs there.
-    pub fn weight(&self) -> Option<u64> {
-        self.weight
     }
 
     /// Takes the link that was asked for.
@@ -94,36 +88,36 @@ impl Search {
         };
         if link.index() < goal.index() && self.trusted.leads_to(&link) {
             (self.next, self.probe) = (Some((link, 0)), None);
-        } else if !probe.go_on(link.index()) {
+        } else if !probe.try_next(link.index()) {
             return Err(Failure::Unconnected);
         }
         Ok(())
     }
 
-    /// Verifies what this event may.
+    /// Verifies links within this event's signature budget, and returns what is needed next.
     pub fn advance(
         &mut self,
         ctx: &mut EventContext,
         network: &Network,
         verifier: &Verifier,
-    ) -> Result<Need, Failure> {
+    ) -> Result<SearchStep, Failure> {
         while !self.is_complete {
             if self.next.is_some() {
                 if !self.verify(ctx, network, verifier)? {
-                    return Ok(Need::Time);
+                    return Ok(SearchStep::Yield);
                 }
                 continue;
             }
             let Some(goal) = &self.goal else {
-                return Ok(Need::Link(self.listed.map_or(u64::MAX, |listed| listed.index)));
+                return Ok(SearchStep::Link(self.listed.map_or(u64::MAX, |listed| listed.index)));
             };
             if !self.trusted.leads_to(goal) {
-                let probe = Probe::new(self.trusted.checkpoint.index, goal.index());
-                return Ok(Need::Link(self.probe.get_or_insert(probe).wanted()));
+                let probe = LinkProbe::new(self.trusted.checkpoint.index, goal.index());
+                return Ok(SearchStep::Link(self.probe.get_or_insert(probe).next_index()));
             }
             self.next = self.goal.take().map(|goal| (goal, 0));
         }
-        Ok(Need::Nothing)
+        Ok(SearchStep::Done)
     }
 
     /// Goes on with the signatures of the next link. False if some are left.

@@ -1,6 +1,7 @@
 //! What is sealed stays, in whatever order blocks and seals arrive.
 
 mod left_forks;
+mod listed;
 mod two_of_a_slot;
 
 use std::rc::Rc;
@@ -46,7 +47,7 @@ fn holds(disk: &Disk, block: &Block) -> bool {
 }
 
 /// Two nodes that share three sealed rounds.
-fn two() -> (SingleNode, SingleNode) {
+fn two_nodes() -> (SingleNode, SingleNode) {
     let (mut one, mut other) = (SingleNode::new(network()), SingleNode::new(network()));
     for round in 1..=3 {
         for block in one.round(round, &[0, 1, 2], &ALL) {
@@ -96,7 +97,7 @@ fn thirty_seals_are_adopted_and_restarts_change_nothing() {
 
 #[test]
 fn node_follows_the_sealed_chain_although_another_one_is_heavier() {
-    let (mut one, mut other) = two();
+    let (mut one, mut other) = two_nodes();
     let light = one.round(4, &[0], &ALL);
     let heavy = other.round(4, &[1, 2], &[1, 2]);
     for block in &heavy {
@@ -112,7 +113,7 @@ fn node_follows_the_sealed_chain_although_another_one_is_heavier() {
     let state = SingleNode::on(network(), other.disk.clone()).expect("whole");
     assert_eq!(state.chain.tip(), other.chain.tip());
     // The lighter chain is sealed, by a node that has never seen the heavier one.
-    let (mut third, _) = two();
+    let (mut third, _) = two_nodes();
     light.iter().for_each(|block| assert_eq!(third.take(block), HeaderVerdict::Added));
     let seal = third.seal();
     assert_eq!(other.certify(&seal), SealVerdict::Added);
@@ -134,7 +135,7 @@ fn node_follows_the_sealed_chain_although_another_one_is_heavier() {
 
 #[test]
 fn conflicting_blocks_are_rolled_back_before_the_sealed_body_is_here() {
-    let (mut one, mut other) = two();
+    let (mut one, mut other) = two_nodes();
     let sealed = one.round(4, &[0, 1], &ALL);
     let seal = one.seal();
     let ours = other.round(4, &[2], &[]);
@@ -159,7 +160,7 @@ fn conflicting_blocks_are_rolled_back_before_the_sealed_body_is_here() {
 
 #[test]
 fn only_blocks_from_the_height_of_an_unknown_sealed_block_on_are_rolled_back() {
-    let (mut one, mut other) = two();
+    let (mut one, mut other) = two_nodes();
     let sealed = one.round(4, &[0, 2], &ALL);
     let seal = one.seal();
     let ours = other.round(4, &[0, 1], &[]);
@@ -178,7 +179,7 @@ fn only_blocks_from_the_height_of_an_unknown_sealed_block_on_are_rolled_back() {
 
 #[test]
 fn block_after_the_sealed_one_in_the_same_round_is_removed_and_refused() {
-    let (mut one, mut other) = two();
+    let (mut one, mut other) = two_nodes();
     let sealed = one.round(4, &[0, 1], &ALL);
     let late = one.forge((Round(4), Slot(2)), Vec::new(), 1);
     for block in sealed.iter().chain([&late]) {
@@ -192,7 +193,7 @@ fn block_after_the_sealed_one_in_the_same_round_is_removed_and_refused() {
         assert_eq!(single_node.take(&late), HeaderVerdict::Refused(Refusal::RoundSealed));
     }
     // The round is closed as soon as the seal is certified, also for a node that lacks the body of the sealed block.
-    let (_, mut third) = two();
+    let (_, mut third) = two_nodes();
     assert_eq!(third.take(&sealed[0]), HeaderVerdict::Added);
     assert_eq!(third.header(&sealed[1]), HeaderVerdict::Added);
     assert_eq!(third.certify(&seal), SealVerdict::Added);
@@ -201,13 +202,13 @@ fn block_after_the_sealed_one_in_the_same_round_is_removed_and_refused() {
 
 #[test]
 fn long_rollback_is_done_in_steps_and_continues_after_a_restart() {
-    let (mut one, mut other) = two();
+    let (mut one, mut other) = two_nodes();
     // While nothing is sealed, two halves go on for two hundred rounds.
     for round in 4..204 {
         let blocks = one.round(round, &[0], &[]);
         assert_eq!(other.take(&blocks[0]), HeaderVerdict::Added);
     }
-    let (mut third, _) = two();
+    let (mut third, _) = two_nodes();
     let mut lighter = Vec::new();
     for round in 4..200 {
         lighter.extend(third.round(round, &[1], &[]));
@@ -233,7 +234,7 @@ fn long_rollback_is_done_in_steps_and_continues_after_a_restart() {
 
 #[test]
 fn seal_of_another_state_or_of_an_invalid_block_is_a_breach() {
-    let (mut one, mut other) = two();
+    let (mut one, mut other) = two_nodes();
     one.round(4, &[0], &ALL)
         .iter()
         .for_each(|block| assert_eq!(other.take(block), HeaderVerdict::Added));
@@ -255,7 +256,7 @@ fn seal_of_another_state_or_of_an_invalid_block_is_a_breach() {
     assert_eq!(one.certify(&seal), SealVerdict::Known);
     assert!(one.chain.breach().is_some(), "it is found again");
     // The second block repeats a message of the first. So it would be valid without the first one, and is refused after it.
-    let (mut maker, _) = two();
+    let (mut maker, _) = two_nodes();
     let again = maker.heartbeat(&key(1), Round(4));
     let first = maker.forge((Round(4), Slot(1)), vec![again.clone()], 1);
     let second = {
@@ -269,7 +270,7 @@ fn seal_of_another_state_or_of_an_invalid_block_is_a_breach() {
         let header = header.sign(&forger, &maker.builder.network, &maker.builder.verifier);
         Block { header, messages: bad.messages }
     };
-    let (_, mut other) = two();
+    let (_, mut other) = two_nodes();
     assert_eq!(other.take(&first), HeaderVerdict::Added);
     assert_eq!(other.take(&second), HeaderVerdict::Added);
     assert_eq!(other.change.refused, [(second.header.point(), Refusal::DuplicateKey)]);
@@ -287,8 +288,8 @@ fn seal_of_another_state_or_of_an_invalid_block_is_a_breach() {
     assert_eq!(other.certify(&seal), SealVerdict::Added);
     let why = Refusal::DuplicateKey;
     assert_eq!(other.chain.breach(), Some(&Breach::Refused { index, why }));
-    // The same happens when the body comes only after the seal.
-    let (_, mut late) = two();
+    // The breach is also found when the invalid body comes after the seal.
+    let (_, mut late) = two_nodes();
     assert_eq!(late.take(&first), HeaderVerdict::Added);
     assert_eq!(late.header(&second), HeaderVerdict::Added);
     assert_eq!(late.certify(&seal), SealVerdict::Added);
@@ -297,7 +298,7 @@ fn seal_of_another_state_or_of_an_invalid_block_is_a_breach() {
 }
 
 /// Blocks of some rounds, with forks in each, and the seals of each round.
-fn story(rng: &mut Rng, rounds: u64) -> (SingleNode, Vec<Block>, Vec<Seal>) {
+fn random_history(rng: &mut Rng, rounds: u64) -> (SingleNode, Vec<Block>, Vec<Seal>) {
     let mut single_node = SingleNode::new(network());
     let (mut blocks, mut seals) = (Vec::new(), Vec::new());
     for round in 1..=rounds {
@@ -341,7 +342,7 @@ fn story(rng: &mut Rng, rounds: u64) -> (SingleNode, Vec<Block>, Vec<Seal>) {
 fn blocks_and_seals_in_any_order_lead_to_the_same_chain() {
     for seed in 0..12 {
         let mut rng = Rng::from_text(&format!("seals {seed}"));
-        let (single_node, blocks, seals) = story(&mut rng, 8);
+        let (single_node, blocks, seals) = random_history(&mut rng, 8);
         for _ in 0..4 {
             let mut other = SingleNode::new(network());
             let mut waiting: Vec<&Block> = blocks.iter().collect();
@@ -357,7 +358,7 @@ fn blocks_and_seals_in_any_order_lead_to_the_same_chain() {
                         assert_eq!(other.certify(seal), SealVerdict::Added);
                     }
                 } else if !waiting.is_empty() {
-                    // Roughly in order, as blocks come.
+                    // Blocks arrive roughly in order.
                     let at = rng.index(waiting.len().min(6));
                     let block = waiting.remove(at);
                     match other.take(block) {
@@ -396,7 +397,7 @@ fn blocks_and_seals_in_any_order_lead_to_the_same_chain() {
 
 #[test]
 fn damaged_state_or_chain_is_an_error_at_open() {
-    let (one, _) = two();
+    let (one, _) = two_nodes();
     let open = |disk: Disk| SingleNode::on(network(), disk).map(|_| ());
     assert_eq!(open(one.disk.clone()), Ok(()));
     let mut disk = one.disk.clone();
@@ -414,12 +415,12 @@ fn damaged_state_or_chain_is_an_error_at_open() {
 
 #[test]
 fn block_that_conflicts_with_a_listed_checkpoint_is_refused() {
-    let (mut one, _) = two();
+    let (mut one, _) = two_nodes();
     let listed = one.round(4, &[0, 1], &[]);
     let checkpoint = one.seal_of(&listed[1].header.point()).certificate.checkpoint;
     let mut listing = Network::clone(&network());
     listing.checkpoints = vec![Listed::new(checkpoint)];
-    let (_, before) = two();
+    let (_, before) = two_nodes();
     let mut new = SingleNode::on(Rc::new(listing), before.disk.clone()).expect("whole");
     let mut other = before;
     let conflicting = other.round(4, &[0, 2], &[1]);
@@ -436,7 +437,7 @@ fn block_that_conflicts_with_a_listed_checkpoint_is_refused() {
 
 #[test]
 fn chain_goes_on_with_the_voters_of_a_listed_checkpoint() {
-    let (mut one, _) = two();
+    let (mut one, _) = two_nodes();
     let old = one.round(4, &[0, 1, 2], &ALL);
     let cut = old[1].header.point();
     // All members but two are gone for good. The operators of these two agree on a block and list it.
@@ -453,10 +454,10 @@ fn chain_goes_on_with_the_voters_of_a_listed_checkpoint() {
     let mut listing = Network::clone(&network);
     let (voters, parameters) = (Some(brought), Some(parameters));
     listing.checkpoints = vec![Listed { checkpoint, voters, parameters }];
-    // As operators write it, and nodes read it.
+    // The checkpoint goes through the text of a network file.
     let listing = Network::parse(&listing.to_toml()).expect("it is right");
     let mut new = SingleNode::on(Rc::new(listing), one.disk.clone()).expect("whole");
-    // It is taken as soon as the node runs.
+    // The listed checkpoint is adopted as soon as the node runs.
     new.take_listed();
     assert_eq!(new.chain.sealed().checkpoint, checkpoint);
     assert_eq!(new.chain.tip().point, cut);

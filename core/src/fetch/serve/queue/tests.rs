@@ -51,7 +51,7 @@ fn ten_strangers_together_cost_no_more_than_one() {
     }
 }
 
-/// Thousands of rows for a short question: that was how one stranger kept a node busy.
+/// A short request can cause thousands of reads, so its size says nothing about its cost.
 #[test]
 fn answer_costs_what_was_read_for_it() {
     let rows = (0..2_000_u64).map(|index| ((Table::Seals, index_key(index)), vec![0; 100]));
@@ -67,7 +67,7 @@ fn answer_costs_what_was_read_for_it() {
 }
 
 #[test]
-fn stranger_with_dear_requests_takes_nothing_from_stranger_with_cheap_ones() {
+fn stranger_with_expensive_requests_takes_nothing_from_stranger_with_cheap_ones() {
     let costs =
         run(&mut RequestQueue::default(), &[(peer(1, false), 600), (peer(2, false), 20)], 60);
     assert!(costs[&1].abs_diff(costs[&2]) <= 600, "{costs:?}");

@@ -12,7 +12,7 @@ impl Fixture {
 
     /// The hostile member 3 shows this chain, and delivers its headers only.
     fn show_hollow(&mut self, chain: &Rc<Vec<Block>>) {
-        self.natures.insert(PeerId(3), Nature::Hollow(chain.clone()));
+        self.natures.insert(PeerId(3), Behaviour::Hollow(chain.clone()));
         self.event(|test, _| test.show(3, Tip { weight: 99_999, ..tip_of(chain) }));
     }
 }
@@ -22,9 +22,9 @@ impl Fixture {
 fn honest_chain_is_fetched_although_ever_heavier_ones_without_bodies_are_shown() {
     let mut test = Fixture::new();
     let (honest, hollow) = (test.line(0, 1, 20), test.heavy_chains(12));
-    test.join(3, 3, tip_of(&hollow[0]), Nature::Hollow(hollow[0].clone()));
+    test.join(3, 3, tip_of(&hollow[0]), Behaviour::Hollow(hollow[0].clone()));
     test.run(&[], ANSWER_MS / 2);
-    test.join(2, 2, tip_of(&honest), Nature::Honest(honest.clone()));
+    test.join(2, 2, tip_of(&honest), Behaviour::Honest(honest.clone()));
     for chain in &hollow[1..] {
         test.show_hollow(chain);
         test.run(&[], ANSWER_MS / 2);
@@ -38,8 +38,8 @@ fn honest_chain_is_fetched_although_ever_heavier_ones_without_bodies_are_shown()
 fn chain_that_a_member_shows_stays_when_heavier_forks_fill_the_tree() {
     let mut test = Fixture::new();
     let (honest, hollow) = (test.line(0, 1, 20), test.heavy_chains(66));
-    test.join(2, 2, tip_of(&honest), Nature::Hollow(honest.clone()));
-    test.join(3, 3, tip_at(genesis(&test.builder.network), 0), Nature::Gone);
+    test.join(2, 2, tip_of(&honest), Behaviour::Hollow(honest.clone()));
+    test.join(3, 3, tip_at(genesis(&test.builder.network), 0), Behaviour::Gone);
     test.run(&[], ANSWER_MS / 4);
     for chain in &hollow {
         test.show_hollow(chain);
@@ -64,9 +64,9 @@ fn better_chain_is_followed_although_its_first_window_is_lighter_than_ours() {
     let ours = test.line(1, 19, window.len() + 5);
     assert!(ours.len() < WINDOW_MAX / 2);
     theirs.extend(test.builder.line(&end, rounds * 19, 1, 60));
-    test.join(2, 2, tip_of(&ours), Nature::Honest(ours.clone()));
+    test.join(2, 2, tip_of(&ours), Behaviour::Honest(ours.clone()));
     assert!(test.run(&ours, 10 * ANSWER_MS).is_some());
-    test.join(3, 3, tip_of(&theirs), Nature::Honest(Rc::new(theirs.clone())));
+    test.join(3, 3, tip_of(&theirs), Behaviour::Honest(Rc::new(theirs.clone())));
     assert!(test.run(&theirs, 3 * ANSWER_MS).is_some(), "the pause ends before its time is up");
 }
 
@@ -77,10 +77,10 @@ fn honest_member_with_the_worst_score_gets_its_turn_for_headers() {
     let mut test = Fixture::new();
     let honest = test.line(0, 19, 30);
     let lighter = Rc::new(test.chain_through(&test.slots_of_one_juror(25), 2));
-    test.join(2, 2, tip_of(&honest[..20]), Nature::Honest(Rc::new(honest[..20].to_vec())));
+    test.join(2, 2, tip_of(&honest[..20]), Behaviour::Honest(Rc::new(honest[..20].to_vec())));
     assert!(test.run(&honest[..20], ANSWER_MS).is_some());
-    test.natures.insert(PeerId(2), Nature::Honest(honest.clone()));
-    test.join(3, 3, tip_of(&lighter), Nature::Hollow(lighter.clone()));
+    test.natures.insert(PeerId(2), Behaviour::Honest(honest.clone()));
+    test.join(3, 3, tip_of(&lighter), Behaviour::Hollow(lighter.clone()));
     (0..9).for_each(|_| test.peers.failed(PeerId(2)));
     // Each request takes two trips. He answers in a quarter of the time that he may take, which still counts as fast.
     test.trip_ms = ANSWER_MS / 4;
@@ -99,11 +99,11 @@ fn honest_member_with_the_worst_score_gets_its_turn_for_headers() {
 fn member_that_drips_the_bodies_of_a_full_window_does_not_keep_us_from_asking_others() {
     let mut test = Fixture::new();
     let (honest, long) = (test.line(0, 1, 20), test.line(20, 1, WINDOW_MAX + HEADERS_MAX));
-    test.join(3, 3, tip_of(&long), Nature::Hollow(long.clone()));
+    test.join(3, 3, tip_of(&long), Behaviour::Hollow(long.clone()));
     test.run(&[], ANSWER_MS / 2);
     assert!(test.sync.headers.as_ref().is_some_and(|request| request.paused_at().is_some()));
-    test.natures.insert(PeerId(3), Nature::Drips(long.clone()));
-    test.join(2, 2, Tip { weight: 99_999, ..tip_of(&honest) }, Nature::Honest(honest.clone()));
+    test.natures.insert(PeerId(3), Behaviour::Drips(long.clone()));
+    test.join(2, 2, Tip { weight: 99_999, ..tip_of(&honest) }, Behaviour::Honest(honest.clone()));
     for _ in 0..6 {
         // A peer that has sent too few bodies is asked again only when it shows its tip anew.
         test.event(|test, _| test.show(3, tip_of(&long)));
@@ -128,27 +128,27 @@ fn fetch_into_an_overfull_tree(honest_blocks: usize) {
     let lighter = test.line(1_000, 1, WINDOW_MAX - 2);
     let heavier = test.line(4_000, 4, WINDOW_MAX - 1);
     let has_tip = |test: &Fixture, chain| test.chain.entry(&tip_of(chain).point.hash).is_some();
-    test.join(3, 3, tip_of(&heavier), Nature::Hollow(heavier.clone()));
-    test.join(4, 4, tip_of(&lighter), Nature::Hollow(lighter.clone()));
+    test.join(3, 3, tip_of(&heavier), Behaviour::Hollow(heavier.clone()));
+    test.join(4, 4, tip_of(&lighter), Behaviour::Hollow(lighter.clone()));
     test.run(&[], ANSWER_MS / 2);
     assert!(has_tip(&test, &heavier) && has_tip(&test, &lighter));
 
     // Its bodies do not come at first, as if a hostile member held the request for them.
-    test.join(2, 2, tip_of(&honest), Nature::Hollow(honest.clone()));
+    test.join(2, 2, tip_of(&honest), Behaviour::Hollow(honest.clone()));
     test.run(&[], ANSWER_MS / 4);
     assert_eq!([&honest, &lighter].map(|chain| has_tip(&test, chain)), [true, false]);
-    test.join(5, 5, tip_of(&lighter), Nature::Hollow(lighter.clone()));
+    test.join(5, 5, tip_of(&lighter), Behaviour::Hollow(lighter.clone()));
     test.run(&[], ANSWER_MS / 4);
     assert!(has_tip(&test, &honest), "it was pushed out");
 
-    test.natures.insert(PeerId(2), Nature::Honest(honest.clone()));
+    test.natures.insert(PeerId(2), Behaviour::Honest(honest.clone()));
     assert!(test.run(&honest, 2 * ANSWER_MS).is_some());
     test.run(&[], ANSWER_MS / 4);
     assert!(has_tip(&test, &lighter), "the others are asked as soon as the bodies are here");
 
     // Nobody has the bodies of that chain, and still the wait for them ends.
     let longer = test.line(0, 1, honest_blocks + 5);
-    test.natures.insert(PeerId(2), Nature::Honest(longer.clone()));
+    test.natures.insert(PeerId(2), Behaviour::Honest(longer.clone()));
     test.event(|test, _| test.show(2, tip_of(&longer)));
     assert!(test.run(&longer, 5 * ANSWER_MS).is_some());
 }

@@ -76,7 +76,7 @@ impl Fixture {
     /// connects again. Returns how many bodies the database holds in the end.
     fn bodies_after(&mut self, chains: Vec<Vec<Block>>) -> usize {
         for (id, chain) in (1..).zip(chains.iter().flat_map(|chain| [chain, chain])) {
-            self.join(id, 2, tip_of(chain), Nature::Honest(Rc::new(chain.clone())));
+            self.join(id, 2, tip_of(chain), Behaviour::Honest(Rc::new(chain.clone())));
             self.run(&[], ANSWER_MS);
             self.event(|test, ctx| test.peers.disconnected(ctx, PeerId(id), Fault::None));
         }
@@ -165,7 +165,7 @@ fn honest_chain_is_followed_through_many_surplus_blocks_in_a_row() {
         let blocks = test.line(0, 1, run.end + run.len() / 4);
         let genesis = *test.chain.tip();
         blocks[run].iter().for_each(|real| test.add_decoys(&genesis, real));
-        test.join(2, 2, tip_of(&blocks), Nature::Honest(blocks.clone()));
+        test.join(2, 2, tip_of(&blocks), Behaviour::Honest(blocks.clone()));
         assert!(test.run(&blocks, ANSWER_MS).is_some());
         assert_eq!(test.blamed, []);
     }
@@ -179,7 +179,7 @@ fn honest_chain_is_followed_although_many_forks_fill_the_tree() {
     other[..10].iter().for_each(|block| test.add_header(block));
     other[10..].iter().for_each(|it| test.add_decoys(&fixture::end_of(&other[9]), it));
     assert_eq!(test.chain.tip_count(), 64);
-    test.join(2, 2, tip_of(&blocks), Nature::Honest(blocks.clone()));
+    test.join(2, 2, tip_of(&blocks), Behaviour::Honest(blocks.clone()));
     assert!(test.run(&blocks, ANSWER_MS).is_some());
 }
 

@@ -2,7 +2,7 @@
 
 use std::rc::Rc;
 
-use super::{Checked, Fixture, Line, SealVerdict, network, open, voters};
+use super::{Checked, Fixture, SealChain, SealVerdict, network, open, voters};
 use crate::contract::event::PeerId;
 use crate::contract::note::Ruling;
 use crate::fetch::serve;
@@ -12,7 +12,7 @@ use crate::types::message::Message;
 use crate::types::network::{Listed, Network};
 
 /// The network with a checkpoint listed, as the next of a line, that brings these voters.
-fn listing(line: &Line, brought: &[u8]) -> (Rc<Network>, Checkpoint) {
+fn listing(line: &SealChain, brought: &[u8]) -> (Rc<Network>, Checkpoint) {
     let mut network = Network::clone(&network());
     let brought = voters(&network, brought);
     let voters = voters_digest(&brought);
@@ -24,7 +24,7 @@ fn listing(line: &Line, brought: &[u8]) -> (Rc<Network>, Checkpoint) {
 #[test]
 fn listed_checkpoint_replaces_the_voters_and_outranks_their_certificate() {
     let builder = ChainBuilder::new(network());
-    let mut line = Line::new(&builder);
+    let mut line = SealChain::new(&builder);
     line.grow(&builder, 2, "a");
     let (network, listed) = listing(&line, &[40, 41, 42]);
     let mut test = Fixture::new(network);
@@ -34,7 +34,7 @@ fn listed_checkpoint_replaces_the_voters_and_outranks_their_certificate() {
     assert_eq!(test.certificates.last(), &listed, "it is next, so it is in force");
     assert_eq!(test.certificates.electorate().voters().len(), 3);
     // If the old voters certify something else for its index, that is only recorded.
-    let mut old = Line { seals: Vec::new(), last: line.last, electorate: line.electorate };
+    let mut old = SealChain { seals: Vec::new(), last: line.last, electorate: line.electorate };
     old.grow(&test.builder, 1, "old");
     let SealVerdict::Conflict(conflict) = test.add(&old.seals[0]) else { panic!("a conflict") };
     assert_eq!((conflict.ruling, conflict.held), (Ruling::Listed, listed));
@@ -48,7 +48,7 @@ fn listed_checkpoint_replaces_the_voters_and_outranks_their_certificate() {
     let (peer, number, after) = test.join(2, 4).expect("it has newer ones");
     assert_eq!(after, 3);
     let electorate = test.certificates.electorate().clone();
-    let mut new = Line { seals: Vec::new(), last: listed, electorate: (*electorate).clone() };
+    let mut new = SealChain { seals: Vec::new(), last: listed, electorate: (*electorate).clone() };
     new.grow(&test.builder, 1, "new");
     assert_eq!(test.answer(peer, number, &new.seals).1, Checked::default());
     let mut again = open(&test.builder, &test.disk).expect("whole");
@@ -59,7 +59,7 @@ fn listed_checkpoint_replaces_the_voters_and_outranks_their_certificate() {
 #[test]
 fn certificate_of_a_listed_checkpoint_is_fetched_afterwards_and_served_to_newcomers() {
     let builder = ChainBuilder::new(network());
-    let mut line = Line::new(&builder);
+    let mut line = SealChain::new(&builder);
     line.grow(&builder, 1, "a");
     let mut network = Network::clone(&builder.network);
     network.checkpoints = vec![Listed::new(line.last)];
@@ -83,7 +83,7 @@ fn certificate_of_a_listed_checkpoint_is_fetched_afterwards_and_served_to_newcom
 #[test]
 fn seal_that_contradicts_a_listed_checkpoint_is_found_before_and_after_it_is_stored() {
     let builder = ChainBuilder::new(network());
-    let mut line = Line::new(&builder);
+    let mut line = SealChain::new(&builder);
     line.grow(&builder, 2, "a");
     let (network, listed) = listing(&line, &[40, 41, 42]);
     // Before it is reached: a seal with an earlier index, but at the same height, is refused.

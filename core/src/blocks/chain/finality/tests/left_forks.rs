@@ -5,7 +5,7 @@ use super::*;
 /// Two nodes. The first one had a chain of its own in rounds 4 and 5, and then went over to the heavier chain of the second,
 /// up to round 9. Also returns the last blocks of rounds 4 and 5 of the chain that it has left.
 fn left() -> (SingleNode, SingleNode, Block, Block) {
-    let (mut one, mut other) = two();
+    let (mut one, mut other) = two_nodes();
     let own = one.round(4, &[1, 2], &[]);
     let above = one.round(5, &[0, 1, 2], &[]).remove(2);
     for round in 4..=9 {
@@ -39,7 +39,7 @@ fn state_of_a_block_that_left_the_best_chain_can_still_be_computed() {
 #[test]
 fn node_returns_to_a_fork_that_it_had_left_when_the_fork_is_sealed() {
     let seal = {
-        let (mut third, _) = two();
+        let (mut third, _) = two_nodes();
         let blocks = third.round(4, &[1, 2], &[]);
         third.seal_of(&blocks[1].header.point())
     };
@@ -60,7 +60,7 @@ fn node_returns_to_a_fork_that_it_had_left_when_the_fork_is_sealed() {
 
 #[test]
 fn node_goes_to_a_sealed_block_that_memory_had_dropped_as_the_lightest_tip() {
-    let (mut one, mut other) = two();
+    let (mut one, mut other) = two_nodes();
     let own = one.round(4, &[1, 2], &[]);
     let agreed = own[1].header.point();
     let seal = one.seal_of(&agreed);
@@ -81,7 +81,7 @@ fn node_goes_to_a_sealed_block_that_memory_had_dropped_as_the_lightest_tip() {
 /// A node, a seal that it does not have yet, and a good block that may follow the seal. The seal conflicts with the node's tip,
 /// because that goes on from the sealed block in its own round.
 fn before_a_late_seal() -> (SingleNode, Seal, Block) {
-    let (mut one, mut other) = two();
+    let (mut one, mut other) = two_nodes();
     for block in one.round(4, &[0, 1], &[]) {
         assert_eq!(other.take(&block), HeaderVerdict::Added);
     }

@@ -16,7 +16,7 @@ fn rivals(node: &SingleNode) -> Vec<Block> {
 
 #[test]
 fn blocks_that_heavier_forks_have_pushed_out_of_memory_count() {
-    let (mut one, mut other) = two();
+    let (mut one, mut other) = two_nodes();
     let light = rivals(&one);
     for block in light[..2].iter().chain(&other.round(4, &[0, 1], &[])) {
         assert_eq!(one.take(block), HeaderVerdict::Added);
@@ -30,12 +30,12 @@ fn blocks_that_heavier_forks_have_pushed_out_of_memory_count() {
 
 #[test]
 fn blocks_that_are_too_old_for_memory_count_also_after_a_restart() {
-    let (mut node, _) = two();
+    let (mut node, _) = two_nodes();
     let old = rivals(&node);
     (4..=8).for_each(|round| drop(node.round(round, &[0, 1], &[])));
     for block in &old[..2] {
         // The end of a chain stays in memory, so each needs a child.
-        let (mut forger, _) = two();
+        let (mut forger, _) = two_nodes();
         forger.take(block);
         for block in [block, &forger.round(5, &[2], &[])[0]] {
             assert_eq!(node.take(block), HeaderVerdict::Added);
@@ -52,7 +52,7 @@ fn blocks_that_are_too_old_for_memory_count_also_after_a_restart() {
 /// Each is written to the disk before its messages can be checked, and deleted afterwards. Without a limit that would wear out a card.
 #[test]
 fn invalid_blocks_count() {
-    let (mut node, _) = two();
+    let (mut node, _) = two_nodes();
     let too_early = node.heartbeat(&fixture::key(1), Round(9));
     let spoil = |block| node.builder.with_messages(block, vec![too_early.clone()]);
     let invalid: Vec<Block> = rivals(&node).into_iter().map(spoil).collect();
@@ -65,7 +65,7 @@ fn invalid_blocks_count() {
 
 #[test]
 fn body_that_is_too_long_is_not_stored_on_a_fork() {
-    let (mut node, _) = two();
+    let (mut node, _) = two_nodes();
     let messages = vec![node.heartbeat(&fixture::key(1), Round(4)); 5_000];
     let long = node.builder.with_messages(rivals(&node).remove(0), messages);
     node.round(4, &[0, 1], &[]);
@@ -76,7 +76,7 @@ fn body_that_is_too_long_is_not_stored_on_a_fork() {
 
 #[test]
 fn headers_of_sealed_rounds_are_forgotten() {
-    let (mut node, _) = two();
+    let (mut node, _) = two_nodes();
     let blocks = rivals(&node);
     blocks[..2].iter().for_each(|block| assert_eq!(node.take(block), HeaderVerdict::Added));
     assert!(node.chain.is_surplus(&blocks[2].header));

@@ -1,0 +1,140 @@
+//! What fetching reads from the chain: which blocks to request next, and which headers to serve.
+//! These methods change nothing, and see none of the chain's fields.
+
+use std::rc::Rc;
+
+use crate::blocks::chain::{Chain, Entry, previous_of};
+use crate::contract::tables::Reader;
+use crate::types::clock::{Height, Monotonic};
+use crate::types::codec;
+use crate::types::header::SignedHeader;
+use crate::types::message::{HEADERS_MAX, LOCATOR_MAX};
+use crate::types::point::Point;
+
+/// The most bytes of headers in one answer, well under the limit of a frame.
+const HEADERS_BYTES_MAX: usize = 768 * 1024;
+
+impl Chain {
+    /// The sync target, towards which bodies are fetched: the tip of the best chain that would be better than ours and lacks
+    /// bodies.
+    ///
+    /// A forger could show a header and keep its body back; if we waited for that, no other chain would ever be fetched. So
+    /// a chain comes last when its lowest missing body is stalled: `stalled_at` says when we last gave up waiting for it. Of
+    /// stalled chains, the one that we tried longest ago comes first. The wanted block comes before all others, because a
+    /// forger can hand out the bodies of a better chain very slowly. Once it has stalled itself, it takes turns with them.
+    pub fn sync_target(
+        &self,
+        stalled_at: impl Fn(&Point) -> Option<Monotonic>,
+        db: &dyn Reader,
+    ) -> Option<&Entry> {
+        let stalled_at = |entry: &Entry| self.lacking(entry).first().and_then(&stalled_at);
+        let mut found: Option<(Option<Monotonic>, &Entry)> = None;
+        for entry in self.incomplete_tips() {
+            let chain = entry.as_tip();
+            if !self.is_better(&chain, self.tip(), db) {
+                continue;
+            }
+            // `None`, which is not stalled, sorts before every time.
+            let at = stalled_at(entry);
+            let first = found.is_none_or(|(other_at, other)| {
+                at < other_at || at == other_at && self.is_better(&chain, &other.as_tip(), db)
+            });
+            if first {
+                found = Some((at, entry));
+            }
+        }
+        // The wanted block may be on none of the better chains.
+        let wanted = self.wanted_entry();
+        let wanted = wanted.filter(|entry| !entry.full).map(|entry| (stalled_at(entry), entry));
+        // Of two equal ones `min_by_key` returns the first.
+        wanted.into_iter().chain(found).min_by_key(|(at, _)| *at).map(|(_, entry)| entry)
+    }
+
+    /// The blocks up to this one whose bodies are missing, lowest first.
+    pub fn lacking(&self, tip: &Entry) -> Vec<Point> {
+        let mut points = Vec::new();
+        let mut at = Some(tip);
+        while let Some(entry) = at.filter(|entry| !entry.full) {
+            if !entry.stored {
+                points.push(entry.point);
+            }
+            at = self.entry(&entry.header.header.previous);
+        }
+        points.reverse();
+        points
+    }
+
+    /// Points of our chain by which a peer finds the last block that it shares with us: newest first, at distances that
+    /// double, down to the newest adopted seal. Below that we could follow nobody who has another chain.
+    pub fn locator(&self, db: &dyn Reader) -> Vec<Point> {
+        // We begin with headers whose bodies are missing. So the next peer goes on where the last one stopped.
+        let ahead = self.points_ahead(db);
+        let mut points = vec![ahead.first().copied().unwrap_or(self.tip().point)];
+        let mut height = points[0].height.0;
+        let mut distance = 1;
+        let lowest = self.adopted().point();
+        while height > lowest.height.0 + distance && points.len() < LOCATOR_MAX - 1 {
+            height -= distance;
+            distance *= 2;
+            let at = ahead.iter().find(|point| point.height.0 == height).copied();
+            points.extend(at.or_else(|| self.main_at(Height(height), db)));
+        }
+        points.push(lowest);
+        points.dedup();
+        points
+    }
+
+    /// The headers of the best chain that still waits for bodies, newest first, down to where it leaves ours.
+    fn points_ahead(&self, db: &dyn Reader) -> Vec<Point> {
+        let mut points = Vec::new();
+        let mut at = self.best_incomplete().map(|entry| entry.point);
+        while let Some(point) = at.filter(|point| !self.is_main(point, db)) {
+            points.push(point);
+            let header = self.header_at(&point, db);
+            at = header.and_then(|header| previous_of(&header.header));
+        }
+        points
+    }
+
+    /// The first of a peer's points that is on our best chain. There is none when the peer has adopted another seal, or one
+    /// whose block we have not reached.
+    pub fn intersect(&self, locator: &[Point], db: &dyn Reader) -> Option<Point> {
+        locator.iter().find(|point| self.is_main(point, db)).copied()
+    }
+
+    /// Headers of the best chain above a point of it; `None` when the point is not on it.
+    pub fn headers_above(&self, above: &Point, db: &dyn Reader) -> Option<Vec<SignedHeader>> {
+        if !self.is_main(above, db) {
+            return None;
+        }
+        let mut headers = Vec::new();
+        let mut bytes = 0;
+        let mut height = above.height.next();
+        while height <= self.tip().point.height
+            && headers.len() < HEADERS_MAX
+            && bytes < HEADERS_BYTES_MAX
+        {
+            let header = self.header_at(&self.main_at(height, db)?, db)?;
+            bytes += codec::encode(&*header).len();
+            headers.push((*header).clone());
+            height = height.next();
+        }
+        Some(headers)
+    }
+
+    /// The last headers up to a block, lowest first: at most `most`, and none at or below the newest sealed block.
+    pub fn branch(&self, to: &Point, most: usize, db: &dyn Reader) -> Vec<Rc<SignedHeader>> {
+        let mut headers = Vec::new();
+        let mut at = Some(*to);
+        while let Some(point) = at.filter(|_| headers.len() < most) {
+            if point.height <= self.adopted().height {
+                break;
+            }
+            let Some(header) = self.header_at(&point, db) else { break };
+            at = previous_of(&header.header);
+            headers.push(header);
+        }
+        headers.reverse();
+        headers
+    }
+}
