@@ -7,7 +7,7 @@
 //!
 //! A vote that a peer sends takes this way:
 //!
-//! 1. [`Consensus::vote`] drops it if it could change nothing (`open_instance/admission.rs`). Otherwise it waits in
+//! 1. [`Consensus::handle_vote`] drops it if it could change nothing (`open_instance/admission.rs`). Otherwise it waits in
 //!    `verification_queue.rs`.
 //! 2. [`Consensus::tick`] runs after each event. It verifies as many of the waiting signatures as one event may.
 //! 3. `open_instance.rs` hands the verified vote to [`instance`], which follows the algorithm and knows neither blocks, keys nor
@@ -64,28 +64,29 @@ use crate::types::sign::{ProtectionState, SignState};
 pub use verification_queue::VERIFICATION_QUEUE_BYTES;
 
 use open_instance::OpenInstance;
-use verification_queue::{Item, Signatures, VerificationQueue};
+use verification_queue::{Item, SignatureCheck, VerificationQueue};
 
-/// What voting reads of the rest of the node.
+/// The parts of the node that consensus reads during an event.
 pub(crate) struct VoterInputs<'a> {
     pub chain: &'a Chain,
     pub ledger: &'a LedgerFollower,
     pub peers: &'a Peers,
     pub certificates: &'a Certificates,
-    /// Whether our clock, our sign state and our halt allow a signature.
+    /// Whether we may sign: the clock is trusted, signing is not blocked, and no update is needed.
     pub may_sign: bool,
+    /// Whether the mempool holds a record that waits for a block.
     pub has_waiting_record: bool,
     /// Whether a member is known to be away (§15).
     pub is_away: &'a dyn Fn(&PublicKey) -> bool,
 }
 
-/// What the node is to do about it.
+/// A result of `Consensus::tick` on which the node has to act.
 #[derive(Debug)]
 pub(crate) enum Outcome {
     /// More than two thirds have committed to one checkpoint, and these are their votes. The state after its block comes with
     /// them if we have computed it. This is reported after every event until the node has made a seal of it.
     Decided(Quorum, Option<Rc<SealedState>>),
-    /// A view began.
+    /// The instance of this seal index has entered a new view.
     Entered { index: u64, view: u32 },
     /// A voter signed two different votes, or two different proposals, for one step of a view.
     Equivocation(Vote, Vote),
@@ -93,7 +94,7 @@ pub(crate) enum Outcome {
     Ban(PeerId),
 }
 
-/// Takes part in the voting. A node that is no voter only follows it.
+/// Takes part in the voting. A node that is not a voter only follows it.
 pub(crate) struct Consensus {
     network: Rc<Network>,
     verifier: Verifier,
@@ -105,26 +106,24 @@ pub(crate) struct Consensus {
     upcoming: VerificationQueue,
     upcoming_indices: Range<u64>,
     /// The last seal decided here: its index, and the milliseconds from the round's last forging slot until the decision.
-    delay: Option<(u64, u64)>,
-    /// How often peers asked for votes and were answered.
-    served: usize,
+    last_delay: Option<(u64, u64)>,
+    /// How many requests for votes we have answered. It rotates the votes of a truncated answer.
+    requests_served: usize,
     due: Monotonic,
 }
 
 impl Consensus {
-    /// No instance yet: `tick` opens it.
     pub fn new(network: Rc<Network>, key: SecretKey, verifier: Verifier) -> Consensus {
-        let verification_queue = VerificationQueue::default();
         Consensus {
             network,
             verifier,
             key,
             open: None,
-            verification_queue,
+            verification_queue: VerificationQueue::default(),
             upcoming: VerificationQueue::default(),
             upcoming_indices: 0..0,
-            delay: None,
-            served: 0,
+            last_delay: None,
+            requests_served: 0,
             due: Monotonic(0),
         }
     }
@@ -136,7 +135,7 @@ impl Consensus {
 
     /// A peer has sent a vote. It waits until its signature is verified, or is dropped if it could change nothing.
     pub fn vote(&mut self, now: Monotonic, from: PeerId, vote: &Vote) {
-        if self.open.as_ref().is_some_and(|open| open.is_of_use(now, vote)) {
+        if self.open.as_ref().is_some_and(|open| open.is_vote_useful(now, vote)) {
             self.verification_queue.push(from, Item::Vote(*vote));
             self.wake();
         } else if self.upcoming_indices.contains(&vote.index) {
@@ -146,8 +145,8 @@ impl Consensus {
 
     /// A peer has sent a proposal, its own or that of another voter.
     pub fn proposal(&mut self, now: Monotonic, from: PeerId, proposal: &Proposal) {
-        let of_use = |open: &OpenInstance| open.is_proposal_of_use(now, proposal, &self.network);
-        if self.open.as_ref().is_some_and(of_use) {
+        let is_useful = |open: &OpenInstance| open.is_proposal_useful(now, proposal, &self.network);
+        if self.open.as_ref().is_some_and(is_useful) {
             self.verification_queue.push(from, Item::Proposal(Box::new(proposal.clone())));
             self.wake();
         } else if self.upcoming_indices.contains(&proposal.vote.index)
@@ -159,7 +158,7 @@ impl Consensus {
 
     /// A peer has sent the highest prepare quorum that it knows.
     pub fn prepared(&mut self, from: PeerId, quorum: &Quorum) {
-        if self.open.as_ref().is_some_and(|open| open.is_quorum_of_use(quorum)) {
+        if self.open.as_ref().is_some_and(|open| open.is_quorum_newer(quorum)) {
             self.verification_queue.push(from, Item::Prepared(Box::new(quorum.clone())));
             self.wake();
         }
@@ -179,11 +178,11 @@ impl Consensus {
         // Too many for one message. Each answer contains other votes than the one before: if everybody got the same ones, these
         // might weigh less than a third of all, which is not enough to follow the others into a later view.
         if votes.len() > VOTES_MAX {
-            let start = self.served.wrapping_mul(VOTES_MAX) % votes.len();
+            let start = self.requests_served.wrapping_mul(VOTES_MAX) % votes.len();
             votes.rotate_left(start);
             votes.truncate(VOTES_MAX);
         }
-        self.served = self.served.wrapping_add(1);
+        self.requests_served = self.requests_served.wrapping_add(1);
         if !votes.is_empty() {
             ctx.out.send(to, Message::Votes(votes));
         }
@@ -195,7 +194,7 @@ impl Consensus {
         }
     }
 
-    /// A masternode has connected: sends it our latest votes in the open instance.
+    /// Sends our latest votes in the open instance to a member that has just connected.
     pub fn greet(&self, ctx: &mut EventContext, peer: PeerId) {
         if let Some(open) = &self.open {
             open.resend(ctx, vec![peer]);
@@ -213,10 +212,10 @@ impl Consensus {
         step.or(open.prepared().map(|quorum| (quorum.checkpoint.point(), None)))
     }
 
-    /// A connection is over: drops what the peer has sent and what is not verified yet.
+    /// Drops the unverified votes and proposals of a peer that has disconnected.
     pub fn disconnected(&mut self, peer: PeerId) {
-        self.verification_queue.forget(peer);
-        self.upcoming.forget(peer);
+        self.verification_queue.remove_peer(peer);
+        self.upcoming.remove_peer(peer);
     }
 
     /// Does everything that has become possible in the open instance. Called after each event.
@@ -235,25 +234,29 @@ impl Consensus {
         let (most, now) = (ctx.budget.left_for(Consumer::Votes), ctx.now.mono);
         let mut left = most;
         loop {
-            let is_of_use = |vote: &Vote| open.is_of_use(now, vote);
-            let rules = (&*open.electorate, &*self.network, &self.verifier);
-            let Some(checked) = self.verification_queue.next(&mut left, is_of_use, rules) else {
-                break;
-            };
-            if checked.signatures == Signatures::Forged {
-                self.verification_queue.forget(checked.from);
+            let is_vote_useful = |vote: &Vote| open.is_vote_useful(now, vote);
+            let queue = &mut self.verification_queue;
+            let next = queue.verify_next(
+                &mut left,
+                is_vote_useful,
+                &open.electorate,
+                &self.network,
+                &self.verifier,
+            );
+            let Some(checked) = next else { break };
+            if checked.signatures == SignatureCheck::Forged {
+                self.verification_queue.remove_peer(checked.from);
             }
-            open.take(ctx, inputs, checked, &mut outcomes);
+            open.handle_checked(ctx, inputs, checked, &mut outcomes);
         }
         ctx.budget.spend(most - left);
-        open.advance(ctx, inputs, &self.network, &mut outcomes);
+        open.advance(ctx, inputs, &mut outcomes);
         if inputs.may_sign && !ctx.out.is_guarded() {
-            let signer = (&self.key, &*self.network, &self.verifier);
-            open.sign_one(ctx, inputs, signer, signed, &mut outcomes);
+            open.sign_one(ctx, inputs, &self.key, &self.verifier, signed, &mut outcomes);
         }
         outcomes.extend(open.decided());
-        open.repeat(ctx, inputs);
-        open.end_useless_wait(ctx.now.mono, inputs);
+        open.resend_if_stalled(ctx, inputs);
+        open.expire_useless_timers(ctx.now.mono, inputs);
         self.due = if self.verification_queue.is_empty() {
             open.due(ctx.now, inputs)
         } else {
@@ -262,23 +265,23 @@ impl Consensus {
         outcomes
     }
 
-    /// Why we did not accept the registry that was proposed last in the open instance; nothing if we did.
+    /// Why we did not accept the registry that was proposed last in the open instance, or `None` if we did.
     pub fn registry_mismatch(&self) -> Option<RegistryMismatch> {
         self.open.as_ref()?.registry_mismatch()
     }
 
-    /// A decision has become a seal, so long after the last forging slot of its round.
+    /// Records how long after the last forging slot of its round a seal was decided.
     pub fn decided(&mut self, index: u64, delay_ms: u64) {
-        self.delay = Some((index, delay_ms));
+        self.last_delay = Some((index, delay_ms));
         self.wake();
     }
 
     /// How long after its round a seal was decided, if it is the last one that was decided here.
     pub fn delay_of(&self, index: u64) -> Option<u64> {
-        self.delay.filter(|(of, _)| *of == index).map(|(_, ms)| ms)
+        self.last_delay.filter(|(of, _)| *of == index).map(|(_, ms)| ms)
     }
 
-    /// For people: where sealing stands.
+    /// Reports the newest seal and the progress of the voting on the next one.
     pub fn status(&self, now: Now, chain: &Chain) -> SealStatus {
         let certified = chain.newest_round_seal();
         let names = Names { network: &self.network, state: Some(&chain.sealed().state) };
@@ -303,39 +306,38 @@ impl Consensus {
     /// Opens the instance of the next seal when we have adopted the newest one, and closes it when that is no longer so. What we
     /// signed in it before a restart is taken into account.
     fn reopen(&mut self, ctx: &mut EventContext, inputs: &VoterInputs, signed: &SignState) {
-        let sealed = (inputs.chain.adopted(), &**inputs.chain.sealed());
-        let index = sealed.0.index + 1;
+        let index = inputs.chain.adopted().index + 1;
         let ready = !inputs.chain.awaits_seal();
         // Two changes of the sign state open the same instance anew. It may have become proven or unproven, and with it we may
         // vote or only look on. Or peers have shown us votes of ours that an old copy of the sign state lacked: then we must go
         // on from the last of these, and from the lock that belongs to it.
-        let votes = signed.protection == ProtectionState::Proven;
-        let goes_on = |open: &OpenInstance| {
-            open.index == index && open.votes == votes && open.signed == signed.vote
+        let may_vote = signed.protection == ProtectionState::Proven;
+        let is_current = |open: &OpenInstance| {
+            open.index == index && open.may_vote == may_vote && open.signed == signed.vote
         };
-        if ready && self.open.as_ref().is_some_and(goes_on) {
+        if ready && self.open.as_ref().is_some_and(is_current) {
             return;
         }
         self.verification_queue.clear();
-        // Prepare quorums of instances that are over.
+        // Delete the prepare quorums of finished instances.
         let this = tables::index_key(index);
         while let Some((over, _)) = ctx.db.next(Table::Prepared, &[]).filter(|it| it.0 < this) {
             ctx.db.delete(Table::Prepared, over);
         }
         self.open = ready.then(|| {
             let electorate = inputs.certificates.electorate().clone();
-            let own = votes.then(|| self.key.public());
-            OpenInstance::new(&self.network, sealed, electorate, own, signed.vote, ctx.now, &ctx.db)
+            let own = may_vote.then(|| self.key.public());
+            OpenInstance::new(inputs.chain, electorate, own, signed.vote, ctx.now, &ctx.db)
         });
         let next = inputs.chain.certified_index() + 1;
         let kept = if inputs.chain.is_paced() { next + u64::from(ready)..next + 2 } else { 0..0 };
         if std::mem::replace(&mut self.upcoming_indices, kept.clone()) != kept {
-            self.take_upcoming(ctx.now.mono);
+            self.replay_upcoming(ctx.now.mono);
         }
     }
 
-    /// Treats what was kept for later instances as if it came now.
-    fn take_upcoming(&mut self, now: Monotonic) {
+    /// Handles the messages that were buffered for later instances as if they had just arrived.
+    fn replay_upcoming(&mut self, now: Monotonic) {
         for (from, item) in std::mem::take(&mut self.upcoming).into_items() {
             match item {
                 Item::Vote(vote) => self.vote(now, from, &vote),

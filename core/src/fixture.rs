@@ -38,7 +38,7 @@ use crate::types::tx::{Body, Tx};
 
 pub use status::status;
 
-/// A database that is a map, and a sign state beside it.
+/// An in-memory database, with a sign state beside it.
 #[derive(Default, Clone)]
 pub struct Disk {
     pub entries: BTreeMap<(Table, Vec<u8>), Vec<u8>>,
@@ -46,7 +46,6 @@ pub struct Disk {
 }
 
 impl Disk {
-    /// Writes all of a batch.
     pub fn write(&mut self, batch: Batch) {
         for (key, value) in batch.0 {
             match value {
@@ -73,12 +72,12 @@ impl Reader for Disk {
     }
 }
 
-/// The secret key of a founder, from 1, or of somebody else.
+/// A deterministic test key. The founders of a test network have the numbers from 1 up.
 pub fn key(number: u8) -> SecretKey {
     SecretKey::from_seed([number; 32])
 }
 
-/// A checkpoint made up, of that round and height, every hash of it this byte.
+/// A dummy checkpoint whose round and height are `index`, and whose hashes all repeat `byte`.
 pub fn checkpoint(index: u64, byte: u8) -> Checkpoint {
     let hash = Hash([byte; 32]);
     Checkpoint {
@@ -102,7 +101,7 @@ pub fn endpoint(number: u8) -> Endpoint {
     Endpoint { ip: [10, 0, 0, number].into(), port: 1 }
 }
 
-/// The main network with these founders and any clock; each edit replaces a text that must be there.
+/// A test network with this many founders. Each edit replaces a text in the main network's file.
 pub fn network(founders: u8, edits: &[(&str, &str)]) -> Rc<Network> {
     let mut text = include_str!("../networks/main.toml").to_owned();
     let usual = [
@@ -132,7 +131,6 @@ pub struct ChainBuilder {
 }
 
 impl ChainBuilder {
-    /// Nothing is verified yet.
     pub fn new(network: Rc<Network>) -> ChainBuilder {
         let anchor = Rc::new(Anchor::genesis(&network));
         let plans = Rc::new(Plans::new(network.clone(), anchor.clone()));
@@ -149,7 +147,6 @@ impl ChainBuilder {
         ChainState::genesis(&self.anchor)
     }
 
-    /// The checks.
     pub fn rules(&self) -> Rules<'_> {
         Rules { network: &self.network, plans: &self.plans, verifier: &self.verifier }
     }
@@ -183,7 +180,7 @@ impl ChainBuilder {
         Block { header: header.sign(&forger, &self.network, &self.verifier), messages }
     }
 
-    /// Empty blocks, one on the other, in every `step`-th forging slot from the `first` on.
+    /// A chain of `count` empty blocks, in every `step`-th forging slot from `first` on.
     pub fn line(&self, parent: &ChainTip, first: u64, step: usize, count: usize) -> Vec<Block> {
         let slots = u64::from(self.network.clock.slots);
         let mut parent = *parent;
@@ -218,7 +215,7 @@ impl ChainBuilder {
         Quorum::new(checkpoint, 0, &votes)
     }
 
-    /// The seal that all voters make of a checkpoint after the seal `before`; what it changes is given.
+    /// Builds the seal that follows `before`, signed by all voters, with the lists that changed.
     pub fn seal(
         &self,
         before: &Checkpoint,
@@ -232,7 +229,7 @@ impl ChainBuilder {
         Seal { certificate, registry, voters }
     }
 
-    /// A header on genesis with nothing in it, by nobody: for what looks at rounds alone.
+    /// An empty unsigned header on genesis, for tests in which only the round matters.
     pub fn header(&self, round: Round) -> Header {
         Header {
             height: Height(1),
@@ -247,12 +244,11 @@ impl ChainBuilder {
         }
     }
 
-    /// The address of a key here.
     pub fn address(&self, key: &SecretKey) -> Address {
         self.network.address_of(&key.public())
     }
 
-    /// A chain on a disk, as it is opened.
+    /// Opens the chain that is stored on this disk.
     pub fn chain(&self, disk: &Disk) -> Chain {
         let (network, plans) = (self.network.clone(), self.plans.clone());
         Chain::open(network, plans, self.verifier.clone(), disk).expect("the disk is whole").0
@@ -263,13 +259,13 @@ impl ChainBuilder {
         Hello::sign(key, &self.network.id(), (&channel, !dialled), &self.verifier)
     }
 
-    /// The peers of founder 1, none yet.
+    /// An empty set of peers for founder 1.
     pub fn peers(&self) -> Peers {
         let rng = Rng::from_text("peers");
         Peers::new(self.network.clone(), key(1), self.verifier.clone(), Limits::default(), rng)
     }
 
-    /// A connection with somebody who has greeted; whether it stands.
+    /// Connects and greets as the key `number`. Returns whether the peer was accepted.
     pub fn connect(
         &self,
         peers: &mut Peers,
@@ -303,7 +299,7 @@ pub fn end_of(block: &Block) -> ChainTip {
     ChainTip { point: block.header.point(), at, weight: 0, seal: header.seal, anchor: header.seal }
 }
 
-/// An event's surroundings at a time since the network's origin; both clocks go together.
+/// The context of an event `ms` after the network's origin, on both clocks.
 pub fn event_context<'a>(network: &Network, ms: u64, disk: &'a Disk) -> EventContext<'a> {
     let wall = Timestamp(network.clock.origin.0 + ms);
     let now = Now { wall, mono: Monotonic(ms), synchronised: true };
@@ -315,7 +311,7 @@ pub fn event_context<'a>(network: &Network, ms: u64, disk: &'a Disk) -> EventCon
     }
 }
 
-/// What was closed, and why.
+/// Empties the outbox, and returns the connections that were closed with their reasons.
 pub fn closed(ctx: &mut EventContext) -> Vec<(PeerId, ByeReason)> {
     let effects = ctx.out.take(Batch::default());
     let closed = effects.into_iter().filter_map(|effect| {
@@ -324,7 +320,7 @@ pub fn closed(ctx: &mut EventContext) -> Vec<(PeerId, ByeReason)> {
     closed.collect()
 }
 
-/// What was sent, to whom.
+/// Empties the outbox, and returns the messages that were sent with their recipients.
 pub fn sent(ctx: &mut EventContext) -> Vec<(PeerId, Message)> {
     let mut all = Vec::new();
     for effect in ctx.out.take(Batch::default()) {

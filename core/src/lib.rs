@@ -20,13 +20,13 @@ pub mod p2p;
 /// Blocks and the messages in them.
 pub mod blocks;
 
-/// Which seals hold.
+/// Certificates of seals, and what happens when two of them conflict.
 pub mod finality;
 
-/// Who is a member.
+/// How members join and leave: the PoW ledger, ballots and requests to join.
 pub mod membership;
 
-/// Catching up, and helping others to.
+/// Fetches missing blocks from peers, and serves their requests.
 pub mod fetch;
 
 /// The voting by which a round is sealed.
@@ -38,13 +38,13 @@ pub mod validator;
 /// How members watch over each other.
 pub mod monitor;
 
-/// What members write.
+/// The records that members write into the chain, and their proofs.
 pub mod records;
 
-/// How much of the past a node holds.
+/// Pruning old blocks, starting from a recent seal, and export and import.
 pub mod retention;
 
-/// The node that joins the machines.
+/// The node, which passes each event to the state machines of the other modules.
 pub mod node;
 
 #[cfg(test)]

@@ -12,7 +12,6 @@ pub mod figures;
 pub mod names;
 pub(crate) mod pace;
 pub mod plan;
-mod private;
 pub mod proof;
 pub mod quorum;
 pub mod refusal;

@@ -1,6 +1,6 @@
 //! Values and their encoding. No decisions, no IO, no clock.
 //!
-//! May import: nothing. Values take no decisions, and know nobody who does.
+//! May import: nothing.
 
 pub mod address;
 pub mod block;

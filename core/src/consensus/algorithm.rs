@@ -2,7 +2,7 @@
 //! Milosevic 2018). Keep the paper beside you. All numbers in this file are lines of that algorithm.
 //!
 //! The paper is a list of rules: "upon this condition, while in this step, do that". Here [`Condition`] has the conditions,
-//! [`Act`] has what is to be done, and [`Variables::line`] has the rules. Whether a condition holds is found out in
+//! [`Action`] has what is to be done, and [`Variables::match_rule`] has the rules. Whether a condition holds is found out in
 //! `conditions.rs`. The acts are carried out in `instance.rs`, which also says where we differ from the paper, and why.
 //!
 //! Some words of the paper have another name here (`docs/protocol.md` §10):
@@ -21,10 +21,10 @@ use crate::types::hash::Hash;
 use crate::types::seal::Step;
 use crate::types::sign::Lock;
 
-/// The variables of lines 1 to 9, for one index.
+/// The variables of one instance, as in lines 1 to 9 of the Tendermint algorithm.
 #[derive(Debug, Clone)]
 pub(crate) struct Variables {
-    /// Nothing before the start.
+    /// The current view, or `None` before the start. It never decreases.
     pub view: Option<u32>,
     /// The last step that we did in this view, or `Propose` at its beginning.
     pub step: Step,
@@ -32,12 +32,11 @@ pub(crate) struct Variables {
     pub lock: Option<Lock>,
     /// `validValue` and `validRound`, with the votes that prove them: what we propose when it is our turn.
     pub valid: Option<Rc<Agreement>>,
-    /// The view and value of line 51.
+    /// The decided view and value (line 51). Once set, they never change.
     pub decision: Option<(u32, Hash)>,
     /// Set when we are the proposer of the present view. The inner value is what we would seal, once we know it.
     pub candidate: Option<Option<Hash>>,
-    /// What happens only once in a view, and has happened in the present one: proposing (line 19), and the time-outs that lines
-    /// 34 and 47 start.
+    /// Whether we have proposed in the current view. Like the time-outs, that happens only once.
     pub has_proposed: bool,
     pub has_scheduled_prepare: bool,
     pub has_scheduled_commit: bool,
@@ -53,10 +52,10 @@ pub(crate) enum Condition {
     /// We are the proposer, there is no valid value, and this is our own (line 17).
     ProposeOwn(Hash),
     /// There is a proposal in this view, made for the first time, and we accept its value or do not (line 22).
-    Fresh(Hash, bool),
+    NewProposal(Hash, bool),
     /// There is a proposal in this view that repeats a value of an earlier view, with the prepares of more than two thirds in
     /// that view. We accept the value or do not (line 28).
-    Again(Hash, u32, bool),
+    Reproposal(Hash, u32, bool),
     /// More than two thirds have prepared this value in the present view, and we do not object to it (line 36). Or they have
     /// prepared nil (line 44).
     Prepares(Option<Hash>),
@@ -72,9 +71,9 @@ pub(crate) enum Condition {
     TimeOut(u32, Step),
 }
 
-/// What a rule tells us to do.
+/// The action that a rule of the consensus algorithm prescribes.
 #[derive(Debug, Clone)]
-pub(crate) enum Act {
+pub(crate) enum Action {
     /// Begin this view.
     Enter(u32),
     /// Propose this value, with the prepares of an earlier view if it is the valid one.
@@ -84,8 +83,8 @@ pub(crate) enum Act {
     /// Lock this value, make it the valid one, and commit to it.
     Lock(Hash),
     /// Make this value the valid one, and no more: we have committed in this view already.
-    Keep(Hash),
-    /// Commit to nothing.
+    SetValid(Hash),
+    /// Send a commit for nil.
     CommitNil,
     /// Start the time-out of this step.
     Schedule(Step),
@@ -123,7 +122,7 @@ pub enum Line {
 }
 
 impl Line {
-    /// All of them, in the order of the paper.
+    /// All variants, in the order of the paper.
     pub const ALL: [Line; 23] = [
         Line::Start11,
         Line::ProposeValid16,
@@ -168,81 +167,89 @@ impl Default for Variables {
 }
 
 impl Variables {
-    /// The algorithm: what to do upon a condition. Nothing when no rule applies to it in the present step.
-    pub fn line(&self, condition: &Condition) -> Option<(Line, Act)> {
+    /// The algorithm: what to do upon a condition. `None` when no rule applies to it in the present step.
+    pub fn match_rule(&self, condition: &Condition) -> Option<(Line, Action)> {
         let now = |view: &u32| self.view == Some(*view);
         let locked = self.lock.map(|lock| lock.value);
         let locked_view = self.lock.map(|lock| lock.view);
         let valid_view = self.valid.as_ref().map(|valid| valid.view);
         Some(match (self.step, condition) {
             // Lines 10 and 11. Line 21 is part of entering a view.
-            (_, Condition::Start) if self.view.is_none() => (Line::Start11, Act::Enter(0)),
+            (_, Condition::Start) if self.view.is_none() => (Line::Start11, Action::Enter(0)),
             // Lines 14 to 16 and 19.
             (Step::Propose, Condition::ProposeValid(valid)) => {
-                (Line::ProposeValid16, Act::Propose(valid.value, Some(Rc::clone(valid))))
+                (Line::ProposeValid16, Action::Propose(valid.value, Some(Rc::clone(valid))))
             }
             // Lines 18 and 19.
             (Step::Propose, Condition::ProposeOwn(value)) => {
-                (Line::ProposeOwn18, Act::Propose(*value, None))
+                (Line::ProposeOwn18, Action::Propose(*value, None))
             }
             // Lines 22 to 24: we have locked nothing, or this very value.
-            (Step::Propose, Condition::Fresh(value, true)) if locked.is_none() => {
-                (Line::Prepare24, Act::Prepare(Some(*value)))
+            (Step::Propose, Condition::NewProposal(value, true)) if locked.is_none() => {
+                (Line::Prepare24, Action::Prepare(Some(*value)))
             }
-            (Step::Propose, Condition::Fresh(value, true)) if locked == Some(*value) => {
-                (Line::Prepare24Locked, Act::Prepare(Some(*value)))
+            (Step::Propose, Condition::NewProposal(value, true)) if locked == Some(*value) => {
+                (Line::Prepare24Locked, Action::Prepare(Some(*value)))
             }
             // Lines 25 and 26.
-            (Step::Propose, Condition::Fresh(_, true)) => (Line::Nil26Locked, Act::Prepare(None)),
-            (Step::Propose, Condition::Fresh(_, false)) => (Line::Nil26Judged, Act::Prepare(None)),
+            (Step::Propose, Condition::NewProposal(_, true)) => {
+                (Line::Nil26Locked, Action::Prepare(None))
+            }
+            (Step::Propose, Condition::NewProposal(_, false)) => {
+                (Line::Nil26Judged, Action::Prepare(None))
+            }
             // Lines 28 to 30: we have locked nothing, or something no later than the view of the prepares, or this very value.
-            (Step::Propose, Condition::Again(value, _, true)) if locked.is_none() => {
-                (Line::Prepare30, Act::Prepare(Some(*value)))
+            (Step::Propose, Condition::Reproposal(value, _, true)) if locked.is_none() => {
+                (Line::Prepare30, Action::Prepare(Some(*value)))
             }
-            (Step::Propose, Condition::Again(value, view, true)) if locked_view <= Some(*view) => {
-                (Line::Prepare30Older, Act::Prepare(Some(*value)))
+            (Step::Propose, Condition::Reproposal(value, view, true))
+                if locked_view <= Some(*view) =>
+            {
+                (Line::Prepare30Older, Action::Prepare(Some(*value)))
             }
-            (Step::Propose, Condition::Again(value, _, true)) if locked == Some(*value) => {
-                (Line::Prepare30Locked, Act::Prepare(Some(*value)))
+            (Step::Propose, Condition::Reproposal(value, _, true)) if locked == Some(*value) => {
+                (Line::Prepare30Locked, Action::Prepare(Some(*value)))
             }
             // Lines 31 and 32.
-            (Step::Propose, Condition::Again(_, _, true)) => {
-                (Line::Nil32Locked, Act::Prepare(None))
+            (Step::Propose, Condition::Reproposal(_, _, true)) => {
+                (Line::Nil32Locked, Action::Prepare(None))
             }
-            (Step::Propose, Condition::Again(_, _, false)) => {
-                (Line::Nil32Judged, Act::Prepare(None))
+            (Step::Propose, Condition::Reproposal(_, _, false)) => {
+                (Line::Nil32Judged, Action::Prepare(None))
             }
             // Lines 34 and 35.
             (Step::Prepare, Condition::PreparesAny) if !self.has_scheduled_prepare => {
-                (Line::Schedule35, Act::Schedule(Step::Prepare))
+                (Line::Schedule35, Action::Schedule(Step::Prepare))
             }
             // Lines 36 to 43.
-            (Step::Prepare, Condition::Prepares(Some(value))) => (Line::Lock38, Act::Lock(*value)),
+            (Step::Prepare, Condition::Prepares(Some(value))) => {
+                (Line::Lock38, Action::Lock(*value))
+            }
             // Lines 36, 42 and 43.
             (Step::Commit, Condition::Prepares(Some(value))) if valid_view < self.view => {
-                (Line::Valid42, Act::Keep(*value))
+                (Line::Valid42, Action::SetValid(*value))
             }
             // Lines 44 to 46.
-            (Step::Prepare, Condition::Prepares(None)) => (Line::Nil45, Act::CommitNil),
+            (Step::Prepare, Condition::Prepares(None)) => (Line::Nil45, Action::CommitNil),
             // Lines 47 and 48.
             (_, Condition::CommitsAny) if !self.has_scheduled_commit => {
-                (Line::Schedule48, Act::Schedule(Step::Commit))
+                (Line::Schedule48, Action::Schedule(Step::Commit))
             }
             // Lines 49 to 54.
-            (_, Condition::Commits(view, value)) => (Line::Decide51, Act::Decide(*view, *value)),
+            (_, Condition::Commits(view, value)) => (Line::Decide51, Action::Decide(*view, *value)),
             // Lines 55 and 56.
-            (_, Condition::Ahead(view)) => (Line::Skip56, Act::Enter(*view)),
+            (_, Condition::Ahead(view)) => (Line::Skip56, Action::Enter(*view)),
             // Lines 57 to 60.
             (Step::Propose, Condition::TimeOut(view, Step::Propose)) if now(view) => {
-                (Line::Nil59, Act::Prepare(None))
+                (Line::Nil59, Action::Prepare(None))
             }
             // Lines 61 to 64.
             (Step::Prepare, Condition::TimeOut(view, Step::Prepare)) if now(view) => {
-                (Line::Nil63, Act::CommitNil)
+                (Line::Nil63, Action::CommitNil)
             }
             // Lines 65 to 67.
             (_, Condition::TimeOut(view, Step::Commit)) if now(view) => {
-                (Line::Next67, Act::Enter(view.checked_add(1)?))
+                (Line::Next67, Action::Enter(view.checked_add(1)?))
             }
             _ => return None,
         })

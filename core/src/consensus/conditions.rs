@@ -12,28 +12,31 @@ use crate::types::seal::Step;
 impl Condition {
     /// All conditions that hold now; none after the decision. Their order matters, because the caller follows the first one that
     /// has a rule: a decision goes before a later view, and a later view before anything in the present one.
-    pub fn all(now: &Variables, votes: &Votes, proposals: &Proposals) -> Vec<Condition> {
+    pub fn all(state: &Variables, votes: &Votes, proposals: &Proposals) -> Vec<Condition> {
         let mut all = Vec::new();
-        if now.decision.is_some() {
+        if state.decision.is_some() {
             return all;
         }
-        let mut committed = votes.committed().filter(|(_, value)| knows(now, proposals, *value));
+        let mut committed =
+            votes.committed().filter(|(_, value)| has_checkpoint(state, proposals, *value));
         all.extend(committed.next().map(|(view, value)| Condition::Commits(view, value)));
         all.extend(votes.ahead().map(Condition::Ahead));
-        let Some(view) = now.view else { return all };
-        all.extend(prepares(now, votes, proposals, view).map(Condition::Prepares));
+        let Some(view) = state.view else { return all };
+        all.extend(prepared_value(state, votes, proposals, view).map(Condition::Prepares));
         let judged = proposals.of_view(view).filter_map(|Proposed { value, prepared, verdict }| {
             match (prepared, verdict) {
                 (_, Verdict::Unknown) => None,
                 // A new value must be exactly what we would seal. If more than two thirds have prepared it before, it is enough
                 // that nothing is wrong with it.
-                (None, _) => Some(Condition::Fresh(value, verdict == Verdict::Acceptable)),
-                (Some(view), _) => Some(Condition::Again(value, view, verdict != Verdict::Wrong)),
+                (None, _) => Some(Condition::NewProposal(value, verdict == Verdict::Acceptable)),
+                (Some(view), _) => {
+                    Some(Condition::Reproposal(value, view, verdict != Verdict::Wrong))
+                }
             }
         });
         all.extend(judged);
-        let candidate = now.candidate.filter(|_| !now.has_proposed);
-        match (candidate, &now.valid) {
+        let candidate = state.candidate.filter(|_| !state.has_proposed);
+        match (candidate, &state.valid) {
             (Some(_), Some(valid)) if valid.view < view => {
                 all.push(Condition::ProposeValid(Rc::clone(valid)))
             }
@@ -52,15 +55,15 @@ impl Condition {
 
 /// What more than two thirds have prepared in the present view: a value (line 36) or nil (line 44). A value counts only when it
 /// is proposed in this view and not wrong.
-fn prepares(
-    now: &Variables,
+fn prepared_value(
+    state: &Variables,
     votes: &Votes,
     proposals: &Proposals,
     view: u32,
 ) -> Option<Option<Hash>> {
     // A peer may have sent us these prepares as a whole. They count even if we hold other prepares of some of these voters, who
     // have signed twice.
-    let whole = now.valid.as_ref().filter(|valid| valid.view == view);
+    let whole = state.valid.as_ref().filter(|valid| valid.view == view);
     let quorum = votes.quorum(Step::Prepare).or(whole.map(|valid| Some(valid.value)))?;
     let is_sound = |value| {
         let mut of_view = proposals.of_view(view);
@@ -73,7 +76,7 @@ fn prepares(
 }
 
 /// Whether we have seen the checkpoint of a value. Votes name only its hash, and without the checkpoint there is no certificate.
-fn knows(now: &Variables, proposals: &Proposals, value: Hash) -> bool {
-    let is_valid = now.valid.as_ref().is_some_and(|valid| valid.value == value);
+fn has_checkpoint(state: &Variables, proposals: &Proposals, value: Hash) -> bool {
+    let is_valid = state.valid.as_ref().is_some_and(|valid| valid.value == value);
     is_valid || proposals.all().any(|(_, proposed)| proposed.value == value)
 }

@@ -1,7 +1,8 @@
-//! To whom the votes of others are passed on, and when those that have not come are asked for (`docs/protocol/10-seals.md`).
+//! Chooses the peers to which we forward votes, and when we ask for missing ones (§10).
 //!
-//! A voter sends its vote to all its peers. If each of them did the same, everybody would get it from every peer. So they pass it on to
-//! a few, drawn by lot. That leaves out a few nodes for each vote, and these ask early.
+//! A voter sends its vote to all its peers. If each of them did the same, everybody would get it
+//! from every peer. So they forward it to a few random peers. That leaves out some nodes for each
+//! vote, and those request it without waiting for a time-out.
 //!
 //! A node that is connected with all voters passes votes on only to peers that have asked it for some: the others get them first hand.
 
@@ -12,33 +13,34 @@ use crate::types::hash::hash;
 use crate::types::key::PublicKey;
 use crate::types::rng::Rng;
 
-/// A vote of another is passed on to so many peers.
-const PASSED_ON: usize = 3;
-/// After a step of ours we ask for missing votes first after this part of the base time, then after twice as long, and so on.
-const FIRST_ASK_PART: u64 = 32;
+/// The number of peers to which we forward another voter's vote.
+const FANOUT: usize = 3;
+/// After voting, we first request missing votes after the base time-out divided by this.
+const FIRST_REQUEST_DIVISOR: u64 = 32;
 
-/// The draws and the questions of one instance.
+/// The state of forwarding and requesting votes in one instance.
 pub struct Gossip {
-    lot: Rng,
+    rng: Rng,
     /// The peer that we asked last.
-    asked: Option<PeerId>,
-    /// When we took our last step, and how long after it we ask next.
-    early: Option<(Monotonic, u64)>,
+    last_asked: Option<PeerId>,
+    /// When we last voted, and how many milliseconds after that we next request missing votes.
+    next_request: Option<(Monotonic, u64)>,
 }
 
 impl Gossip {
-    /// Who foresees the draws can only delay a vote, so they need no secret.
+    /// The seed need not be secret: an attacker who predicts our choices can only delay a vote.
     pub fn new(index: u64, own: Option<PublicKey>) -> Gossip {
         let seed =
             hash("gossip", &[&index.to_be_bytes(), &own.map(|key| key.0).unwrap_or_default()]);
-        Gossip { lot: Rng::new(&seed), asked: None, early: None }
+        Gossip { rng: Rng::new(&seed), last_asked: None, next_request: None }
     }
 
-    /// Draws the members that get a vote which a peer has sent.
-    pub fn draw(
+    /// Picks the members to which we forward a vote that we got from the peer `from`.
+    pub fn pick_recipients(
         &mut self,
         peers: &Peers,
-        (from, voter): (PeerId, &PublicKey),
+        from: PeerId,
+        voter: &PublicKey,
         voters: usize,
     ) -> Vec<PeerId> {
         let members = || peers.ready().filter(|it| it.masternode);
@@ -47,27 +49,32 @@ impl Gossip {
             .filter(|it| it.id != from && it.key.as_ref() != Some(voter))
             .filter(|it| it.has_asked_for_votes || !reaches_all);
         let mut others: Vec<PeerId> = others.map(|peer| peer.id).collect();
-        while others.len() > PASSED_ON {
-            others.swap_remove(self.lot.index(others.len()));
+        while others.len() > FANOUT {
+            others.swap_remove(self.rng.index(others.len()));
         }
         others
     }
 
-    /// We have voted. `is_relayed` says whether some voters reach us only through others.
-    pub fn voted(&mut self, now: Monotonic, base_ms: u64, is_relayed: bool) {
-        self.early = is_relayed.then(|| (now, base_ms.div_ceil(FIRST_ASK_PART)));
+    /// Schedules requests for missing votes if some voters reach us only through other nodes.
+    pub fn record_vote(&mut self, now: Monotonic, base_timeout_ms: u64, is_relayed: bool) {
+        self.next_request =
+            is_relayed.then(|| (now, base_timeout_ms.div_ceil(FIRST_REQUEST_DIVISOR)));
     }
 
-    /// When to ask early.
+    /// When to request missing votes next, ahead of the regular resending.
     pub fn due(&self) -> Option<Monotonic> {
-        self.early.map(|(voted, after_ms)| voted.plus(after_ms))
+        self.next_request.map(|(voted, after_ms)| voted.plus(after_ms))
     }
 
-    /// The peer to ask now, each time another one. From the base time on, questions go with the repeated votes.
-    pub fn ask(&mut self, members: &[PeerId], base_ms: u64) -> Option<PeerId> {
-        self.early = self.early.map(|(voted, ms)| (voted, 2 * ms)).filter(|(_, ms)| *ms < base_ms);
-        self.asked =
-            members.iter().find(|peer| Some(**peer) > self.asked).or(members.first()).copied();
-        self.asked
+    /// Picks the next peer to ask for votes, round-robin, and doubles the delay of the next
+    /// request. Once that reaches `base_timeout_ms`, requests go out only when our votes are resent.
+    pub fn next_peer_to_ask(&mut self, members: &[PeerId], base_timeout_ms: u64) -> Option<PeerId> {
+        self.next_request = self
+            .next_request
+            .map(|(voted, ms)| (voted, 2 * ms))
+            .filter(|(_, ms)| *ms < base_timeout_ms);
+        self.last_asked =
+            members.iter().find(|peer| Some(**peer) > self.last_asked).or(members.first()).copied();
+        self.last_asked
     }
 }

@@ -9,7 +9,7 @@
 //! can compare an instance with another implementation, step by step.
 //!
 //! The paper assumes that every message arrives in the end, and that all of them are kept. Here, votes get lost when
-//! connections break and boards lose power, and a liar may sign votes without end. So we differ from the paper:
+//! connections break and boards lose power, and a Byzantine voter may sign votes without end. So we differ from the paper:
 //!
 //! - Of each voter only a few votes and proposals are kept (`voter_votes.rs`, `proposals.rs`). One of them is of the latest
 //!   view in which we have heard of it. Therefore line 55, by which we follow the others into a later view, counts the voters
@@ -30,7 +30,7 @@
 
 use std::rc::Rc;
 
-use super::algorithm::{Act, Condition, Line, Variables};
+use super::algorithm::{Action, Condition, Line, Variables};
 use super::proposals::{Proposals, Proposed, VALUES_MAX, Verdict};
 use super::voter_votes::IndexedVote;
 use super::votes::{Added, Agreement, Votes};
@@ -39,18 +39,18 @@ use crate::types::hash::Hash;
 use crate::types::seal::Step;
 use crate::types::sign::{Lock, VoteRecord};
 
-/// What an instance is told. The caller has checked all signatures, that a proposal is by the proposer of its view, and that a
-/// quorum is one.
+/// An input of the consensus algorithm. The caller has verified all signatures, the proposer of
+/// each proposal, and the weight of each quorum.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Input {
     /// There is something to seal (line 10).
     Start,
-    /// We are the proposer of this view. `value` is what we would seal; nothing while we do not know it yet. If there is a valid
+    /// We are the proposer of this view. `value` is what we would seal, or `None` while we do not know it yet. If there is a valid
     /// value of an earlier view, that is proposed instead.
     Candidate { view: u32, value: Option<Hash> },
     /// A proposal. If it repeats a value of an earlier view, `prepared` has the prepares of that view.
     Proposal { vote: IndexedVote, prepared: Option<Rc<Agreement>>, verdict: Verdict },
-    /// We now think otherwise of a value that is proposed.
+    /// Our verdict on a proposed value has changed.
     Judged { value: Hash, verdict: Verdict },
     /// A prepare or commit.
     Vote(IndexedVote),
@@ -60,7 +60,7 @@ pub enum Input {
     TimeOut { view: u32, step: Step },
 }
 
-/// What its caller has to do, in this order.
+/// An action that the caller of an instance has to carry out, in the order returned.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Output {
     /// A view began. If we are its proposer, answer with `Input::Candidate`.
@@ -74,23 +74,23 @@ pub enum Output {
     /// A voter signed two values for one view and step. Of two proposals both are kept. Of two votes only the first is kept and
     /// counts. But when a prepare quorum arrives as a whole, all prepares in it count (`conditions.rs`).
     Equivocation { first: IndexedVote, second: IndexedVote },
-    /// Line 51: the certificate is `Instance::certificate`.
+    /// The instance has decided on this value. [`Instance::certificate`] returns the commits.
     Decided { view: u32, value: Hash },
 }
 
-/// The instance of one index.
+/// One run of the consensus algorithm, which decides the seal of one index.
 #[derive(Debug, Clone)]
 pub struct Instance {
     index: u64,
-    /// Our position among the voters; nothing if we only look on.
+    /// Our position among the voters, or `None` if we only observe.
     own: Option<u16>,
-    now: Variables,
-    /// The last vote that we have asked the caller to sign.
-    signed: Option<(u32, Step, Option<Hash>)>,
+    state: Variables,
+    /// The view and step of the last vote that we asked the caller to sign. It only increases.
+    last_requested: Option<(u32, Step)>,
     votes: Votes,
     proposals: Proposals,
-    /// How often each line was followed.
-    followed: [u32; Line::ALL.len()],
+    /// How often each line of the algorithm was executed, indexed by `Line`. Tests read this.
+    line_counts: [u32; Line::ALL.len()],
 }
 
 /// Time for each step of a view: min(slot, slot / 12 × 2^view), in milliseconds.
@@ -99,16 +99,16 @@ pub fn timeout_ms(slot_ms: u64, view: u32) -> u64 {
 }
 
 impl Instance {
-    /// An instance before its start, in which we have signed nothing; `own` is our position, nothing for observers.
+    /// An instance before its start, in which we have signed nothing; `own` is our position, or `None` for observers.
     pub fn new(index: u64, electorate: Rc<Electorate>, own: Option<u16>) -> Instance {
         Instance {
             index,
             own,
-            now: Variables::default(),
-            signed: None,
+            state: Variables::default(),
+            last_requested: None,
             votes: Votes::new(electorate),
             proposals: Proposals::default(),
-            followed: [0; Line::ALL.len()],
+            line_counts: [0; Line::ALL.len()],
         }
     }
 
@@ -122,8 +122,8 @@ impl Instance {
     ) -> (Instance, Vec<Output>) {
         let VoteRecord { index, view, step, value, lock } = *record;
         let mut instance = Instance::new(index, electorate, Some(own));
-        instance.begin(view);
-        instance.now = Variables { step, lock, has_proposed: true, ..instance.now };
+        instance.enter_view(view);
+        instance.state = Variables { step, lock, has_proposed: true, ..instance.state };
         let justification = prepared.clone().filter(|held| match step {
             Step::Propose => Some(held.value) == value && held.view < view,
             Step::Prepare => false,
@@ -152,17 +152,17 @@ impl Instance {
     /// on at once.
     pub fn step(&mut self, input: Input) -> Vec<Output> {
         let mut outputs = Vec::new();
-        if self.now.decision.is_some() {
+        if self.state.decision.is_some() {
             return outputs;
         }
-        if let Some(condition) = self.take(input, &mut outputs) {
-            self.follow(&condition, &mut outputs);
+        if let Some(condition) = self.store_input(input, &mut outputs) {
+            self.apply_rule(&condition, &mut outputs);
         }
-        while self.conditions().iter().any(|condition| self.follow(condition, &mut outputs)) {}
+        while self.conditions().iter().any(|condition| self.apply_rule(condition, &mut outputs)) {}
         outputs
     }
 
-    /// Whether this vote or proposal was taken in already.
+    /// Whether the instance already has this vote or proposal.
     pub fn holds(&self, vote: &IndexedVote) -> bool {
         match vote.step {
             Step::Propose => {
@@ -177,71 +177,71 @@ impl Instance {
         !self.holds(vote) && self.proposals.of_view(vote.view).count() >= VALUES_MAX
     }
 
-    /// Whether it is not too late for a proposal of ours in the present view, if we are its proposer.
+    /// Whether we are still in the propose step of this view, and have not proposed yet.
     pub(crate) fn may_propose(&self) -> bool {
-        !self.now.has_proposed && self.now.step == Step::Propose
+        !self.state.has_proposed && self.state.step == Step::Propose
     }
 
-    /// The present view; nothing before the start.
+    /// The present view, or `None` before the start.
     pub fn view(&self) -> Option<u32> {
-        self.now.view
+        self.state.view
     }
 
     /// The last step that we did in the present view, or `Propose` at its beginning.
     pub fn stage(&self) -> Step {
-        self.now.step
+        self.state.step
     }
 
     /// The value that we have locked, and the view in which we did.
     pub fn lock(&self) -> Option<Lock> {
-        self.now.lock
+        self.state.lock
     }
 
     /// The highest prepare quorum known: to send again, and to propose with.
     pub fn prepared(&self) -> Option<&Rc<Agreement>> {
-        self.now.valid.as_ref()
+        self.state.valid.as_ref()
     }
 
     /// The view and value decided.
     pub fn decision(&self) -> Option<(u32, Hash)> {
-        self.now.decision
+        self.state.decision
     }
 
-    /// The commits of the decision.
+    /// The quorum of commits that decided the instance, or `None` while it is undecided.
     pub fn certificate(&self) -> Option<Agreement> {
-        let (view, value) = self.now.decision?;
+        let (view, value) = self.state.decision?;
         let votes = self.votes.collect(view, Step::Commit, value);
         Some(Agreement { view, value, votes })
     }
 
-    /// All votes kept, to ask for others, to answer who asks, and to tell who is missing.
+    /// The prepares and commits that the instance has stored.
     pub fn votes(&self) -> &Votes {
         &self.votes
     }
 
-    /// All proposals kept, to judge them again.
+    /// The proposals that the instance has stored, with our verdicts on them.
     pub fn proposals(&self) -> &Proposals {
         &self.proposals
     }
 
-    /// How often a line was followed.
+    /// How often this instance has executed a line of the algorithm.
     pub fn times(&self, line: Line) -> u32 {
-        self.followed[line as usize]
+        self.line_counts[line as usize]
     }
 
     /// Keeps the vote or proposal of an input, because it may matter only later, together with others. The start and time-outs
     /// are not kept. They mean something only at the moment when they happen, so they are returned to be followed at once.
-    fn take(&mut self, input: Input, outputs: &mut Vec<Output>) -> Option<Condition> {
+    fn store_input(&mut self, input: Input, outputs: &mut Vec<Output>) -> Option<Condition> {
         match input {
             Input::Start => return Some(Condition::Start),
             Input::TimeOut { view, step } => return Some(Condition::TimeOut(view, step)),
             Input::Candidate { view, value } => {
-                if self.now.view == Some(view) {
-                    self.now.candidate = Some(value.or(self.now.candidate.flatten()));
+                if self.state.view == Some(view) {
+                    self.state.candidate = Some(value.or(self.state.candidate.flatten()));
                 }
             }
             Input::Proposal { vote, prepared, verdict } => {
-                self.take_proposal(&vote, prepared, verdict, outputs);
+                self.handle_proposal(&vote, prepared, verdict, outputs);
             }
             Input::Judged { value, verdict } => self.proposals.judge(value, verdict),
             Input::Vote(vote) => {
@@ -249,12 +249,12 @@ impl Instance {
                     outputs.push(Output::Equivocation { first, second: vote });
                 }
             }
-            Input::Prepared(agreement) => self.take_prepared(agreement, outputs),
+            Input::Prepared(agreement) => self.handle_prepare_quorum(agreement, outputs),
         }
         None
     }
 
-    fn take_proposal(
+    fn handle_proposal(
         &mut self,
         vote: &IndexedVote,
         prepared: Option<Rc<Agreement>>,
@@ -267,16 +267,16 @@ impl Instance {
             return;
         }
         let proposed = Proposed { value, prepared: prepared.as_ref().map(|of| of.view), verdict };
-        if let Added::Equivocation(first) = self.proposals.add(vote, proposed, self.now.view) {
+        if let Added::Equivocation(first) = self.proposals.add(vote, proposed, self.state.view) {
             outputs.push(Output::Equivocation { first, second: *vote });
         }
         self.votes.note_view(vote.voter, vote.view);
         if let Some(agreement) = prepared {
-            self.take_prepared(agreement, outputs);
+            self.handle_prepare_quorum(agreement, outputs);
         }
     }
 
-    fn take_prepared(&mut self, agreement: Rc<Agreement>, outputs: &mut Vec<Output>) {
+    fn handle_prepare_quorum(&mut self, agreement: Rc<Agreement>, outputs: &mut Vec<Output>) {
         let Agreement { view, value, ref votes } = *agreement;
         for &(voter, signature) in votes {
             let second =
@@ -285,55 +285,55 @@ impl Instance {
                 outputs.push(Output::Equivocation { first, second });
             }
         }
-        if self.now.valid.as_ref().is_none_or(|valid| valid.view < view) {
-            self.now.valid = Some(agreement);
+        if self.state.valid.as_ref().is_none_or(|valid| valid.view < view) {
+            self.state.valid = Some(agreement);
         }
     }
 
     fn conditions(&self) -> Vec<Condition> {
-        Condition::all(&self.now, &self.votes, &self.proposals)
+        Condition::all(&self.state, &self.votes, &self.proposals)
     }
 
-    /// Does what the algorithm says upon a condition; false when that is nothing.
-    fn follow(&mut self, condition: &Condition, outputs: &mut Vec<Output>) -> bool {
-        let Some((line, act)) = self.now.line(condition) else { return false };
-        self.count(line);
-        match act {
-            Act::Enter(view) => {
-                self.begin(view);
-                self.count(Line::Schedule21);
+    /// Executes the algorithm's rule for a condition. Returns false if no rule applies.
+    fn apply_rule(&mut self, condition: &Condition, outputs: &mut Vec<Output>) -> bool {
+        let Some((line, action)) = self.state.match_rule(condition) else { return false };
+        self.count_line(line);
+        match action {
+            Action::Enter(view) => {
+                self.enter_view(view);
+                self.count_line(Line::Schedule21);
                 outputs.push(Output::Entered { view });
                 outputs.push(Output::Schedule { view, step: Step::Propose });
             }
-            Act::Propose(value, prepared) => {
-                self.now.has_proposed = true;
+            Action::Propose(value, prepared) => {
+                self.state.has_proposed = true;
                 self.ask_to_sign(Step::Propose, Some(value), prepared, outputs);
             }
-            Act::Prepare(value) => {
-                self.now.step = Step::Prepare;
+            Action::Prepare(value) => {
+                self.state.step = Step::Prepare;
                 self.ask_to_sign(Step::Prepare, value, None, outputs);
             }
-            Act::Lock(value) => {
-                let prepared = self.keep(value);
-                self.now.lock = Some(Lock { view: prepared.view, value });
-                self.now.step = Step::Commit;
+            Action::Lock(value) => {
+                let prepared = self.set_valid(value);
+                self.state.lock = Some(Lock { view: prepared.view, value });
+                self.state.step = Step::Commit;
                 self.ask_to_sign(Step::Commit, Some(value), Some(prepared), outputs);
             }
-            Act::Keep(value) => drop(self.keep(value)),
-            Act::CommitNil => {
-                self.now.step = Step::Commit;
+            Action::SetValid(value) => drop(self.set_valid(value)),
+            Action::CommitNil => {
+                self.state.step = Step::Commit;
                 self.ask_to_sign(Step::Commit, None, None, outputs);
             }
-            Act::Schedule(step) => {
-                // It is never `Propose`: that time-out starts with the view (`Act::Enter`).
+            Action::Schedule(step) => {
+                debug_assert!(step != Step::Propose, "that time-out starts with the view");
                 match step {
-                    Step::Prepare => self.now.has_scheduled_prepare = true,
-                    Step::Propose | Step::Commit => self.now.has_scheduled_commit = true,
+                    Step::Prepare => self.state.has_scheduled_prepare = true,
+                    Step::Propose | Step::Commit => self.state.has_scheduled_commit = true,
                 }
-                outputs.extend(self.now.view.map(|view| Output::Schedule { view, step }));
+                outputs.extend(self.state.view.map(|view| Output::Schedule { view, step }));
             }
-            Act::Decide(view, value) => {
-                self.now.decision = Some((view, value));
+            Action::Decide(view, value) => {
+                self.state.decision = Some((view, value));
                 outputs.push(Output::Decided { view, value });
             }
         }
@@ -341,11 +341,12 @@ impl Instance {
     }
 
     /// Begins a view. Only the lock and the valid value are taken along from the one before.
-    fn begin(&mut self, view: u32) {
-        self.now = Variables {
+    fn enter_view(&mut self, view: u32) {
+        debug_assert!(self.state.view < Some(view), "views only increase");
+        self.state = Variables {
             view: Some(view),
-            lock: self.now.lock,
-            valid: self.now.valid.take(),
+            lock: self.state.lock,
+            valid: self.state.valid.take(),
             ..Variables::default()
         };
         self.votes.enter(view);
@@ -353,18 +354,19 @@ impl Instance {
     }
 
     /// Makes a value the valid one, now that more than two thirds have prepared it in the present view.
-    fn keep(&mut self, value: Hash) -> Rc<Agreement> {
-        let view = self.now.view.unwrap_or(0);
-        let held = self.now.valid.take().filter(|valid| valid.view == view && valid.value == value);
+    fn set_valid(&mut self, value: Hash) -> Rc<Agreement> {
+        let view = self.state.view.unwrap_or(0);
+        let held =
+            self.state.valid.take().filter(|valid| valid.view == view && valid.value == value);
         let prepared = held.unwrap_or_else(|| {
             let votes = self.votes.collect(view, Step::Prepare, value);
             Rc::new(Agreement { view, value, votes })
         });
-        self.now.valid = Some(Rc::clone(&prepared));
+        self.state.valid = Some(Rc::clone(&prepared));
         prepared
     }
 
-    /// Asks the caller to sign and send a vote, unless we are no voter, or have asked for this step or a later one before.
+    /// Asks the caller to sign and send a vote, unless we are not a voter, or have asked for this step or a later one before.
     fn ask_to_sign(
         &mut self,
         step: Step,
@@ -372,17 +374,17 @@ impl Instance {
         prepared: Option<Rc<Agreement>>,
         outputs: &mut Vec<Output>,
     ) {
-        let (Some(view), Some(_)) = (self.now.view, self.own) else { return };
-        if self.signed.is_some_and(|(signed, of, _)| (signed, of) >= (view, step)) {
+        let (Some(view), Some(_)) = (self.state.view, self.own) else { return };
+        if self.last_requested >= Some((view, step)) {
             return;
         }
-        self.signed = Some((view, step, value));
-        let record = VoteRecord { index: self.index, view, step, value, lock: self.now.lock };
+        self.last_requested = Some((view, step));
+        let record = VoteRecord { index: self.index, view, step, value, lock: self.state.lock };
         outputs.push(Output::Sign { record, prepared });
     }
 
-    fn count(&mut self, line: Line) {
-        let times = &mut self.followed[line as usize];
+    fn count_line(&mut self, line: Line) {
+        let times = &mut self.line_counts[line as usize];
         *times = times.saturating_add(1);
     }
 }

@@ -3,18 +3,16 @@
 //! The algorithm (`instance.rs`) knows only numbers of voters and views, and hashes to vote for. Here these get their meaning:
 //! keys, blocks, timers, messages. After each event `Consensus::tick` calls, in this order:
 //!
-//! 1. `take` for each vote or proposal that was verified;
+//! 1. `handle_checked` for each vote or proposal that was verified;
 //! 2. `advance`, which starts the instance when there is something to seal, judges proposals again, and notices time-outs;
 //! 3. `sign_one`, which signs and sends one of our own votes (`open_instance/broadcast.rs`);
-//! 4. `decided` and `repeat`.
+//! 4. `decided` and `resend_if_stalled`.
 //!
 //! All of them tell the algorithm through `input` what has happened, and `perform` does what it answers. Which votes are worth
 //! verifying at all is in `open_instance/admission.rs`.
 
 mod admission;
 mod broadcast;
-mod haste;
-mod status;
 #[cfg(test)]
 mod tests;
 
@@ -25,19 +23,21 @@ use std::rc::Rc;
 use super::gossip::Gossip;
 use super::instance::{Input, Instance, Output, timeout_ms};
 use super::outgoing_votes::{OutgoingVotes, UnsignedVote};
-use super::proposal_check::{Basis, Candidate, ProposalCheck};
+use super::proposal_check::{CacheKey, Candidate, CheckInputs, ProposalCheck};
 use super::proposals::Verdict;
 use super::rate_limit::RateLimit;
-use super::verification_queue::{Checked, Item, Signatures};
+use super::verification_queue::{CheckedItem, Item, SignatureCheck};
 use super::voter_votes::IndexedVote;
 use super::votes::Agreement;
 use super::{Outcome, VoterInputs};
+use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
-use crate::contract::status::RegistryMismatch;
+use crate::contract::status::{OpenSeal, RegistryMismatch};
 use crate::contract::tables::{self, Reader, Table};
+use crate::rules::names::Names;
+use crate::rules::pace::LATE_VIEW;
 use crate::rules::quorum::Electorate;
-use crate::rules::sealed::Anchor;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::hash::Hash;
@@ -48,40 +48,45 @@ use crate::types::seal::{Proposal, Quorum, Step, Vote};
 use crate::types::sign::VoteRecord;
 
 use admission::PROPOSALS_MAX;
-use broadcast::masternodes;
+use broadcast::connected_members;
 
-/// Checkpoints remembered: those of the views that still matter, and a few of liars.
+/// The most checkpoints that an instance keeps: enough for recent views and some Byzantine ones.
 const CHECKPOINTS_MAX: usize = 256;
-/// A decision cannot become a seal before we know who votes next. Until then we try again this often.
-const DECIDED_MS: u64 = 50;
+/// How often a decision is reported again while the state with the next voters is being computed.
+const DECISION_RETRY_MS: u64 = 50;
+/// The most silent voters that the status lists.
+const MISSING_MAX: usize = 16;
+/// The voting stands still when nothing has happened in it for this many slots. No time-out of a step is longer than one slot.
+const STANDSTILL_SLOTS: u64 = 2;
 
 /// One instance, from the adoption of the seal before until it is decided.
 pub struct OpenInstance {
     pub index: u64,
-    /// Our last vote by the sign state. When that changes without us, the instance is opened anew (`Consensus::reopen`).
+    /// The last vote in our sign state. If a correction changes it, the instance is reopened.
     pub signed: Option<VoteRecord>,
     pub electorate: Rc<Electorate>,
     beacon: Hash,
     slot_ms: u64,
-    /// Whether we may vote, if we are a voter.
-    pub votes: bool,
+    /// Whether our sign state was proven when the instance opened. If not, we only observe.
+    pub may_vote: bool,
+    /// Our position among the voters, or `None` if we only observe.
     own: Option<u16>,
-    /// The view whose proposer was asked for last, and that proposer.
+    /// Caches the last result of `proposer`: a view, and the position of its proposer.
     last_proposer: Cell<Option<(u32, Option<u16>)>>,
     instance: Instance,
-    /// When its first view began here.
+    /// When this node entered the first view of the instance.
     started: Option<Monotonic>,
     /// When the algorithm last told us to do something. Only the status reads it, to see whether the voting stands still.
     last_output: Monotonic,
-    /// The commits of the decision.
+    /// The quorum of commits that decided the instance, or `None` while it is undecided.
     certificate: Option<Quorum>,
     proposal_check: ProposalCheck,
-    basis: Option<Basis>,
+    cache_key: Option<CacheKey>,
     /// Checkpoints by their hashes, since votes contain only the hash.
     checkpoints: VecDeque<(Hash, Checkpoint)>,
-    /// Verified proposals of this view and later ones.
+    /// Verified proposals by view. Those of earlier views are dropped when a view begins.
     proposals: BTreeMap<u32, Proposal>,
-    /// The highest prepare quorum known.
+    /// The prepare quorum of the highest view that we know in this instance.
     prepared: Option<Quorum>,
     timers: BTreeMap<(u32, Step), Monotonic>,
     rate_limit: RateLimit,
@@ -92,25 +97,25 @@ pub struct OpenInstance {
 }
 
 impl OpenInstance {
-    /// Opens the instance after a seal, and resumes it where we were before a restart. Without our key we only look on.
+    /// Opens the instance after the adopted seal, and resumes it where we were before a restart. If
+    /// `own` is `None`, we only observe.
     pub fn new(
-        network: &Network,
-        (last, sealed): (&Checkpoint, &Anchor),
+        chain: &Chain,
         electorate: Rc<Electorate>,
         own: Option<PublicKey>,
         signed: Option<VoteRecord>,
         now: Now,
         db: &dyn Reader,
     ) -> OpenInstance {
-        let index = last.index + 1;
-        let (votes, gossip) = (own.is_some(), Gossip::new(index, own));
+        let index = chain.adopted().index + 1;
+        let (may_vote, gossip) = (own.is_some(), Gossip::new(index, own));
         let own = own.and_then(|own| electorate.position(&own));
         let mut open = OpenInstance {
             index,
             signed,
-            beacon: sealed.state.beacon,
-            slot_ms: network.clock.slot_ms,
-            votes,
+            beacon: chain.sealed().state.beacon,
+            slot_ms: chain.network().clock.slot_ms,
+            may_vote,
             own,
             last_proposer: Cell::new(None),
             instance: Instance::new(index, electorate.clone(), own),
@@ -118,7 +123,7 @@ impl OpenInstance {
             last_output: now.mono,
             certificate: None,
             proposal_check: ProposalCheck::default(),
-            basis: None,
+            cache_key: None,
             checkpoints: VecDeque::new(),
             proposals: BTreeMap::new(),
             prepared: None,
@@ -132,7 +137,7 @@ impl OpenInstance {
         let stored = db.get(Table::Prepared, &tables::index_key(index));
         let stored: Option<Quorum> = stored.and_then(|bytes| tables::parse(&bytes));
         if let Some(quorum) = &stored {
-            open.know(quorum.checkpoint);
+            open.remember_checkpoint(quorum.checkpoint);
         }
         let held = stored.as_ref().map(|quorum| Rc::new(Agreement::of(quorum)));
         open.prepared = stored;
@@ -147,7 +152,7 @@ impl OpenInstance {
     }
 
     /// Whether a prepare quorum is later than the one that we hold.
-    pub fn is_quorum_of_use(&self, quorum: &Quorum) -> bool {
+    pub fn is_quorum_newer(&self, quorum: &Quorum) -> bool {
         quorum.checkpoint.index == self.index
             && self.prepared.as_ref().is_none_or(|held| quorum.view > held.view)
     }
@@ -169,48 +174,49 @@ impl OpenInstance {
         self.proposals.get(&self.instance.view()?)
     }
 
-    /// Takes in what a peer has sent, after its signatures were checked. New votes and proposals are passed on
-    /// at once. A new prepare quorum is sent when we repeat our own votes (`repeat`).
-    pub fn take(
+    /// Handles a peer's message after its signatures were checked. New votes and proposals are
+    /// forwarded at once, a new prepare quorum only when we resend our own votes.
+    pub fn handle_checked(
         &mut self,
         ctx: &mut EventContext,
         inputs: &VoterInputs,
-        checked: Checked,
+        checked: CheckedItem,
         outcomes: &mut Vec<Outcome>,
     ) {
         match checked.signatures {
-            Signatures::Good => {}
-            Signatures::Forged => return outcomes.push(Outcome::Ban(checked.from)),
-            Signatures::Foreign => return,
+            SignatureCheck::Valid => {}
+            SignatureCheck::Forged => return outcomes.push(Outcome::Ban(checked.from)),
+            SignatureCheck::OtherElectorate => return,
         }
         match checked.item {
             Item::Vote(vote) => {
                 let Some(indexed) = IndexedVote::of(&vote, &self.electorate) else { return };
-                if self.instance.holds(&indexed) || !self.admits(ctx.now.mono, &indexed) {
+                if self.instance.holds(&indexed) || !self.admit(ctx.now.mono, &indexed) {
                     return;
                 }
                 self.input(ctx.now, Input::Vote(indexed), outcomes);
                 if self.instance.holds(&indexed) {
-                    let drawn = self.gossip.draw(
+                    let drawn = self.gossip.pick_recipients(
                         inputs.peers,
-                        (checked.from, &vote.voter),
+                        checked.from,
+                        &vote.voter,
                         self.electorate.voters().len(),
                     );
                     ctx.out.broadcast(drawn, Message::Vote(vote));
                 }
             }
             Item::Proposal(proposal) => {
-                self.take_proposal(ctx, inputs, checked.from, *proposal, outcomes)
+                self.handle_proposal(ctx, inputs, checked.from, *proposal, outcomes)
             }
             Item::Prepared(quorum) => {
-                self.know(quorum.checkpoint);
-                self.hold(&quorum);
+                self.remember_checkpoint(quorum.checkpoint);
+                self.update_prepare_quorum(&quorum);
                 self.input(ctx.now, Input::Prepared(Rc::new(Agreement::of(&quorum))), outcomes);
             }
         }
     }
 
-    fn take_proposal(
+    fn handle_proposal(
         &mut self,
         ctx: &mut EventContext,
         inputs: &VoterInputs,
@@ -219,26 +225,26 @@ impl OpenInstance {
         outcomes: &mut Vec<Outcome>,
     ) {
         let Some(indexed) = IndexedVote::of(&proposal.vote, &self.electorate) else { return };
-        if !self.is_news(&proposal)
-            || !self.admits(ctx.now.mono, &indexed)
+        if !self.is_new_proposal(&proposal)
+            || !self.admit(ctx.now.mono, &indexed)
             || self.proposer(inputs.chain.network(), indexed.view) != Some(indexed.voter)
         {
             return;
         }
         let was_held = self.instance.holds(&indexed);
         let known = self.checkpoints.len();
-        self.know(proposal.checkpoint);
+        self.remember_checkpoint(proposal.checkpoint);
         let quorum = proposal.prepared.as_ref();
         let prepared = quorum.map(|quorum| {
-            self.hold(quorum);
+            self.update_prepare_quorum(quorum);
             Rc::new(Agreement::of(quorum))
         });
-        let of = (indexed.view, prepared.is_some());
-        let verdict = self.verdict_on(ctx, inputs, &proposal.checkpoint, of);
+        let verdict =
+            self.verdict_on(ctx, inputs, &proposal.checkpoint, indexed.view, prepared.is_some());
         self.input(ctx.now, Input::Proposal { vote: indexed, prepared, verdict }, outcomes);
         if !self.instance.holds(&indexed) {
             // The algorithm has not kept the proposal: the instance is decided, or we hold two others of this view, or one of the
-            // same proposer for a later view. A liar can sign such proposals without end. So we do not pass them on, and forget
+            // same proposer for a later view. A Byzantine voter can sign such proposals without end. So we do not pass them on, and forget
             // their checkpoints again, before any other has to make room for them.
             self.checkpoints.truncate(known);
             return;
@@ -257,16 +263,19 @@ impl OpenInstance {
             }
         }
         if !was_held || is_fuller {
-            ctx.out
-                .broadcast(masternodes(inputs, Some(from)), Message::Proposal(Box::new(proposal)));
+            ctx.out.broadcast(
+                connected_members(inputs, Some(from)),
+                Message::Proposal(Box::new(proposal)),
+            );
         }
     }
 
+    /// Starts the instance when there is something to seal, judges proposals again if our chain has
+    /// changed, fires time-outs, and proposes if it is our turn.
     pub fn advance(
         &mut self,
         ctx: &mut EventContext,
         inputs: &VoterInputs,
-        network: &Network,
         outcomes: &mut Vec<Outcome>,
     ) {
         while self.checkpoints.len() > CHECKPOINTS_MAX {
@@ -276,28 +285,30 @@ impl OpenInstance {
             // The voting is over, and the algorithm ignores all further votes. Only `decided` has something left to do.
             return;
         }
-        let basis = Basis::new(ctx.now, network, inputs.chain, inputs.ledger);
-        let basis = basis.with_waiting_record(inputs.has_waiting_record, inputs.chain);
-        let basis = basis.in_view(self.instance.view(), inputs.chain);
-        // What we think of a proposal can change with our chain, a finished round or the PoW ledger (`Basis`). It can also change
+        let cache_key = CacheKey::new(ctx.now, inputs.chain, inputs.ledger);
+        let cache_key = cache_key.with_waiting_record(inputs.has_waiting_record, inputs.chain);
+        let cache_key = cache_key.in_view(self.instance.view(), inputs.chain);
+        // What we think of a proposal can change with our chain, a finished round or the PoW ledger (`CacheKey`). It can also change
         // while the state of our own candidate is being computed. That takes several events, and goes on only when we ask.
-        if self.basis.replace(basis) != Some(basis) || self.proposal_check.is_computing() {
+        if self.cache_key.replace(cache_key) != Some(cache_key)
+            || self.proposal_check.is_computing()
+        {
             if self.started.is_none() && self.candidate(ctx, inputs).is_some() {
                 self.started = Some(ctx.now.mono);
                 self.input(ctx.now, Input::Start, outcomes);
             }
             self.judge_again(ctx, inputs, outcomes);
         }
-        while let Some((at, step)) = self.elapsed(ctx.now.mono) {
+        while let Some((at, step)) = self.expired_timer(ctx.now.mono) {
             self.timers.remove(&(at, step));
             self.input(ctx.now, Input::TimeOut { view: at, step }, outcomes);
         }
-        // The view may have become a late one.
-        let later = basis.in_view(self.instance.view(), inputs.chain);
-        if self.basis.replace(later) != Some(later) {
+        // A time-out may have moved us into a late view, where other proposals are acceptable.
+        let later = cache_key.in_view(self.instance.view(), inputs.chain);
+        if self.cache_key.replace(later) != Some(later) {
             self.judge_again(ctx, inputs, outcomes);
         }
-        self.offer_candidate(ctx, inputs, network, outcomes);
+        self.offer_candidate(ctx, inputs, outcomes);
     }
 
     /// The decision, if there is one. To make a seal of it, the node may need the state after its block, which says who votes
@@ -321,8 +332,8 @@ impl OpenInstance {
         let known: Vec<(u32, bool, Checkpoint)> = all
             .filter_map(|(of, it)| Some((of, it.prepared.is_some(), self.checkpoint(&it.value)?)))
             .collect();
-        for (of, has_quorum, checkpoint) in known {
-            let verdict = self.verdict_on(ctx, inputs, &checkpoint, (of, has_quorum));
+        for (view, has_quorum, checkpoint) in known {
+            let verdict = self.verdict_on(ctx, inputs, &checkpoint, view, has_quorum);
             self.input(ctx.now, Input::Judged { value: checkpoint.id(), verdict }, outcomes);
         }
     }
@@ -330,13 +341,13 @@ impl OpenInstance {
     /// When there is something to do next.
     pub fn due(&self, now: Now, inputs: &VoterInputs) -> Monotonic {
         if self.is_decided() {
-            return now.mono.plus(DECIDED_MS);
+            return now.mono.plus(DECISION_RETRY_MS);
         }
         if self.outgoing.is_waiting() && inputs.may_sign || self.proposal_check.is_computing() {
             return now.mono;
         }
         let timers = self.timers.values().copied().chain(self.gossip.due());
-        let due = timers.chain(self.outgoing.again_at().filter(|_| self.started.is_some())).min();
+        let due = timers.chain(self.outgoing.resend_at().filter(|_| self.started.is_some())).min();
         due.unwrap_or(Monotonic(u64::MAX))
     }
 
@@ -344,7 +355,7 @@ impl OpenInstance {
         self.proposal_check.mismatch()
     }
 
-    /// Tells the algorithm something and does what it says.
+    /// Feeds an input to the consensus algorithm and carries out its outputs.
     fn input(&mut self, now: Now, input: Input, outcomes: &mut Vec<Outcome>) {
         let outputs = self.instance.step(input);
         self.perform(now, outputs, outcomes);
@@ -363,8 +374,8 @@ impl OpenInstance {
                     self.started.get_or_insert(now.mono);
                     self.timers.clear();
                     self.proposals = self.proposals.split_off(&view);
-                    // Only the repeating of votes that we have sent already waits for this, not a new vote.
-                    self.outgoing.rest_until(now.mono.plus(self.base_ms()));
+                    // This delays only the resending of old votes. A new vote is sent at once.
+                    self.outgoing.schedule_resend(now.mono.plus(self.base_timeout_ms()));
                     outcomes.push(Outcome::Entered { index: self.index, view });
                 }
                 Output::Schedule { view, step } => {
@@ -372,7 +383,7 @@ impl OpenInstance {
                     self.timers.insert((view, step), at);
                 }
                 Output::Sign { record, prepared } => {
-                    self.outgoing.rest_until(now.mono.plus(self.base_ms()));
+                    self.outgoing.schedule_resend(now.mono.plus(self.base_timeout_ms()));
                     self.outgoing.add(UnsignedVote { record, prepared });
                 }
                 Output::Equivocation { first, second } => {
@@ -398,18 +409,17 @@ impl OpenInstance {
         &mut self,
         ctx: &EventContext,
         inputs: &VoterInputs,
-        network: &Network,
         outcomes: &mut Vec<Outcome>,
     ) {
         let Some(at) = self.instance.view() else { return };
         if !self.instance.may_propose() || self.own.is_none() {
             return;
         }
-        if self.proposer(network, at) != self.own {
+        if self.proposer(inputs.chain.network(), at) != self.own {
             return;
         }
         let candidate = self.candidate(ctx, inputs).map(|candidate| candidate.in_view(at));
-        candidate.iter().for_each(|checkpoint| self.know(*checkpoint));
+        candidate.iter().for_each(|checkpoint| self.remember_checkpoint(*checkpoint));
         let value = candidate.map(|checkpoint| checkpoint.id());
         self.input(ctx.now, Input::Candidate { view: at, value }, outcomes);
     }
@@ -424,7 +434,7 @@ impl OpenInstance {
     }
 
     fn candidate(&mut self, ctx: &EventContext, inputs: &VoterInputs) -> Option<Candidate> {
-        self.proposal_check.candidate(&self.basis?, ctx.now, (inputs.chain, inputs.ledger), &ctx.db)
+        self.proposal_check.candidate(&self.cache_key?, check_inputs(ctx, inputs))
     }
 
     /// What we think of a checkpoint proposed in a view. `has_quorum` says whether the proposal itself has a prepare quorum.
@@ -433,19 +443,20 @@ impl OpenInstance {
         ctx: &EventContext,
         inputs: &VoterInputs,
         checkpoint: &Checkpoint,
-        (of, has_quorum): (u32, bool),
+        view: u32,
+        has_quorum: bool,
     ) -> Verdict {
-        let Some(basis) = self.basis else { return Verdict::Unknown };
-        let sources = (inputs.chain, inputs.ledger);
-        let verdict = self.proposal_check.verdict(checkpoint, &basis, ctx.now, sources, &ctx.db);
+        let Some(cache_key) = self.cache_key else { return Verdict::Unknown };
+        let verdict =
+            self.proposal_check.verdict(checkpoint, &cache_key, check_inputs(ctx, inputs));
         // `Sound` means that nothing is wrong with the block, but that it is not what we would seal. Then the algorithm votes for
         // the proposal only if it has a prepare quorum, and otherwise against it. But in every view after the first, a peer may
         // have removed the quorum on the way. So we wait for the whole proposal, and vote against this one at the time-out.
-        let may_lack = !has_quorum && of > 0;
+        let may_lack = !has_quorum && view > 0;
         if may_lack && verdict == Verdict::Sound { Verdict::Unknown } else { verdict }
     }
 
-    fn elapsed(&self, now: Monotonic) -> Option<(u32, Step)> {
+    fn expired_timer(&self, now: Monotonic) -> Option<(u32, Step)> {
         self.timers.iter().find(|(_, at)| **at <= now).map(|(timer, _)| *timer)
     }
 
@@ -453,11 +464,11 @@ impl OpenInstance {
         self.instance.decision().is_some()
     }
 
-    fn base_ms(&self) -> u64 {
+    fn base_timeout_ms(&self) -> u64 {
         timeout_ms(self.slot_ms, 0).max(1)
     }
 
-    fn know(&mut self, checkpoint: Checkpoint) {
+    fn remember_checkpoint(&mut self, checkpoint: Checkpoint) {
         let value = checkpoint.id();
         if self.checkpoint(&value).is_none() {
             self.checkpoints.push_back((value, checkpoint));
@@ -475,9 +486,64 @@ impl OpenInstance {
         Some(agreement.to_quorum(self.checkpoint(&agreement.value)?))
     }
 
-    fn hold(&mut self, quorum: &Quorum) {
-        if self.is_quorum_of_use(quorum) {
+    fn update_prepare_quorum(&mut self, quorum: &Quorum) {
+        if self.is_quorum_newer(quorum) {
             self.prepared = Some(quorum.clone());
         }
     }
+
+    /// Under rules 2, expires a time-out now if the proposer is away or a quorum has committed to
+    /// nil, so that a dead proposer costs writers little (§19). Time-outs never affect safety, and
+    /// late views keep their full length, so liveness does not depend on this either.
+    pub fn expire_useless_timers(&mut self, now: Monotonic, inputs: &VoterInputs) {
+        let view = self.instance.view().filter(|it| *it < LATE_VIEW && inputs.chain.has_rules_2());
+        let Some(view) = view else { return };
+        let proposer = self.proposer(inputs.chain.network(), view);
+        let proposer = proposer.and_then(|at| self.electorate.voter(at));
+        let is_away = proposer.is_some_and(|it| (inputs.is_away)(&it.public_key));
+        let is_over = self.instance.votes().quorum(Step::Commit) == Some(None);
+        let ended =
+            [(Step::Propose, is_away && self.proposal().is_none()), (Step::Commit, is_over)];
+        for (step, _) in ended.into_iter().filter(|(_, is_ended)| *is_ended) {
+            self.timers.entry((view, step)).and_modify(|at| *at = now);
+        }
+    }
+
+    /// Reports how far the voting is, and who has not voted.
+    pub fn status(&self, now: Monotonic, names: Names<'_>, has_rules_2: bool) -> Option<OpenSeal> {
+        let view = self.instance.view()?;
+        let open_ms = now.since(self.started?);
+        // While the voting goes on, some votes are always on their way, so we name only voters that have been silent for a whole
+        // view. But when too many have left in the middle of a view, that view never ends. Then we name those whose vote it lacks.
+        let votes = self.instance.votes();
+        let stands_still = now.since(self.last_output) >= STANDSTILL_SLOTS * self.slot_ms;
+        let turnout = if stands_still { votes.turnout_of_step() } else { votes.turnout() };
+        let voter = |position: &u16| self.electorate.voter(*position);
+        let missing = turnout.missing.iter().filter_map(voter).take(MISSING_MAX);
+        let (missing, missing_names) = missing.map(|voter| names.of(&voter.public_key)).unzip();
+        // Under rules 2 the first views end at once if their proposer is away, which delays nobody.
+        let late_view = if has_rules_2 { LATE_VIEW } else { 1 };
+        Some(OpenSeal {
+            index: self.index,
+            view,
+            step: self.instance.stage(),
+            open_ms,
+            late: view >= late_view || open_ms >= self.slot_ms,
+            voted_percent: turnout.percent,
+            needed_percent: 67,
+            missing_count: u32::try_from(turnout.missing.len()).unwrap_or(u32::MAX),
+            missing,
+            missing_names,
+            prepared_round: self
+                .prepared
+                .as_ref()
+                .map(|quorum| quorum.checkpoint)
+                .filter(|it| !it.is_quick())
+                .map(|it| it.round),
+        })
+    }
+}
+
+fn check_inputs<'a>(ctx: &'a EventContext, inputs: &VoterInputs<'a>) -> CheckInputs<'a> {
+    CheckInputs { now: ctx.now, chain: inputs.chain, ledger: inputs.ledger, db: &ctx.db }
 }

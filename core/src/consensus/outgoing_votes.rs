@@ -11,7 +11,7 @@ use crate::types::clock::Monotonic;
 use crate::types::seal::{Proposal, Vote};
 use crate::types::sign::VoteRecord;
 
-/// Votes that may wait. An instance asks for three at most in a view, and gets to the next view only by what others sign.
+/// The most votes that wait to be signed. An instance produces at most three in a view.
 const WAITING_MAX: usize = 16;
 
 /// A vote or proposal that is not signed yet, and the prepare quorum that it rests on (`Output::Sign`).
@@ -21,18 +21,17 @@ pub struct UnsignedVote {
     pub prepared: Option<Rc<Agreement>>,
 }
 
-/// Our votes.
+/// Our votes that wait to be signed, and the signed ones that we may have to resend.
 #[derive(Debug, Default)]
 pub struct OutgoingVotes {
     unsigned: VecDeque<UnsignedVote>,
     proposal: Option<Proposal>,
-    /// Those of the last view in which we voted.
+    /// Our signed votes of the last view in which we voted, at most one for each step.
     votes: Vec<Vote>,
-    again_at: Option<Monotonic>,
+    resend_at: Option<Monotonic>,
 }
 
 impl OutgoingVotes {
-    /// Adds a vote that is to be signed.
     pub fn add(&mut self, vote: UnsignedVote) {
         // Votes of earlier views that still wait have come too late.
         self.unsigned.retain(|other| other.record.view >= vote.record.view);
@@ -41,12 +40,10 @@ impl OutgoingVotes {
         }
     }
 
-    /// Whether something waits.
     pub fn is_waiting(&self) -> bool {
         !self.unsigned.is_empty()
     }
 
-    /// The next one to be signed.
     pub fn next(&mut self) -> Option<UnsignedVote> {
         self.unsigned.pop_front()
     }
@@ -57,16 +54,17 @@ impl OutgoingVotes {
     }
 
     /// Remembers a proposal that we have just signed.
-    pub fn proposed(&mut self, proposal: Proposal) {
+    pub fn record_proposal(&mut self, proposal: Proposal) {
         self.forget_before(proposal.vote.view);
         self.proposal = Some(proposal);
     }
 
     /// Remembers a vote that we have just signed.
-    pub fn voted(&mut self, vote: Vote) {
+    pub fn record_vote(&mut self, vote: Vote) {
         self.forget_before(vote.view);
         self.votes.retain(|other| other.step != vote.step);
         self.votes.push(vote);
+        debug_assert!(self.votes.iter().all(|it| it.view == vote.view), "we sign in order");
     }
 
     /// Our last proposal, and our votes of the last view in which we voted.
@@ -74,14 +72,13 @@ impl OutgoingVotes {
         (self.proposal.as_ref(), &self.votes)
     }
 
-    /// Sets when our votes are to be sent again: some time after our last step, or after they were sent last.
-    pub fn rest_until(&mut self, at: Monotonic) {
-        self.again_at = Some(at);
+    pub fn schedule_resend(&mut self, at: Monotonic) {
+        self.resend_at = Some(at);
     }
 
-    /// When our votes are to be sent again; nothing before the first step.
-    pub fn again_at(&self) -> Option<Monotonic> {
-        self.again_at
+    /// When our votes are to be sent again, or `None` before the first step.
+    pub fn resend_at(&self) -> Option<Monotonic> {
+        self.resend_at
     }
 
     fn forget_before(&mut self, view: u32) {

@@ -14,7 +14,7 @@
 //! Under rules 2 there are quick seals, too, and other candidates in late views (`proposal_check/quick.rs`).
 //!
 //! The state after a block takes milliseconds to compute, and after a long pause several events. So we remember our candidate as
-//! long as nothing has changed on which it depends (`Basis`). When something has changed, the caller (`open_instance.rs`) asks
+//! long as nothing has changed on which it depends (`CacheKey`). When something has changed, the caller (`open_instance.rs`) asks
 //! again what we think of each proposal.
 
 mod quick;
@@ -32,10 +32,9 @@ use crate::rules::sealed::SealedState;
 use crate::rules::validity::FUTURE_MS;
 use crate::types::checkpoint::{Checkpoint, Registered};
 use crate::types::clock::{Now, Round};
-use crate::types::network::Network;
 use crate::types::point::Point;
 
-/// States remembered, of up to 2 MiB each.
+/// The most computed states that are cached. Each takes up to 2 MiB.
 const COMPUTED_MAX: usize = 6;
 
 /// What our candidate and our verdicts depend on. The caller asks for the verdicts again when this has changed, and also in each
@@ -44,78 +43,85 @@ const COMPUTED_MAX: usize = 6;
 /// The time is not in here, only the last finished round. So a verdict on a block of a round that still runs may be out of date,
 /// until the round is over or something else changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub struct Basis {
-    /// The end of our best chain.
+pub struct CacheKey {
     tip: Point,
     /// Changes when blocks arrive: one that we lacked may be here now.
-    revision: u64,
-    /// The last round that is finished; nothing while the first one runs.
+    chain_revision: u64,
+    /// The last round that is finished, or `None` while the first one runs.
     finished: Option<Round>,
     /// Changes when the PoW ledger may say something else about the registry.
-    ledger: u64,
+    ledger_revision: u64,
     /// Whether the network has rules 2, and we are in a late view.
     is_late: bool,
-    /// Whether there is a pace, and a record waits behind a block that is not final.
+    /// Whether records are sealed at once, and one waits while our tip is not final yet.
     record_waits: bool,
+}
+
+/// The time and the parts of the node against which a proposal is checked.
+#[derive(Clone, Copy)]
+pub struct CheckInputs<'a> {
+    pub now: Now,
+    pub chain: &'a Chain,
+    pub ledger: &'a LedgerFollower,
+    pub db: &'a dyn Reader,
 }
 
 /// What we would propose: the same block, with one of two registries.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Candidate {
-    /// Without a new registry of the PoW ledger.
+    /// The checkpoint that does not take in a new registry from the PoW ledger.
     pub present: Checkpoint,
-    /// With the registry of the next round, if our PoW ledger tells it and it is another one (§5).
+    /// The checkpoint with the PoW ledger's registry for the next round, if that differs (§5).
     pub renewed: Option<Checkpoint>,
 }
 
 /// Finds our candidate and remembers it, and compares proposals with it.
 #[derive(Debug, Default)]
 pub struct ProposalCheck {
-    candidate: Option<(Basis, Option<Candidate>)>,
+    candidate: Option<(CacheKey, Option<Candidate>)>,
     /// The last checkpoints that we have computed, newest last. When one of them is decided, its state says who votes next. We
     /// need it even if our best chain has left its block since.
-    computed: VecDeque<Computed>,
+    computed: VecDeque<CachedCheckpoint>,
     /// Whether the state of our candidate is still being computed, over several events.
     is_computing: bool,
     /// Why we did not accept the registry that was proposed last.
     mismatch: Option<RegistryMismatch>,
     /// The last block that was checked for a late view, and whether it is valid.
-    checked: Option<(Point, bool)>,
+    last_validated: Option<(Point, bool)>,
 }
 
 /// A checkpoint that we have computed, with its state.
 #[derive(Debug)]
-struct Computed {
+struct CachedCheckpoint {
     checkpoint: Checkpoint,
-    /// The registry of the PoW ledger that it takes in.
+    /// The new registry from the PoW ledger that the checkpoint includes, if any.
     renewed: Option<Vec<Registered>>,
     state: Rc<SealedState>,
 }
 
-impl Basis {
-    /// The basis at this moment.
-    pub fn new(now: Now, network: &Network, chain: &Chain, ledger: &LedgerFollower) -> Basis {
-        Basis {
+impl CacheKey {
+    pub fn new(now: Now, chain: &Chain, ledger: &LedgerFollower) -> CacheKey {
+        CacheKey {
             tip: chain.tip().point,
-            revision: chain.revision(),
-            finished: last_finished(now, network, chain),
-            ledger: ledger.revision(),
+            chain_revision: chain.revision(),
+            finished: last_finished_round(now, chain),
+            ledger_revision: ledger.revision(),
             is_late: false,
             record_waits: false,
         }
     }
 
-    /// The same where the mempool holds a record, or none.
-    pub fn with_waiting_record(self, is_there: bool, chain: &Chain) -> Basis {
-        Basis {
-            record_waits: is_there && chain.is_paced() && self.tip != chain.adopted().point(),
+    /// Returns a copy that takes into account whether the mempool holds a record.
+    pub fn with_waiting_record(self, has_record: bool, chain: &Chain) -> CacheKey {
+        CacheKey {
+            record_waits: has_record && chain.is_paced() && self.tip != chain.adopted().point(),
             ..self
         }
     }
 
-    /// The same in the view that we are in.
-    pub fn in_view(self, view: Option<u32>, chain: &Chain) -> Basis {
-        Basis { is_late: view >= Some(LATE_VIEW) && chain.has_rules_2(), ..self }
+    /// Returns a copy that takes into account whether `view` is a late view.
+    pub fn in_view(self, view: Option<u32>, chain: &Chain) -> CacheKey {
+        CacheKey { is_late: view >= Some(LATE_VIEW) && chain.has_rules_2(), ..self }
     }
 }
 
@@ -132,49 +138,45 @@ impl Candidate {
 
 impl ProposalCheck {
     /// What we would propose: to seal the last block that our best chain has in the finished rounds after the newest seal.
-    /// Nothing when there is no such block, or while its state is still being computed (`is_computing`). Our chain goes through
+    /// `None` when there is no such block, or while its state is still being computed (`is_computing`). Our chain goes through
     /// the newest seal here: as long as it does not, `Consensus::reopen` keeps the instance closed, and nobody asks.
-    pub fn candidate(
-        &mut self,
-        basis: &Basis,
-        now: Now,
-        (chain, ledger): (&Chain, &LedgerFollower),
-        db: &dyn Reader,
-    ) -> Option<Candidate> {
+    pub fn candidate(&mut self, cache_key: &CacheKey, inputs: CheckInputs) -> Option<Candidate> {
+        let CheckInputs { chain, db, .. } = inputs;
         if let Some((held, candidate)) = &self.candidate {
-            if held == basis && !self.is_computing {
+            if held == cache_key && !self.is_computing {
                 return *candidate;
             }
         }
         self.is_computing = false;
-        let found = if basis.is_late {
-            self.step(basis, (chain, ledger), db)
+        let found = if cache_key.is_late {
+            self.late_view_candidate(cache_key, inputs)
         } else {
-            // The way back to a closed round leads through all blocks of the present one.
-            let open = basis.finished.filter(|it| !chain.adopted().closes(*it));
+            // Skip a sealed round: finding its last block walks through the whole current round.
+            let open = cache_key.finished.filter(|it| !chain.adopted().closes(*it));
             let last = open.and_then(|it| chain.last_before(it.next(), db));
             let last = last.and_then(|it| Some((it.at?.0, it.point)));
             match last.filter(|(round, _)| !chain.adopted().closes(*round)) {
-                Some(last) => self.round_seal(last, (chain, ledger), db),
-                None => quick::candidate(basis, now, chain, db),
+                Some((round, point)) => self.round_seal_candidate(round, point, inputs),
+                None => quick::candidate(cache_key, inputs),
             }
         };
-        self.candidate = Some((*basis, found));
+        self.candidate = Some((*cache_key, found));
         found
     }
 
-    /// The round seal of a block. Nothing while its state is being computed.
-    fn round_seal(
+    /// The candidate that seals a round at this block. `None` while its state is being computed.
+    fn round_seal_candidate(
         &mut self,
-        (round, point): (Round, Point),
-        (chain, ledger): (&Chain, &LedgerFollower),
-        db: &dyn Reader,
+        round: Round,
+        point: Point,
+        inputs: CheckInputs,
     ) -> Option<Candidate> {
+        let CheckInputs { chain, ledger, db, .. } = inputs;
         let present = self.checkpoint_of(&point, None, chain, db);
         self.is_computing = present.is_none();
         let present = present?;
         // The state with another registry comes from the same builder. As a rule it has just reached this block, and there
-        // is nothing to wait for. If not, we do without the renewed registry until the basis changes.
+        // is nothing to wait for. If not, we do without the renewed registry until the cache key changes.
         let renewed = match ledger.registry_of(round.next()) {
             RegistryLookup::Found(registry) if *registry != *chain.sealed().state.registry => {
                 self.checkpoint_of(&point, Some(&registry), chain, db)
@@ -185,7 +187,7 @@ impl ProposalCheck {
     }
 
     /// The checkpoint of a block that takes in this registry of the PoW ledger or none, computed now if we do not remember it.
-    /// Nothing while its state takes more events.
+    /// `None` while its state takes more events.
     fn checkpoint_of(
         &mut self,
         point: &Point,
@@ -194,7 +196,7 @@ impl ProposalCheck {
         db: &dyn Reader,
     ) -> Option<Checkpoint> {
         let index = chain.adopted().index + 1;
-        let is_same = |known: &&Computed| {
+        let is_same = |known: &&CachedCheckpoint| {
             let of = &known.checkpoint;
             of.index == index && of.point() == *point && known.renewed.as_deref() == renewed
         };
@@ -207,7 +209,7 @@ impl ProposalCheck {
             self.computed.pop_front();
         }
         let renewed = renewed.map(<[Registered]>::to_vec);
-        self.computed.push_back(Computed { checkpoint, renewed, state: Rc::new(state) });
+        self.computed.push_back(CachedCheckpoint { checkpoint, renewed, state: Rc::new(state) });
         Some(checkpoint)
     }
 
@@ -223,7 +225,7 @@ impl ProposalCheck {
         known.map(|known| known.state.clone())
     }
 
-    /// Why we did not accept the registry that was proposed last; nothing if we did, or if it was the present one.
+    /// Why we did not accept the registry that was proposed last, or `None` if we did, or if it was the present one.
     pub fn mismatch(&self) -> Option<RegistryMismatch> {
         self.mismatch
     }
@@ -232,16 +234,15 @@ impl ProposalCheck {
     pub fn verdict(
         &mut self,
         checkpoint: &Checkpoint,
-        basis: &Basis,
-        now: Now,
-        (chain, ledger): (&Chain, &LedgerFollower),
-        db: &dyn Reader,
+        cache_key: &CacheKey,
+        inputs: CheckInputs,
     ) -> Verdict {
+        let CheckInputs { now, chain, ledger, db } = inputs;
         let is_quick = checkpoint.is_quick();
         if !chain.adopted().may_precede(checkpoint) || is_quick && !chain.has_rules_2() {
             return Verdict::Wrong;
         }
-        if !is_quick && basis.finished.is_none_or(|finished| checkpoint.round > finished) {
+        if !is_quick && cache_key.finished.is_none_or(|finished| checkpoint.round > finished) {
             // The proposer's clock may be a little ahead of ours, so that the round is over there and not here. Then we wait
             // until it is over here, too, and do not vote against an honest proposer. No honest clock is more than 2 s ahead.
             let end = chain.finish_of(checkpoint.round);
@@ -258,13 +259,13 @@ impl ProposalCheck {
             Some(_) => {}
         }
         if is_quick {
-            return self.quick_verdict(checkpoint, basis, now, chain, db);
+            return self.quick_verdict(checkpoint, cache_key, inputs);
         }
         // Nothing is wrong with the block. Whether the proposal is right we can say only by our own candidate. If that is still
         // being computed, it may turn out to be the same, so we wait. If we have none, there is nothing to wait for.
-        let ours = match basis.is_late {
-            true => self.closing_step(basis, (chain, ledger), db),
-            false => self.candidate(basis, now, (chain, ledger), db),
+        let ours = match cache_key.is_late {
+            true => self.round_end_candidate(cache_key, inputs),
+            false => self.candidate(cache_key, inputs),
         };
         let Some(ours) = ours else {
             return if self.is_computing { Verdict::Unknown } else { Verdict::Sound };
@@ -283,8 +284,8 @@ impl ProposalCheck {
 }
 
 /// The last round whose forging slots are all over.
-fn last_finished(now: Now, network: &Network, chain: &Chain) -> Option<Round> {
-    let (round, _) = network.clock.at(now.wall)?;
+fn last_finished_round(now: Now, chain: &Chain) -> Option<Round> {
+    let (round, _) = chain.network().clock.at(now.wall)?;
     if now.wall >= chain.finish_of(round) {
         return Some(round);
     }

@@ -10,7 +10,7 @@ use super::votes::Added;
 use crate::types::hash::Hash;
 
 /// Views up to the present one whose proposals are kept. We may still get the commits that decide an earlier view, and then we
-/// need its proposal. On the main network so many views take hours. If the commits are later than that, we learn of the
+/// need its proposal. On the main network this many views take hours. If the commits are later than that, we learn of the
 /// decision from peers that have the finished seal.
 pub(crate) const PAST_VIEWS: u32 = 64;
 
@@ -23,28 +23,28 @@ pub(crate) const VALUES_MAX: usize = 2;
 pub enum Verdict {
     /// We cannot say yet, most often because its block is not here. We do not vote on it before the time-out.
     Unknown,
-    /// It cannot be right: its round is sealed already or still runs, or its block is of another round or height.
+    /// The checkpoint's round is sealed or still runs, or its block has another round or height.
     Wrong,
-    /// Its block may be sealed, but it is not what we would seal. This is enough if more than two thirds have prepared the
-    /// checkpoint in an earlier view.
+    /// The block may be sealed, but the checkpoint is not the one that we would propose. That is
+    /// enough if more than two thirds have prepared it in an earlier view.
     Sound,
-    /// It is exactly what we would seal ourselves.
+    /// The checkpoint is exactly the one that we would propose ourselves.
     Acceptable,
 }
 
-/// A proposal.
+/// A proposed value, with our verdict on it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Proposed {
     pub value: Hash,
-    /// View of the prepare quorum that it carries.
+    /// The view of the prepare quorum that came with the proposal, if one did.
     pub prepared: Option<u32>,
     pub verdict: Verdict,
 }
 
-/// All proposals kept.
+/// The proposals that one consensus instance has stored.
 #[derive(Debug, Clone, Default)]
 pub struct Proposals {
-    /// Of each view at least one, the first one first.
+    /// The proposals by view, in order of arrival. Each list has 1 to `VALUES_MAX` entries.
     views: BTreeMap<u32, Vec<(IndexedVote, Proposed)>>,
 }
 
@@ -64,7 +64,7 @@ impl Proposals {
             return Added::Equivocation(first);
         }
         if Some(vote.view) > now {
-            // Of each proposer only the latest of the views to come.
+            // Keep only one future proposal for each proposer: that of the highest view.
             let of_voter = |(view, held): (&u32, &Vec<(IndexedVote, _)>)| {
                 (Some(*view) > now && held[0].0.voter == vote.voter).then_some(*view)
             };
@@ -93,7 +93,7 @@ impl Proposals {
         self.views.retain(|of, _| view.saturating_sub(*of) < PAST_VIEWS);
     }
 
-    /// The proposals of a view, the first one first.
+    /// The proposals of a view, in order of arrival.
     pub fn of_view(&self, view: u32) -> impl Iterator<Item = Proposed> + '_ {
         self.views.get(&view).into_iter().flatten().map(|(_, proposed)| *proposed)
     }

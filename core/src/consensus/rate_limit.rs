@@ -11,43 +11,43 @@ use crate::types::clock::Monotonic;
 /// How many votes we take from a voter in one later view, repeated ones included.
 const VOTES_MAX: u8 = 8;
 
-/// For each voter the last later view in which we have taken a vote of it.
+/// Limits how fast each voter may send votes for views that are ahead of ours.
 #[derive(Debug, Default)]
 pub struct RateLimit {
-    later: BTreeMap<u16, Later>,
+    budgets: BTreeMap<u16, FutureViewBudget>,
 }
 
 #[derive(Debug, Clone, Copy)]
-struct Later {
+struct FutureViewBudget {
     view: u32,
     votes_left: u8,
-    /// Before this, no other view of this voter is taken.
+    /// Until this time, the voter's votes for other future views are dropped.
     until: Monotonic,
 }
 
 impl RateLimit {
     /// Whether a vote would be taken. Asked before its signature is verified, so it does not count yet.
     pub fn may_admit(&self, voter: u16, view: u32, now: Monotonic) -> bool {
-        match self.later.get(&voter) {
-            Some(later) if later.view == view => later.votes_left > 0,
-            Some(later) => now >= later.until,
+        match self.budgets.get(&voter) {
+            Some(budget) if budget.view == view => budget.votes_left > 0,
+            Some(budget) => now >= budget.until,
             None => true,
         }
     }
 
     /// Whether a verified vote of a later view than ours is taken. If it is the first one of its view, the voter may go on to
     /// another view after `pause_ms`.
-    pub fn admits(&mut self, voter: u16, view: u32, now: Monotonic, pause_ms: u64) -> bool {
-        match self.later.get_mut(&voter) {
-            Some(later) if later.view == view => {
-                let admitted = later.votes_left > 0;
-                later.votes_left = later.votes_left.saturating_sub(1);
+    pub fn admit(&mut self, voter: u16, view: u32, now: Monotonic, pause_ms: u64) -> bool {
+        match self.budgets.get_mut(&voter) {
+            Some(budget) if budget.view == view => {
+                let admitted = budget.votes_left > 0;
+                budget.votes_left = budget.votes_left.saturating_sub(1);
                 admitted
             }
-            Some(later) if now < later.until => false,
+            Some(budget) if now < budget.until => false,
             _ => {
                 let (votes_left, until) = (VOTES_MAX - 1, now.plus(pause_ms));
-                self.later.insert(voter, Later { view, votes_left, until });
+                self.budgets.insert(voter, FutureViewBudget { view, votes_left, until });
                 true
             }
         }
@@ -61,11 +61,11 @@ mod tests {
     #[test]
     fn voter_may_go_on_to_one_later_view_per_pause() {
         let mut limit = RateLimit::default();
-        let mut admits = |voter, view, ms| limit.admits(voter, view, Monotonic(ms), 100);
-        assert!(admits(1, 5, 0) && admits(1, 5, 1), "prepare and commit");
-        assert!(!admits(1, 6, 99), "too fast");
-        assert!(admits(2, 6, 99), "another voter");
-        assert!(admits(1, 6, 100));
-        assert!((0..7).all(|_| admits(1, 6, 100)) && !admits(1, 6, 100), "eight votes of a view");
+        let mut admit = |voter, view, ms| limit.admit(voter, view, Monotonic(ms), 100);
+        assert!(admit(1, 5, 0) && admit(1, 5, 1), "prepare and commit");
+        assert!(!admit(1, 6, 99), "too fast");
+        assert!(admit(2, 6, 99), "another voter");
+        assert!(admit(1, 6, 100));
+        assert!((0..7).all(|_| admit(1, 6, 100)) && !admit(1, 6, 100), "eight votes of a view");
     }
 }

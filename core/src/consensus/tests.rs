@@ -59,7 +59,7 @@ fn verdict(name: &str) -> Verdict {
 }
 
 fn vote(view: u32, step: Step, of: &str, voter: u16) -> IndexedVote {
-    // No two signatures alike.
+    // Give each vote a distinct signature.
     let mut signature = [0; 64];
     signature[0] = voter.to_be_bytes()[1];
     signature[1] = step as u8;
@@ -182,7 +182,7 @@ fn lines_14_to_19_propose_the_valid_value_before_our_own() {
         ("timeout 0 commit", "enter 1; wait 1 propose"),
         ("candidate 1 B", "propose 1 A over 0"),
     ]);
-    // The quorum comes as a whole, when we propose and have no value.
+    // We are the proposer without a value of our own, and then a peer sends a prepare quorum.
     table(&[
         BEGIN,
         ("commit 0 nil 1 2 3", "wait 0 commit"),
@@ -216,7 +216,7 @@ fn lines_22_to_26_vote_by_the_verdict() {
         ("timeout 0 propose", "prepare 0 nil"),
         ("propose 0 A acceptable", ""),
     ]);
-    // The second of two values counts where the first cannot be judged, and is told.
+    // If the first proposal cannot be judged, we vote on the second and report the equivocation.
     table(&[
         BEGIN,
         ("propose 0 A unknown", ""),
@@ -224,7 +224,7 @@ fn lines_22_to_26_vote_by_the_verdict() {
     ]);
 }
 
-/// Locked on A in view 0, now in view 1.
+/// The rows that lock the instance on A in view 0 and take it into view 1.
 const LOCKED: [(&str, &str); 5] = [
     BEGIN,
     ("propose 0 A acceptable", "prepare 0 A"),
@@ -244,7 +244,7 @@ fn locked_voter_prepares_another_value_only_after_a_later_quorum() {
     go_on(&[("propose 1 B over 0 sound", "prepare 1 B locked A@0")]);
     go_on(&[("propose 1 B over 0 wrong", "prepare 1 nil locked A@0")]);
     go_on(&[("propose 1 B over 0 unknown", ""), ("judged B sound", "prepare 1 B locked A@0")]);
-    // A proposal over a quorum of its own view, or of none before it, is none.
+    // A proposal is ignored unless its prepare quorum is of an earlier view.
     go_on(&[("propose 1 B over 1 sound", "")]);
     // Lines 36 to 41 lock on another value.
     let instance = go_on(&[
@@ -279,7 +279,7 @@ fn lines_34_and_61_wait_for_prepares_once() {
         ("timeout 0 commit", "enter 1; wait 1 propose"),
         ("timeout 0 prepare", ""),
     ]);
-    // Whoever committed has prepared, which a restart may have made everybody forget.
+    // A commit counts as a prepare too, because the prepare may have been lost in a restart.
     table(&[
         BEGIN,
         ("timeout 0 propose", "prepare 0 nil"),
@@ -350,7 +350,7 @@ fn line_55_moves_to_what_more_than_one_third_reached_or_passed() {
         ("prepare 4 A 3", "enter 4; wait 4 propose"),
         ("propose 6 B acceptable", "enter 5; wait 5 propose"),
     ]);
-    // What is known of the view counts at once.
+    // Messages that arrived early count as soon as we enter their view.
     table(&[
         BEGIN,
         ("propose 2 A acceptable", ""),
@@ -381,7 +381,7 @@ fn line_65_ends_at_the_last_view() {
 
 #[test]
 fn quorum_is_counted_by_weight_and_each_vote_once() {
-    // 3 of 9 is not more than a third, 6 of 9 not more than two.
+    // A weight of 3 out of 9 does not exceed one third, and 6 does not exceed two thirds.
     table_of(
         &[2, 3, 3, 1],
         &[
@@ -406,7 +406,7 @@ fn second_vote_in_same_step_is_reported_and_does_not_count() {
         ("prepare 0 A 3", "equivocation 3 B A"),
         ("commit 0 nil 3", ""),
         ("commit 0 A 3", "equivocation 3 nil A"),
-        // Of a later view, and of the last commit for a block.
+        // Equivocations are also detected in a future view, and in the last commit for a block.
         ("prepare 2 A 3", ""),
         ("prepare 2 nil 3", "equivocation 3 A nil"),
         ("commit 1 C 3", ""),

@@ -17,7 +17,7 @@ pub struct IndexedVote {
     pub view: u32,
     pub step: Step,
     pub value: Option<Hash>,
-    /// Position in the electorate.
+    /// The voter's position in the electorate.
     pub voter: u16,
     pub signature: Signature,
 }
@@ -35,18 +35,18 @@ pub(crate) struct ViewVotes {
 /// The votes that are kept of one voter.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct VoterVotes {
-    /// Its votes of the present view.
-    pub now: ViewVotes,
-    /// Its votes of the latest view after the present one.
-    later: Option<(u32, ViewVotes)>,
-    /// Its last commit for a block outside these two views.
-    pub last: Option<(u32, Hash, Signature)>,
-    /// The latest view it is known to have been in.
-    pub heard: Option<u32>,
+    /// The voter's votes in the current view.
+    pub current: ViewVotes,
+    /// The voter's votes in its highest view, if that is above the current one.
+    future: Option<(u32, ViewVotes)>,
+    /// The voter's latest commit for a block in any view other than `current` and `future`.
+    pub last_commit: Option<(u32, Hash, Signature)>,
+    /// The highest view in which the voter is known to have signed. It never decreases.
+    pub highest_view: Option<u32>,
 }
 
 impl IndexedVote {
-    /// The vote of a message; nothing when whoever signed it is no voter.
+    /// Converts a vote from the wire. Returns `None` if its signer is not in the electorate.
     pub fn of(vote: &Vote, electorate: &Electorate) -> Option<IndexedVote> {
         let Vote { view, step, value, signature, .. } = *vote;
         let voter = electorate.position(&vote.voter)?;
@@ -62,11 +62,11 @@ impl IndexedVote {
 }
 
 impl VoterVotes {
-    /// What is held for a view and step, `now` being the present view.
+    /// The stored vote of this voter for a view and step. `now` is the current view.
     pub fn held(&self, now: Option<u32>, view: u32, step: Step) -> Option<SignedValue> {
-        match (self.later, self.last) {
-            _ if now == Some(view) => self.now.of(step),
-            (Some((later, votes)), _) if later == view => votes.of(step),
+        match (self.future, self.last_commit) {
+            _ if now == Some(view) => self.current.get(step),
+            (Some((later, votes)), _) if later == view => votes.get(step),
             (_, Some((last, value, signature))) if last == view && step == Step::Commit => {
                 Some((Some(value), signature))
             }
@@ -76,60 +76,68 @@ impl VoterVotes {
 
     /// Whether the voter has prepared in the present view, and whether it has committed. Whoever has committed has prepared
     /// before, and whoever is in a later view has done both, even if we lack those votes.
-    pub fn done(&self, now: Option<u32>) -> [bool; 2] {
-        let has_committed = self.heard > now || self.now.commit.is_some();
-        [has_committed || self.now.prepare.is_some(), has_committed]
+    pub fn steps_done(&self, now: Option<u32>) -> [bool; 2] {
+        let has_committed = self.highest_view > now || self.current.commit.is_some();
+        [has_committed || self.current.prepare.is_some(), has_committed]
     }
 
     /// Keeps a vote of another view than the present one, which is `now`; false when it is too old to matter. The caller has
     /// made sure that we hold no other vote of this view and step.
-    pub fn keep(&mut self, now: Option<u32>, view: u32, step: Step, signed: SignedValue) -> bool {
-        match &mut self.later {
-            Some((later, votes)) if *later == view => *votes.of_mut(step) = Some(signed),
+    pub fn store_other_view(
+        &mut self,
+        now: Option<u32>,
+        view: u32,
+        step: Step,
+        signed: SignedValue,
+    ) -> bool {
+        match &mut self.future {
+            Some((later, votes)) if *later == view => *votes.entry(step) = Some(signed),
             later if Some(view) > now && later.is_none_or(|(later, _)| later < view) => {
                 let mut votes = ViewVotes::default();
-                *votes.of_mut(step) = Some(signed);
+                *votes.entry(step) = Some(signed);
                 if let Some((left, votes)) = later.replace((view, votes)) {
-                    self.retire(left, votes.commit);
+                    self.update_last_commit(left, votes.commit);
                 }
             }
-            _ => return step == Step::Commit && self.retire(view, Some(signed)),
+            _ => return step == Step::Commit && self.update_last_commit(view, Some(signed)),
         }
         true
     }
 
     /// Whether a vote of an earlier view than the present one tells us anything: it is a later commit for a block than the one
     /// that we keep, or the first sign that its voter has come as far as this view.
-    pub fn is_late_news(&self, view: u32, step: Step, value: Option<Hash>) -> bool {
+    pub fn is_past_vote_useful(&self, view: u32, step: Step, value: Option<Hash>) -> bool {
         let is_commit = step == Step::Commit && value.is_some();
-        self.heard < Some(view)
-            || is_commit && self.last.as_ref().is_none_or(|(last, ..)| *last < view)
+        self.highest_view < Some(view)
+            || is_commit && self.last_commit.as_ref().is_none_or(|(last, ..)| *last < view)
     }
 
     /// The present view was `before` and is `view` now: puts the votes where they belong.
     pub fn enter(&mut self, before: Option<u32>, view: u32) {
-        let left = std::mem::take(&mut self.now);
-        if let Some((_, value, signature)) = self.last.take_if(|(last, ..)| *last == view) {
-            self.now.commit = Some((Some(value), signature));
+        let left = std::mem::take(&mut self.current);
+        if let Some((_, value, signature)) = self.last_commit.take_if(|(last, ..)| *last == view) {
+            self.current.commit = Some((Some(value), signature));
         }
         if let Some(before) = before {
-            self.retire(before, left.commit);
+            self.update_last_commit(before, left.commit);
         }
-        if let Some((later, votes)) = self.later.take_if(|(later, _)| *later <= view) {
+        if let Some((later, votes)) = self.future.take_if(|(later, _)| *later <= view) {
             if later == view {
-                self.now = votes;
+                self.current = votes;
             } else {
-                self.retire(later, votes.commit);
+                self.update_last_commit(later, votes.commit);
             }
         }
     }
 
     /// Keeps a commit of a view that is neither the present one nor the latest, if it is for a block and later than the one
     /// kept so far.
-    fn retire(&mut self, view: u32, commit: Option<SignedValue>) -> bool {
+    fn update_last_commit(&mut self, view: u32, commit: Option<SignedValue>) -> bool {
         match commit {
-            Some((Some(value), signature)) if self.last.is_none_or(|(last, ..)| last < view) => {
-                self.last = Some((view, value, signature));
+            Some((Some(value), signature))
+                if self.last_commit.is_none_or(|(last, ..)| last < view) =>
+            {
+                self.last_commit = Some((view, value, signature));
                 true
             }
             _ => false,
@@ -139,7 +147,7 @@ impl VoterVotes {
 
 impl ViewVotes {
     /// The vote for a step; proposals are kept elsewhere (`proposals.rs`).
-    pub fn of(&self, step: Step) -> Option<SignedValue> {
+    pub fn get(&self, step: Step) -> Option<SignedValue> {
         match step {
             Step::Propose => None,
             Step::Prepare => self.prepare,
@@ -148,7 +156,7 @@ impl ViewVotes {
     }
 
     /// Where the vote of a step is kept.
-    pub fn of_mut(&mut self, step: Step) -> &mut Option<SignedValue> {
+    pub fn entry(&mut self, step: Step) -> &mut Option<SignedValue> {
         match step {
             Step::Prepare => &mut self.prepare,
             Step::Propose | Step::Commit => &mut self.commit,
@@ -158,7 +166,7 @@ impl ViewVotes {
     /// Both votes, with the view and the voter to which they belong.
     pub fn votes(self, view: u32, voter: u16) -> impl Iterator<Item = IndexedVote> {
         [Step::Prepare, Step::Commit].into_iter().filter_map(move |step| {
-            let (value, signature) = self.of(step)?;
+            let (value, signature) = self.get(step)?;
             Some(IndexedVote { view, step, value, voter, signature })
         })
     }

@@ -25,17 +25,17 @@ use crate::types::seal::{Quorum, Step};
 pub struct Agreement {
     pub view: u32,
     pub value: Hash,
-    /// By position, ascending.
+    /// The position and signature of each voter, sorted by position.
     pub votes: Vec<(u16, Signature)>,
 }
 
-/// What became of a vote.
+/// The result of adding a vote or a proposal.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Added {
     New,
-    /// Held already.
+    /// The same vote was stored before.
     Known,
-    /// By nobody who votes, or too old to matter.
+    /// The vote is not from a voter, or is too old to matter.
     Ignored,
     /// Its voter has signed this other vote for the same step before.
     Equivocation(IndexedVote),
@@ -44,36 +44,36 @@ pub enum Added {
 /// Which voters take part.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Turnout {
-    /// Positions of the voters that do not.
+    /// The positions of the voters that do not take part.
     pub missing: Vec<u16>,
-    /// Weight of the others, in percent of all, rounded down.
+    /// The weight of the voters that take part, in percent of the total, rounded down.
     pub percent: u8,
 }
 
-/// All votes kept.
+/// The prepares and commits of one consensus instance, with the weight behind each value.
 #[derive(Debug, Clone)]
 pub struct Votes {
     electorate: Rc<Electorate>,
-    /// The present view. Nothing before the first one has begun: then all views are later ones.
+    /// The present view. `None` before the first one has begun: then all views are later ones.
     view: Option<u32>,
     /// The votes of each voter, by its position in the electorate.
     by_voter: Vec<VoterVotes>,
     /// Weight behind each value, and behind nil, in the present view.
     prepares: BTreeMap<Option<Hash>, u64>,
     commits: BTreeMap<Option<Hash>, u64>,
-    /// Weight of the voters that have prepared in the present view, and of those that have committed in it. A voter that has
-    /// committed has prepared, and one that is in a later view has done both, even if we lack those votes (`VoterVotes::done`).
+    /// The weight of the voters that have prepared in the current view. A voter that has committed
+    /// or is in a later view counts too. Invariant: `past_commit <= past_prepare <= total weight`.
     past_prepare: u64,
     past_commit: u64,
     /// Weight behind each block in each view. Two commits of a voter count here: that of the present view, and
-    /// `VoterVotes::last`. Its commit of the latest view after ours is kept apart, and does not count yet.
-    blocks: BTreeMap<(u32, Hash), u64>,
+    /// `VoterVotes::last_commit`. Its commit of the latest view after ours is kept apart, and does not count yet.
+    commits_by_view: BTreeMap<(u32, Hash), u64>,
     /// For each view the weight of the voters that are in it, as far as we have heard.
-    reached: BTreeMap<u32, u64>,
+    weight_by_view: BTreeMap<u32, u64>,
 }
 
 impl Agreement {
-    /// The votes of a quorum that was verified.
+    /// Converts a quorum whose signatures were verified.
     pub fn of(quorum: &Quorum) -> Agreement {
         let votes = quorum.positions().zip(quorum.signatures.iter().copied()).collect();
         Agreement { view: quorum.view, value: quorum.checkpoint.id(), votes }
@@ -81,12 +81,13 @@ impl Agreement {
 
     /// The quorum as it is sent, given the checkpoint of the value.
     pub(crate) fn to_quorum(&self, checkpoint: Checkpoint) -> Quorum {
+        debug_assert!(self.votes.is_sorted_by(|a, b| a.0 < b.0), "each voter once, by position");
         Quorum::new(checkpoint, self.view, &self.votes)
     }
 }
 
 impl Votes {
-    /// No votes, before the first view.
+    /// Creates an empty set of votes, before the first view.
     pub fn new(electorate: Rc<Electorate>) -> Votes {
         let by_voter = vec![VoterVotes::default(); electorate.voters().len()];
         Votes {
@@ -97,8 +98,8 @@ impl Votes {
             commits: BTreeMap::new(),
             past_prepare: 0,
             past_commit: 0,
-            blocks: BTreeMap::new(),
-            reached: BTreeMap::new(),
+            commits_by_view: BTreeMap::new(),
+            weight_by_view: BTreeMap::new(),
         }
     }
 
@@ -113,11 +114,12 @@ impl Votes {
             let first = IndexedVote { value, signature, ..*vote };
             return if value == vote.value { Added::Known } else { Added::Equivocation(first) };
         }
-        let (signed, done) = ((vote.value, vote.signature), of_voter.done(self.view));
+        let (signed, steps_done) = ((vote.value, vote.signature), of_voter.steps_done(self.view));
         let weight = self.electorate.weight(vote.voter);
         if self.view == Some(vote.view) {
-            *of_voter.now.of_mut(vote.step) = Some(signed);
-            let (past_prepare, past_commit) = gained(done, of_voter.done(self.view), weight);
+            *of_voter.current.entry(vote.step) = Some(signed);
+            let (past_prepare, past_commit) =
+                gained_weights(steps_done, of_voter.steps_done(self.view), weight);
             self.past_prepare += past_prepare;
             self.past_commit += past_commit;
             let counts = match vote.step {
@@ -126,23 +128,27 @@ impl Votes {
             };
             *counts.entry(vote.value).or_default() += weight;
             if let (Step::Commit, Some(value)) = (vote.step, vote.value) {
-                *self.blocks.entry((vote.view, value)).or_default() += weight;
+                *self.commits_by_view.entry((vote.view, value)).or_default() += weight;
             }
         } else {
-            // `last` can change in two ways. This vote is a commit that takes its place. Or this vote is of a later view than any
+            // `last_commit` can change in two ways. This vote is a commit that takes its place. Or this vote is of a later view than any
             // before, and the commit of the view that was the latest until now moves there. Either way the weight has to follow.
-            let before = of_voter.last;
-            let kept = of_voter.keep(self.view, vote.view, vote.step, signed);
-            if let (Some((view, value, _)), true) = (before, of_voter.last != before) {
-                lower(&mut self.blocks, (view, value), weight);
+            let before = of_voter.last_commit;
+            let kept = of_voter.store_other_view(self.view, vote.view, vote.step, signed);
+            if let (Some((view, value, _)), true) = (before, of_voter.last_commit != before) {
+                subtract_weight(&mut self.commits_by_view, (view, value), weight);
             }
-            if let (Some((view, value, _)), true) = (of_voter.last, of_voter.last != before) {
-                *self.blocks.entry((view, value)).or_default() += weight;
+            if let (Some((view, value, _)), true) =
+                (of_voter.last_commit, of_voter.last_commit != before)
+            {
+                *self.commits_by_view.entry((view, value)).or_default() += weight;
             }
             if !kept {
                 return Added::Ignored;
             }
         }
+        debug_assert!(self.past_commit <= self.past_prepare, "a commit counts as a prepare");
+        debug_assert!(self.past_prepare <= self.electorate.total(), "no voter counts twice");
         Added::New
     }
 
@@ -160,26 +166,27 @@ impl Votes {
 
     /// Whether a vote of an earlier view than the present one is worth verifying: it is a later commit for a block than the one
     /// that we keep, or shows that its voter has come further than we knew. `add` does not ask this: its votes are verified.
-    pub(crate) fn is_late_news(&self, vote: &IndexedVote) -> bool {
+    pub(crate) fn is_past_vote_useful(&self, vote: &IndexedVote) -> bool {
         let of_voter = self.by_voter.get(usize::from(vote.voter));
-        of_voter.is_some_and(|it| it.is_late_news(vote.view, vote.step, vote.value))
+        of_voter.is_some_and(|it| it.is_past_vote_useful(vote.view, vote.step, vote.value))
     }
 
     /// A voter has signed something in a view, so it has come that far.
     pub(crate) fn note_view(&mut self, voter: u16, view: u32) {
         let weight = self.electorate.weight(voter);
         let Some(of_voter) = self.by_voter.get_mut(usize::from(voter)) else { return };
-        if of_voter.heard >= Some(view) {
+        if of_voter.highest_view >= Some(view) {
             return;
         }
-        let done = of_voter.done(self.view);
-        if let Some(left) = of_voter.heard.replace(view) {
-            lower(&mut self.reached, left, weight);
+        let steps_done = of_voter.steps_done(self.view);
+        if let Some(left) = of_voter.highest_view.replace(view) {
+            subtract_weight(&mut self.weight_by_view, left, weight);
         }
-        let (past_prepare, past_commit) = gained(done, of_voter.done(self.view), weight);
+        let (past_prepare, past_commit) =
+            gained_weights(steps_done, of_voter.steps_done(self.view), weight);
         self.past_prepare += past_prepare;
         self.past_commit += past_commit;
-        *self.reached.entry(view).or_default() += weight;
+        *self.weight_by_view.entry(view).or_default() += weight;
     }
 
     /// Makes a view the present one.
@@ -209,14 +216,15 @@ impl Votes {
     /// later view than ours, we may learn of it only when we get there. That is soon: more than one third in a later view are
     /// enough for us to follow (`ahead`).
     pub fn committed(&self) -> impl Iterator<Item = (u32, Hash)> + '_ {
-        let quorums = self.blocks.iter().filter(|(_, weight)| self.electorate.is_quorum(**weight));
+        let quorums =
+            self.commits_by_view.iter().filter(|(_, weight)| self.electorate.is_quorum(**weight));
         quorums.map(|(at, _)| *at)
     }
 
     /// The highest view that more than one third have reached or passed, when it is later than the present one.
     pub fn ahead(&self) -> Option<u32> {
         let mut weight = 0;
-        for (view, of_view) in self.reached.iter().rev() {
+        for (view, of_view) in self.weight_by_view.iter().rev() {
             weight += of_view;
             if Some(*view) <= self.view {
                 break;
@@ -242,7 +250,7 @@ impl Votes {
     pub fn bitmap(&self, step: Step) -> Vec<u8> {
         let mut bytes = Vec::new();
         for (at, of_voter) in self.by_voter.iter().enumerate() {
-            if of_voter.now.of(step).is_some() {
+            if of_voter.current.get(step).is_some() {
                 bytes.resize(at / 8 + 1, 0);
                 bytes[at / 8] |= 1 << (at % 8);
             }
@@ -259,14 +267,14 @@ impl Votes {
             now == view && byte >> (voter % 8) & 1 == 1
         };
         let all = || (0_u16..).zip(&self.by_voter);
-        let of_view = all().flat_map(|(voter, of_voter)| of_voter.now.votes(now, voter));
+        let of_view = all().flat_map(|(voter, of_voter)| of_voter.current.votes(now, voter));
         let wanted = of_view.filter(|vote| match vote.step {
             Step::Propose | Step::Prepare => !has(prepares, vote.voter),
             Step::Commit => !has(commits, vote.voter),
         });
         let earlier = all().filter_map(|(voter, of_voter)| {
-            let (view, value, signature) = of_voter.last?;
-            let weight = self.blocks.get(&(view, value)).copied().unwrap_or(0);
+            let (view, value, signature) = of_voter.last_commit?;
+            let weight = self.commits_by_view.get(&(view, value)).copied().unwrap_or(0);
             let step = Step::Commit;
             let vote = IndexedVote { view, step, value: Some(value), voter, signature };
             self.electorate.is_third(weight).then_some(vote)
@@ -277,7 +285,7 @@ impl Votes {
     /// Which voters take part. Those are missing from which nothing has come in the present view, nor in the one before it.
     pub fn turnout(&self) -> Turnout {
         let since = self.view.unwrap_or(0).saturating_sub(1);
-        self.turnout_without(|of_voter| of_voter.heard < Some(since))
+        self.turnout_without(|of_voter| of_voter.highest_view < Some(since))
     }
 
     /// Which voters have done the step that the present view waits for. That is the prepare until more than two thirds have
@@ -285,7 +293,7 @@ impl Votes {
     pub fn turnout_of_step(&self) -> Turnout {
         let waits_for_commits = self.is_past(Step::Prepare);
         self.turnout_without(|of_voter| {
-            let [has_prepared, has_committed] = of_voter.done(self.view);
+            let [has_prepared, has_committed] = of_voter.steps_done(self.view);
             if waits_for_commits { !has_committed } else { !has_prepared }
         })
     }
@@ -311,38 +319,40 @@ impl Votes {
     fn recount(&mut self, view: u32) {
         self.prepares.clear();
         self.commits.clear();
-        self.blocks.clear();
+        self.commits_by_view.clear();
         (self.past_prepare, self.past_commit) = (0, 0);
         for (voter, of_voter) in (0_u16..).zip(&self.by_voter) {
             let weight = self.electorate.weight(voter);
-            let (past_prepare, past_commit) = gained([false; 2], of_voter.done(self.view), weight);
+            let (past_prepare, past_commit) =
+                gained_weights([false; 2], of_voter.steps_done(self.view), weight);
             self.past_prepare += past_prepare;
             self.past_commit += past_commit;
-            if let Some((value, _)) = of_voter.now.prepare {
+            if let Some((value, _)) = of_voter.current.prepare {
                 *self.prepares.entry(value).or_default() += weight;
             }
-            if let Some((value, _)) = of_voter.now.commit {
+            if let Some((value, _)) = of_voter.current.commit {
                 *self.commits.entry(value).or_default() += weight;
                 if let Some(value) = value {
-                    *self.blocks.entry((view, value)).or_default() += weight;
+                    *self.commits_by_view.entry((view, value)).or_default() += weight;
                 }
             }
-            if let Some((last, value, _)) = of_voter.last {
-                *self.blocks.entry((last, value)).or_default() += weight;
+            if let Some((last, value, _)) = of_voter.last_commit {
+                *self.commits_by_view.entry((last, value)).or_default() += weight;
             }
         }
     }
 }
 
 /// What a vote adds to `past_prepare` and `past_commit`, given what its voter had done before it and has done now.
-fn gained(before: [bool; 2], after: [bool; 2], weight: u64) -> (u64, u64) {
+fn gained_weights(before: [bool; 2], after: [bool; 2], weight: u64) -> (u64, u64) {
     let gain = |at: usize| if after[at] && !before[at] { weight } else { 0 };
     (gain(0), gain(1))
 }
 
-/// Takes weight off an entry, and the entry when nothing is left.
-fn lower<K: Ord>(weights: &mut BTreeMap<K, u64>, key: K, weight: u64) {
+/// Subtracts weight from an entry, and removes the entry when it reaches zero.
+fn subtract_weight<K: Ord>(weights: &mut BTreeMap<K, u64>, key: K, weight: u64) {
     if let Some(held) = weights.get_mut(&key) {
+        debug_assert!(*held >= weight, "only weight that was added is subtracted");
         *held = held.saturating_sub(weight);
         if *held == 0 {
             weights.remove(&key);

@@ -1,4 +1,4 @@
-//! Facts about the way to other nodes that only the driver can find out: it asks the system, name servers and the router.
+//! Facts about connectivity that only the driver can get from the system, DNS and the router.
 
 use std::fmt;
 use std::net::IpAddr;
@@ -15,7 +15,7 @@ pub enum Discovery {
     Resolved { name: HostName, ips: Vec<IpAddr> },
     /// A node in the local network says that it listens here.
     Neighbour(Endpoint),
-    /// How this machine is connected in one family. Nothing if it has no route to the internet.
+    /// This machine's uplink for IPv4 or IPv6, or `None` if it has no such route to the internet.
     Uplink(Family, Option<Uplink>),
 }
 
@@ -31,7 +31,7 @@ pub struct Uplink {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Mapping {
-    /// The operator does not want it, or there is no router.
+    /// Port mapping is turned off, or there is no router.
     NotAsked,
     NoAnswer,
     Refused,
@@ -44,7 +44,7 @@ pub enum Mapping {
 pub enum DialFailure {
     /// The machine is there, and nothing listens on the port.
     Refused,
-    /// Nothing came back.
+    /// The connection attempt got no answer.
     Silent,
     /// This machine has no route there, so no packet was sent.
     NoRoute,
@@ -57,7 +57,7 @@ pub enum DialFailure {
 }
 
 impl DialFailure {
-    /// Its name in JSON and counters.
+    /// The name of the failure in JSON and counters.
     pub fn code(self) -> &'static str {
         match self {
             DialFailure::Refused => "refused",

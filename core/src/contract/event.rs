@@ -36,21 +36,21 @@ use crate::types::watch::{Notice, SendingReport, WatchCall};
 
 use step::Output;
 
-/// A request from outside the peer protocol, numbered by the shell.
+/// Identifies a client's request, so that the driver can match the answer to it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct RequestId(pub u64);
 
-/// What happened.
+/// Something that has happened, which the driver reports to the core.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub enum Event {
-    /// `next_wake` has come, or the shell wants the clock looked at.
+    /// The time of `Node::next_wake` has come, or the driver wants the node to check the clock.
     Wake,
     /// There is a new encrypted connection. `channel` is the hash of its handshake; `endpoint` is the other side: where we
     /// dialled, or where an accepted connection came from.
     Connected { peer: PeerId, endpoint: Endpoint, dialled: bool, channel: Hash },
     /// A dial asked for by an effect did not lead to a connection.
     DialFailed { endpoint: Endpoint, why: DialFailure },
-    /// News about names, neighbours or our own line.
+    /// The driver has resolved a name, found a node in the local network, or checked the uplink.
     Discovery(Discovery),
     /// A peer has sent a message; `bytes` is the length of its frame.
     #[serde(skip)]
@@ -61,14 +61,14 @@ pub enum Event {
     Ledger(LedgerNews),
     /// What we knew of the PoW ledger before a restart, so that it need not be read from its beginning.
     LedgerSummary(Vec<u8>),
-    /// A client asks.
+    /// A local client has made a request. [`Effect::Reply`] answers it with the same `id`.
     Request { id: RequestId, request: Request },
 }
 
 /// Whose fault the end of a connection is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Fault {
-    /// Nobody's: it was closed, reset or timed out.
+    /// Nobody is at fault: the connection was closed or reset, or has timed out.
     None,
     /// The peer sent what no node of this protocol sends.
     Malformed,
@@ -84,20 +84,20 @@ pub enum Fault {
 pub enum Request {
     /// Take a signed message into the mempool and pass it on.
     Submit(Box<Tx>),
-    /// Be for a decision from now on, or not any more.
+    /// Cast this node's vote for a decision, or withdraw it.
     Vote { decision: Decision, is_for: bool },
     /// Have a text written into the chain, as a record of this node.
     Write(Box<WriteOrder>),
-    /// Say what there is to write to the owners of members that are away.
+    /// Return the alerts that the client should send to the owners of absent members.
     Watch(Box<WatchCall>),
-    /// Take note of what the client that writes to owners can send. The answer is an empty `Watched`.
+    /// Record which kinds of alerts the client can send. The answer is an empty `Watched`.
     Sending(Box<SendingReport>),
-    /// Do something about invitations. The answer is `Voted`.
+    /// Remember or revoke an invitation, or decline a request to join. The answer is `Voted`.
     Invitation(Box<InvitationOrder>),
     /// Forge one block above the last seal, even without peers. A checkpoint needs such a block, and the last member of a network has no
     /// peer. The answer is `Voted`.
     ForgeAlone,
-    /// Be for rules 2 from now on, or not any more. The answer is `Voted`.
+    /// Vote for upgrading the network to rules 2, or withdraw that vote. The answer is `Voted`.
     Upgrade { is_for: bool },
     /// Have several texts written, all or none, with one flush. The answer is `WrittenAll`.
     WriteAll(Vec<WriteOrder>),
@@ -112,46 +112,46 @@ pub enum Request {
 /// What an operator does about invitations.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum InvitationOrder {
-    /// Remember that we have made this one, so that it can be revoked without its text.
+    /// Store an invitation that we have made, so that it can be revoked without its text.
     Remember(OpenInvitation),
-    /// These of ours can no longer be used, and the requests that were made with them are over.
+    /// Revoke these invitations of ours, and end the requests to join that were made with them.
     Revoke(Vec<OpenInvitation>),
     /// Stop showing the request that was made with this one-time key.
     Decline(PublicKey),
 }
 
-/// What a client wants to have written.
+/// A client's request to write one record into the chain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteOrder {
     pub topic: String,
     pub content: String,
     /// The number that the record is to have, if the client cares. When that one is taken, nothing more is written.
     pub number: Option<u64>,
-    /// Names this order. Who asks again with the same name gets the same answer, for a day.
+    /// An idempotency key. For a day, a repeated request with this key gets the same answer.
     pub key: Option<Hash>,
 }
 
-/// Why nothing is written.
+/// Why a request to write a record is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 pub enum WriteRefusal {
-    /// Topic or content are not those of a record.
+    /// The topic or the content is too long, or the topic has a forbidden character.
     Invalid,
-    /// This node is no member.
+    /// This node is not a member.
     NoMember,
     /// This node may sign nothing at present, or its chain does not go up to now: so it cannot know which numbers it has used.
     NotReady,
-    /// So much waits already that more would not get into the blocks of this round and the next.
+    /// The records that are waiting already use up our quota for this round and the next.
     Share,
-    /// An order of this name had another topic or content.
+    /// The idempotency key was used before with another topic or content.
     KeyUsed,
-    /// Records before this one are missing. The next one has this number.
+    /// The requested record number would leave a gap. `next` is the next free one.
     Gap { next: u64 },
 }
 
 /// The answer to a request.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub enum Answer {
-    /// The id of the message now held, on disk; or why it is refused.
+    /// The id of the submitted message, which is now on disk, or why it was refused.
     Submitted(Result<TxId, Refusal>),
     /// The vote is on disk, and will be sent until a seal has counted it; or why nobody can vote like that.
     Voted(Result<(), Refusal>),
@@ -159,21 +159,21 @@ pub enum Answer {
     Written(Result<u64, WriteRefusal>),
     /// The answer to a [`WatchCall`]: messages that the client should now send to the owners of members.
     Watched(Vec<Notice>),
-    /// The same as `Written`, for each order of a list.
+    /// The record number of each write in a `WriteAll`, or why none of them was written.
     WrittenAll(Result<Vec<u64>, WriteRefusal>),
-    /// No block above this height was final anywhere when the request came. Nothing if too few voters answer.
+    /// No block above this height was final anywhere when the request came. `None` if too few voters answer.
     Fresh(Option<Height>),
-    /// Nothing if the member does not have it, or does not answer.
+    /// The requested part of a snapshot, or `None` if the member lacks it or does not answer.
     SnapshotPart(Option<Vec<u8>>),
 }
 
-/// What the driver is to do.
+/// An action that the core asks its driver to carry out.
 #[derive(Debug, Clone)]
 pub enum Effect {
     /// Write to the sign state what our key is about to sign, before anybody sees the signature. If it conflicts with what was
     /// signed before, the driver refuses it. A correction of the sign state is written in the same way.
     Guard(SignRecord),
-    /// Write all of this to the database, or nothing.
+    /// Write this batch to the database atomically.
     Persist(Batch),
     /// Queue a message for these peers.
     Send { peers: Vec<PeerId>, message: Rc<Message> },
@@ -181,7 +181,7 @@ pub enum Effect {
     Dial { endpoint: Endpoint },
     /// Look up a host name that this member has given, or our operator if there is no member. `Discovery::Resolved` may follow.
     Resolve { name: HostName, member: Option<PublicKey> },
-    /// Send what is queued, as far as it goes at once, and close.
+    /// Flush what can be sent without waiting, and close the connection.
     Close { peer: PeerId, reason: ByeReason },
     /// Answer a client.
     Reply { id: RequestId, answer: Answer },
@@ -198,12 +198,12 @@ pub enum StopReason {
     KeyElsewhere,
 }
 
-/// Where the machines put their effects during one event.
+/// Collects the effects that the parts of the node produce during one event.
 #[derive(Debug, Default)]
 pub struct Outbox {
     guard: Option<SignRecord>,
     stop: Option<StopReason>,
-    rest: Vec<Output>,
+    outputs: Vec<Output>,
 }
 
 impl Outbox {
@@ -212,26 +212,29 @@ impl Outbox {
         self.broadcast(vec![peer], message);
     }
 
-    /// Sends to several peers; nothing when there are none.
     pub(crate) fn broadcast(&mut self, peers: Vec<PeerId>, message: Message) {
         if !peers.is_empty() {
             self.push(Effect::Send { peers, message: Rc::new(message) });
         }
     }
 
-    /// Sends an extension to these peers; nothing when there are none.
     pub(crate) fn send_extension(&mut self, peers: Vec<PeerId>, message: Extension) {
         if !peers.is_empty() {
             self.push(Output::Send { peers, message: Rc::new(message) });
         }
     }
 
-    /// Adds an output that is no barrier, and does not end the process.
+    /// Appends an output. It must not be `Guard`, `Persist` or `Stop`, whose order is fixed.
     pub(crate) fn push(&mut self, output: impl Into<Output>) {
-        self.rest.push(output.into());
+        let output = output.into();
+        debug_assert!(!matches!(
+            output,
+            Output::Effect(Effect::Guard(_) | Effect::Persist(_) | Effect::Stop(_))
+        ));
+        self.outputs.push(output);
     }
 
-    /// Says why and closes.
+    /// Sends the peer a `Bye` with the reason, and closes the connection.
     pub fn close(&mut self, peer: PeerId, reason: ByeReason) {
         self.send(peer, Message::Bye(reason));
         self.push(Effect::Close { peer, reason });
@@ -239,12 +242,12 @@ impl Outbox {
 
     /// How many effects there are so far; for `bytes_after`.
     pub fn count(&self) -> usize {
-        self.rest.len()
+        self.outputs.len()
     }
 
-    /// Bytes of what is sent after the first `count` effects.
+    /// The total size in bytes of the frames sent by all outputs after the first `count`.
     pub(crate) fn bytes_after(&self, count: usize) -> u64 {
-        let sent = self.rest.iter().skip(count).map(|output| match output {
+        let sent = self.outputs.iter().skip(count).map(|output| match output {
             Output::Effect(Effect::Send { peers, message }) => {
                 message.to_frame().len() * peers.len()
             }
@@ -258,20 +261,22 @@ impl Outbox {
         sent.sum::<usize>() as u64
     }
 
-    /// Sends these peers what `edit` makes of each message for them, and nothing where it makes nothing.
+    /// Rewrites the queued messages to these peers. Where `edit` returns `None`, they get none.
     pub(crate) fn edit_for(
         &mut self,
-        some: &[PeerId],
+        targets: &[PeerId],
         edit: impl Fn(&Rc<Message>) -> Option<Rc<Message>>,
     ) {
-        for output in std::mem::take(&mut self.rest) {
+        for output in std::mem::take(&mut self.outputs) {
             let Output::Effect(Effect::Send { peers, message }) = output else {
-                self.rest.push(output);
+                self.outputs.push(output);
                 continue;
             };
-            let (these, others): (Vec<_>, Vec<_>) = peers.iter().partition(|it| some.contains(it));
+            let (these, others): (Vec<_>, Vec<_>) =
+                peers.iter().partition(|it| targets.contains(it));
             let edited = (!these.is_empty()).then(|| edit(&message)).flatten();
-            self.rest.extend(edited.map(|message| Effect::Send { peers: these, message }.into()));
+            self.outputs
+                .extend(edited.map(|message| Effect::Send { peers: these, message }.into()));
             if !others.is_empty() {
                 self.push(Effect::Send { peers: others, message });
             }
@@ -283,17 +288,15 @@ impl Outbox {
         self.push(Effect::Dial { endpoint });
     }
 
-    /// Has a host name looked up.
     pub(crate) fn resolve(&mut self, name: HostName, member: Option<PublicKey>) {
         self.push(Effect::Resolve { name, member });
     }
 
-    /// Answers a client.
     pub(crate) fn reply(&mut self, id: RequestId, answer: Answer) {
         self.push(Effect::Reply { id, answer });
     }
 
-    /// States a fact.
+    /// Emits a note for the log, the counters and the simulator's checks.
     pub fn note(&mut self, note: Note) {
         self.push(Effect::Note(note));
     }
@@ -319,9 +322,9 @@ impl Outbox {
         self.take_outputs(batch).into_iter().filter_map(Output::into_effect).collect()
     }
 
-    /// Like [`Outbox::take`], with the outputs that are no effects.
+    /// Like [`Outbox::take`], but includes the outputs that [`Effect`] cannot express.
     pub(crate) fn take_outputs(&mut self, batch: Batch) -> Vec<Output> {
-        let mut outputs = std::mem::take(&mut self.rest);
+        let mut outputs = std::mem::take(&mut self.outputs);
         if !batch.is_empty() {
             outputs.insert(0, Effect::Persist(batch).into());
         }

@@ -13,7 +13,7 @@ pub struct EventContext<'a> {
     pub now: Now,
     /// Reads see what was written before in the same event. It is on disk only after the event (`Effect::Persist`).
     pub db: Overlay<'a>,
-    /// What is to happen after the event.
+    /// The effects that the driver will carry out after the event.
     pub out: Outbox,
     /// How many signatures may still be verified.
     pub budget: SignatureBudget,
@@ -41,11 +41,11 @@ pub struct SignatureBudget {
 pub enum Consumer {
     /// Double-sign protection: signatures of our own key in what a peer has sent.
     DoubleSign = 48,
-    /// Messages for the mempool.
+    /// The mempool, which verifies incoming messages.
     Messages = 20,
-    /// Headers fetched.
+    /// Sync, which verifies the headers that it has fetched.
     Headers = 16,
-    /// Certificates fetched.
+    /// The verification of seal certificates fetched from peers.
     Certificates = 12,
     /// Blocks announced before their slot has begun by our clock.
     Early = 8,
@@ -67,7 +67,7 @@ impl SignatureBudget {
         self.left.saturating_sub(consumer as usize)
     }
 
-    /// Notes that so many signatures were verified.
+    /// Deducts `count` verified signatures from the budget.
     pub fn spend(&mut self, count: usize) {
         self.left = self.left.saturating_sub(count);
     }

@@ -32,13 +32,13 @@ pub enum LedgerFault {
     Foreign(String),
     /// Another process has locked the database.
     Locked,
-    /// The file is no database, or it is broken.
+    /// The file is not a database, or it is broken.
     Damaged(String),
     /// The rows are not in the order of their heights, and there is no index by which they could be read in order.
     Disordered,
 }
 
-/// What a compressed ledger lacks.
+/// The error text for a PoW ledger whose old rows were replaced by sums.
 const COMPRESSED: &str = "it is compressed: sums from `Hyperblock` stand in for its old rows, so registrations are missing";
 
 impl LedgerFault {
@@ -58,7 +58,7 @@ impl LedgerFault {
         }
     }
 
-    /// What the operator can do about it.
+    /// Advice for the operator on how to fix this fault.
     pub fn action(&self) -> &'static str {
         match self {
             LedgerFault::Missing(_) => "name the ledger of the PoW node, and let this user read it",

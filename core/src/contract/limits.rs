@@ -2,22 +2,23 @@
 
 use serde::{Deserialize, Serialize};
 
-/// What a node holds at most. Without a machine to look at: what 1 GB can spare.
+/// Limits on what a node keeps in memory. The defaults suit a machine with 1 GB.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Limits {
-    /// HNs that dialled us: with 8 dialled each and the jurors, a few times what is expected.
+    /// The most inbound connections from members. It is a few times the expected number.
     pub accepted: usize,
-    /// Observers that dialled us.
+    /// The most inbound connections from observers.
     pub observers: usize,
-    /// Connections that others made and on which they have not said yet who they are.
+    /// The most inbound connections whose peer has not identified itself yet.
     pub greeting: usize,
-    /// Peers asked for bodies at once: each may answer with the largest frame.
+    /// The most peers that are asked for block bodies at once. Each may send the largest frame.
     pub asked: usize,
-    /// Messages in the mempool, of two rounds.
+    /// The most messages in the mempool, which holds those of two rounds.
     pub messages: usize,
-    /// Their bytes; the maps around them take as much again.
+    /// The most bytes of messages in the mempool. Its indexes take as much again.
     pub message_bytes: usize,
-    /// Verified signatures remembered, some 100 bytes each: two rounds of 500 HNs with their tests are 16,384.
+    /// The size of the cache of verified signatures, in entries of about 100 bytes. The default
+    /// covers two rounds of 500 members with their tests.
     pub verified: usize,
 }
 

@@ -19,14 +19,14 @@ use crate::types::point::{Point, SealRef};
 use crate::types::sign::{ProtectionState, SignRecord};
 use crate::types::tx::Tx;
 
-/// Something that has happened.
+/// A fact that the core reports for the log, the counters and the simulator's checks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub enum Note {
     /// We now hold a block with all its messages, on whatever fork.
     BlockStored { point: Point, round: Round, slot: Slot, forger: PublicKey, messages: u32 },
     /// Our best chain ends here now. `undone` blocks of the one before were taken back.
     TipChanged { tip: Point, round: Round, slot: Slot, undone: u32 },
-    /// We forged.
+    /// This node has produced and signed a block.
     Forged { point: Point, round: Round, slot: Slot, messages: u32 },
     /// Our slot passed without a block of ours.
     SlotMissed { round: Round, slot: Slot, why: MissReason },
@@ -39,7 +39,7 @@ pub enum Note {
     /// This seal and those after it do not count any more, although voters have certified them: they do not lead to the
     /// checkpoint that the network file lists.
     SealDiscarded { seal: SealRef },
-    /// A seal is certified. `delay_ms` is the time from the last forging slot of its round to the decision; nothing if we did not
+    /// A seal is certified. `delay_ms` is the time from the last forging slot of its round to the decision, or `None` if we did not
     /// follow the voting and got the finished seal from a peer.
     Sealed { seal: SealRef, point: Point, round: Round, delay_ms: Option<u64> },
     /// Whether our sign state holds everything that our key has signed. Stated at the start if it may not, and whenever this
@@ -60,9 +60,9 @@ pub enum Note {
     PeerReady { peer: PeerId, key: PublicKey, endpoint: Endpoint },
     /// Somebody wants to become a member.
     JoinRequested { name: Name, inviter: PublicKey },
-    /// A member cannot be reached by anybody since then.
+    /// Nobody has been able to reach this member since the given time.
     MemberAway { member: PublicKey, since: Timestamp, is_leaving: bool },
-    /// A member that was away since then is back.
+    /// A member is back that had been away since the given time.
     MemberBack { member: PublicKey, since: Timestamp },
     /// We closed a connection.
     PeerClosed { peer: PeerId, key: Option<PublicKey>, reason: ByeReason },
@@ -78,13 +78,13 @@ pub enum Note {
     SyncFinished,
     /// The PoW ledger can be read up to its end, or no longer. `height` is its last good block.
     LedgerState { height: u64, readable: bool },
-    /// The PoW ledger has taken so many blocks back and goes on with others. It is at `height` now.
+    /// The PoW ledger has rolled back this many blocks, and is at `height` now.
     LedgerRolledBack { height: u64, blocks: u32 },
     /// We have gone from the seal of the index `from` to this one, without the blocks between.
     Jumped { from: u64, seal: SealRef, point: Point },
     /// We do not jump to this seal, because a peer has proven another one that does not lead to it.
     JumpDisputed { seal: SealRef },
-    /// All records from before a jump are here.
+    /// The node has fetched all records that it had skipped when it jumped to a recent seal.
     RecordsFetched { count: u64 },
     /// Blocks without records are deleted below this height.
     Pruned { below: Height },
@@ -96,9 +96,9 @@ pub enum Note {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[allow(clippy::large_enum_variant, reason = "one at a time, and a plain value")]
 pub enum ForeignSignature {
-    /// Of a block, a vote or a proposal.
+    /// A signature on a block, a vote or a proposal.
     Record(SignRecord),
-    /// Of the heartbeat of this round.
+    /// A signature on the heartbeat of this round.
     Heartbeat(Round),
 }
 
@@ -106,11 +106,11 @@ pub enum ForeignSignature {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Ruling {
-    /// It contradicts our last seal, and this node halts.
+    /// The second checkpoint contradicts our last seal, so this node halts.
     Halts,
-    /// It contradicts an older seal and is only shown. Otherwise old keys in wrong hands could stop the network.
+    /// The conflict is with an older seal. It is only reported, or leaked old keys could halt us.
     Older,
-    /// The network file has decided against it.
+    /// A checkpoint listed in the network file overrules the conflicting certificate.
     Listed,
 }
 
@@ -131,17 +131,17 @@ impl Note {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ClockDistrust {
-    /// Not synchronised since boot, on a network that asks for it.
+    /// The network requires a synchronised clock, and ours has not been since boot.
     Unsynchronised,
-    /// Before the date this software was built.
+    /// The clock shows a time before this software was built.
     BeforeBuild,
-    /// It shows a slot before the last one that we have signed, and we do not know that slot to be unsigned.
+    /// The clock shows a slot before our last signed one, and we may have signed in that slot.
     BeforeLastSignature,
-    /// It was set by more than 500 ms, less than a slot ago.
+    /// The clock jumped by more than 500 ms less than a slot ago.
     Stepped,
-    /// Before the network's origin.
+    /// The clock shows a time before the network's round 0.
     BeforeOrigin,
-    /// Ahead of most masternodes of the dial list by more than a slot.
+    /// The clock is more than a slot ahead of most members on our dial list.
     AheadOfPeers,
 }
 
@@ -153,12 +153,12 @@ pub enum MissReason {
     Clock(ClockDistrust),
     /// Blocks that others have were still missing here.
     Behind,
-    /// Too few HNs connected.
+    /// Too few members were connected.
     Peers,
     /// Most connected members were on another tip. We forge all the same in the second half of the slot, so this is recorded only
     /// if the process was frozen then, or the clock jumped.
     TipsDiffer,
-    /// Too few messages, or from too few senders.
+    /// The block would have had too few messages, or messages from too few senders.
     Messages,
     /// A block for this slot was signed before a restart.
     AlreadySigned,
@@ -177,7 +177,7 @@ pub enum MissReason {
 }
 
 impl MissReason {
-    /// Each of them.
+    /// Every reason for which a slot can be missed.
     pub const ALL: [MissReason; 17] = [
         MissReason::Clock(ClockDistrust::Unsynchronised),
         MissReason::Clock(ClockDistrust::BeforeBuild),
@@ -198,7 +198,7 @@ impl MissReason {
         MissReason::UpdateNeeded,
     ];
 
-    /// Its name in JSON and counters.
+    /// The name of the reason in JSON and counters.
     pub fn name(self) -> &'static str {
         match self {
             MissReason::Clock(distrust) => distrust.name(),
@@ -224,7 +224,7 @@ pub mod miss_name {
 
     use super::MissReason;
 
-    /// Its name, or null.
+    /// Serialises the reason as its name, and `None` as null.
     pub fn serialize<S: Serializer>(
         why: &Option<MissReason>,
         serializer: S,
@@ -324,7 +324,7 @@ mod tests {
 
     #[test]
     fn no_reason_is_left_out_of_the_list() {
-        // What records can hold: a number, or two.
+        // A stored reason takes one or two bytes, so try to decode all of those.
         let numbers = (0..=u8::MAX).flat_map(|one| (0..=u8::MAX).map(move |two| vec![one, two]));
         let all = numbers.chain((0..=u8::MAX).map(|one| vec![one]));
         let reasons = all.filter_map(|bytes| codec::decode::<MissReason>(&bytes, 2).ok());

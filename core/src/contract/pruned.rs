@@ -16,11 +16,11 @@ use crate::types::key::PublicKey;
 use crate::types::network::Network;
 use crate::types::point::Point;
 
-/// From where on a database has everything.
+/// The height and the seal from which on a database has all blocks and seals.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Floor {
     pub height: Height,
-    /// The index of a seal.
+    /// The index from which on all seals are stored.
     pub seal: u64,
     /// Whether the weight of the chain was taken from peers, and may differ from theirs.
     pub(crate) is_weight_borrowed: bool,
@@ -29,31 +29,31 @@ pub struct Floor {
 /// How far pruning has come.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Swept {
-    /// The next block to look at.
+    /// The height of the next block that pruning will examine.
     pub height: Height,
-    /// The last seal that was looked at, and the last one that was kept as a link.
+    /// The index of the last seal that pruning has examined. `link` is the last one that it kept.
     pub seal: u64,
     pub link: u64,
 }
 
-/// The records that are missing after a jump.
+/// The records that a node still has to fetch after it has jumped to a recent seal.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Gap {
-    /// The blocks that are still to be asked for.
+    /// The blocks from this height to `until` have not been requested yet.
     pub from: Height,
     pub until: Height,
-    /// By public key.
+    /// The progress for each writer, sorted by public key.
     pub writers: Vec<Fetched>,
 }
 
-/// How many records of one writer are here.
+/// How many of one writer's skipped records have been fetched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Fetched {
     pub writer: PublicKey,
     /// The numbers from 1 to `have` are here, and the sealed state counts up to `all`.
     pub have: u64,
     pub all: u64,
-    /// The next one is in a block above this height.
+    /// The writer's next missing record is in a block above this height.
     pub above: Height,
 }
 
@@ -65,7 +65,7 @@ pub(crate) struct Filled {
 }
 
 impl Gap {
-    /// How many of the records are here.
+    /// Sums up the stored and the expected records of all writers.
     pub(crate) fn progress(&self) -> Fetching {
         Fetching {
             have: self.writers.iter().map(|it| it.have).sum(),
@@ -86,12 +86,11 @@ impl Floor {
     }
 }
 
-/// Whether a node with this floor may lack the block of a height, or the one after genesis.
+/// Whether a node with this floor may lack the block at `height`. Height 0 counts as 1.
 pub(crate) fn is_above(floor: Height, height: Height) -> bool {
     floor > height.max(Height(1))
 }
 
-/// Reads a row.
 pub(crate) fn get<T>(db: &dyn Reader, kind: Extra, key: &[u8]) -> Option<T>
 where
     T: Serialize + DeserializeOwned,
@@ -99,12 +98,11 @@ where
     tables::parse(&db.get(Table::OwnRecords, &kind.key(key))?)
 }
 
-/// Writes a row.
 pub(crate) fn put<T: Serialize>(db: &mut Overlay, kind: Extra, key: &[u8], value: &T) {
     db.put(Table::OwnRecords, kind.key(key), value);
 }
 
-/// The rows of a kind from a key on, with the rest of their keys.
+/// Iterates over the rows of one kind from a key on. Keys come without the kind's prefix.
 pub(crate) fn rows<'a, T: Serialize + DeserializeOwned>(
     db: &'a dyn Reader,
     kind: Extra,
@@ -116,22 +114,22 @@ pub(crate) fn rows<'a, T: Serialize + DeserializeOwned>(
 
 /// Whether the value of a row in `Table::OwnRecords` can be read as what its key says.
 pub fn is_readable(key: &[u8], value: &[u8]) -> bool {
-    fn is<T: Serialize + DeserializeOwned>(value: &[u8]) -> bool {
+    fn parses_as<T: Serialize + DeserializeOwned>(value: &[u8]) -> bool {
         tables::parse::<T>(value).is_some()
     }
-    let of = |kind: Extra| kind.rest(key).is_some();
+    let has_kind = |kind: Extra| kind.rest(key).is_some();
     match () {
-        () if of(Extra::Day) => is::<Hash>(value),
-        () if of(Extra::Filled) => is::<Filled>(value),
-        () if of(Extra::Floor) => is::<Floor>(value),
-        () if of(Extra::Gap) => is::<Gap>(value),
-        () if of(Extra::Holders) => is::<Vec<PublicKey>>(value),
-        () if of(Extra::Snapshot) => is::<super::snapshot::row::Agreed>(value),
-        () if of(Extra::Link) => is::<SignedSeal>(value),
-        () if of(Extra::Registry) => is::<Vec<Registered>>(value),
-        () if of(Extra::Named) => is::<Checkpoint>(value),
-        () if of(Extra::Swept) => is::<Swept>(value),
-        () => is::<Height>(value),
+        () if has_kind(Extra::Day) => parses_as::<Hash>(value),
+        () if has_kind(Extra::Filled) => parses_as::<Filled>(value),
+        () if has_kind(Extra::Floor) => parses_as::<Floor>(value),
+        () if has_kind(Extra::Gap) => parses_as::<Gap>(value),
+        () if has_kind(Extra::Holders) => parses_as::<Vec<PublicKey>>(value),
+        () if has_kind(Extra::Snapshot) => parses_as::<super::snapshot::row::Agreed>(value),
+        () if has_kind(Extra::Link) => parses_as::<SignedSeal>(value),
+        () if has_kind(Extra::Registry) => parses_as::<Vec<Registered>>(value),
+        () if has_kind(Extra::Named) => parses_as::<Checkpoint>(value),
+        () if has_kind(Extra::Swept) => parses_as::<Swept>(value),
+        () => parses_as::<Height>(value),
     }
 }
 
@@ -145,21 +143,21 @@ pub fn missing_records(db: &dyn Reader) -> Option<(Height, Fetching)> {
     get::<Gap>(db, Extra::Gap, &[]).map(|gap| (gap.until, gap.progress()))
 }
 
-/// The lowest block of the best chain from a height on that is here.
+/// The first stored block of the best chain at or above a height.
 pub fn block_from(db: &dyn Reader, from: Height) -> Option<Point> {
     let (key, value) = db.next(Table::Main, &tables::height_key(from))?;
     let height = Height(u64::from_be_bytes(key.try_into().ok()?));
     Some(Point { height, hash: crate::types::codec::decode_start(&value).ok()? })
 }
 
-/// The highest height below `limit` whose block is here.
+/// The highest height below `limit` whose block is stored.
 pub fn height_below(db: &dyn Reader, limit: Height) -> Option<Height> {
     let first =
         |from: u64| block_from(db, Height(from)).map(|it| it.height).filter(|it| *it < limit);
     if let Some(found) = first(limit.0.checked_sub(1)?) {
         return Some(found);
     }
-    // A database is read upwards only.
+    // `Reader` cannot iterate backwards, so use a binary search.
     let (mut found, mut high) = (first(0)?, limit.0 - 1);
     while found.0 + 1 < high {
         let middle = found.0.midpoint(high);
@@ -207,18 +205,18 @@ pub(crate) fn keep_registry(db: &mut Overlay, digest: &Hash, registry: &[Registe
     }
 }
 
-/// The rounds from one on of which a daily reading of the figures is kept.
+/// The rounds from `round` on for which a daily copy of the members' figures is stored.
 pub(crate) fn days_from(db: &dyn Reader, round: Round) -> impl Iterator<Item = Round> {
     let days = rows::<Hash>(db, Extra::Day, &round.0.to_be_bytes());
     days.map_while(|(key, _)| Some(Round(u64::from_be_bytes(key.try_into().ok()?))))
 }
 
-/// The registry at a daily reading.
+/// The registry that was in force at the daily copy of the members' figures in this round.
 pub(crate) fn registry_of_day(db: &dyn Reader, round: Round) -> Option<Vec<Registered>> {
     get(db, Extra::Registry, &get::<Hash>(db, Extra::Day, &round.0.to_be_bytes())?.0)
 }
 
-/// Whether blocks of a round may be missing.
+/// Whether blocks of this round may be missing because it is at or below the pruning floor.
 pub fn is_round_below(db: &dyn Reader, round: Round) -> bool {
     let floor = Some(Floor::of(db)).filter(|floor| floor.is_above(Height(0)));
     floor

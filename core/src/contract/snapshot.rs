@@ -15,7 +15,7 @@ pub use row::Snapshot;
 pub const TOPIC: &str = "snapshot:";
 
 impl Snapshot {
-    /// The content of the record.
+    /// The text of the record with which a member announces that it holds this snapshot.
     pub fn to_text(&self) -> String {
         let Snapshot { topic, height, records, bytes, root } = self;
         format!("{topic} {height} {records} {bytes} {}", hex::encode(&root.0))
@@ -35,13 +35,13 @@ impl Snapshot {
     }
 }
 
-/// Whether a topic names a program and a key space. Only such records can go.
+/// Whether a topic has the form `program:space`. Only records with such topics can be pruned.
 pub fn is_topic_of_calls(topic: &str) -> bool {
     let has_both = topic.split_once(':').is_some_and(|it| !it.0.is_empty() && !it.1.is_empty());
     has_both && !topic.contains('/') && is_topic_of_rules_2(topic)
 }
 
-/// The height below which some records of a topic are gone; 0 if all are here.
+/// The height below which some records of a topic are pruned, or 0 if all are stored.
 pub fn calls_gone_below(db: &dyn Reader, topic: &str) -> Height {
     pruned::get(db, Extra::CallsGone, topic.as_bytes()).unwrap_or_default()
 }
@@ -56,14 +56,14 @@ pub(crate) fn agreed<'a>(db: &'a dyn Reader, topic: &'a str) -> impl Iterator<It
     rows.map(|(_, agreed)| agreed).take_while(move |it| it.snapshot.topic == topic)
 }
 
-/// The newest such snapshot of each topic.
+/// For each topic, the newest snapshot that enough members hold.
 pub(crate) fn newest_of_each(db: &dyn Reader) -> impl Iterator<Item = Snapshot> + '_ {
     let first =
         |from: &[u8]| Some(pruned::rows::<Agreed>(db, Extra::Snapshot, from).next()?.1.snapshot);
     std::iter::successors(first(&[]), move |it| first(&[it.topic.as_bytes(), &[1]].concat()))
 }
 
-/// The rest of the key of an agreed snapshot.
+/// The row key of an agreed snapshot. The height is inverted so that the newest sorts first.
 pub(crate) fn key(topic: &str, height: Height) -> Vec<u8> {
     [topic.as_bytes(), &[0], &(!height.0).to_be_bytes()].concat()
 }

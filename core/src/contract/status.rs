@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::discovery::Mapping;
 use super::note::{ClockDistrust, MissReason, Ruling, miss_name};
 use crate::types::clock::{Height, Round, Slot, Timestamp};
+use crate::types::contact::Contact;
 use crate::types::endpoint::Endpoint;
 use crate::types::evidence::OffenceKind;
 use crate::types::hash::{BlockHash, Hash, TxId};
@@ -18,38 +19,30 @@ use crate::types::point::Point;
 use crate::types::seal::Step;
 use crate::types::sign::{BlockRecord, UnprovenReason, VoteRecord};
 
-mod owner;
-mod rules;
-mod storage;
-
-pub use owner::{AlertStatus, Standing};
-pub use rules::{BeatStatus, FreshReadFailure, QuickSealStatus, RulesStatus, UpgradeStatus};
-pub use storage::{DiskLimit, DiskStatus, Fetching, JumpState, KeptStatus};
-
 /// The state of a node at a moment. In JSON, what is not known is null.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Status {
     pub network: String,
     pub address: String,
-    /// The name of this node among the members; null if it is no member, or has no name.
+    /// The name of this node among the members; null if it is not a member, or has no name.
     pub name: Option<Name>,
     pub public_key: PublicKey,
     /// Names of people who want to become members. Only those for whom this node can vote, and has not voted yet.
     pub applicants: Vec<Name>,
     /// Whether this node is a registered masternode. If not, it is an observer and only follows the chain.
     pub masternode: bool,
-    /// Null if the node is of a version that does not tell it.
+    /// Whether this node is, or was, a member. Null from versions that do not report it.
     #[serde(default)]
     pub standing: Option<Standing>,
     /// Voters that are no longer registered, and whose votes seals still need: their names or addresses, at most 16.
     #[serde(default)]
     pub leaving: Vec<String>,
-    /// Who would tell the owner of this node when something is wrong.
+    /// Who would alert the owner of this node when something is wrong.
     #[serde(default)]
     pub alerts: Option<AlertStatus>,
     pub time: Timestamp,
     pub uptime_ms: u64,
-    /// Null before the network's origin.
+    /// The current round. Null before the network has started.
     pub round: Option<Round>,
     pub slot: Option<Slot>,
     /// Whether the present slot is a seal slot.
@@ -61,26 +54,26 @@ pub struct Status {
     pub juror: Option<PublicKey>,
     pub tip: TipStatus,
     pub seal: SealStatus,
-    /// Null on a network that has no PoW ledger: there, the network file lists the masternodes.
+    /// How far the PoW ledger is read. Null on a network without one.
     pub ledger: Option<LedgerStatus>,
     pub sync: SyncStatus,
-    /// Null if the node does not know it, or is of a version that does not tell it.
+    /// Which version of the rules is in force. Null if the node does not know or report it.
     #[serde(default)]
     pub rules: Option<RulesStatus>,
-    /// Only there under rules 2.
+    /// How often an idle network forges, and what waits for a seal. Absent under rules 1.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub beats: Option<BeatStatus>,
-    /// Null if the node is of a version that does not tell it.
+    /// Which part of the chain is stored. Null from versions that do not report it.
     #[serde(default)]
     pub kept: Option<KeptStatus>,
-    /// The core has no disk: the program that runs it fills this in.
+    /// The database's size and free space. The driver fills this in, since the core has no disk.
     #[serde(default)]
     pub disk: Option<DiskStatus>,
     pub peers: PeerCounts,
     /// The endpoints that this node tells other members: at most one for IPv4 and one for IPv6. Empty on loopback, and for an observer.
     #[serde(default)]
     pub ports: Vec<PortStatus>,
-    /// Null unless the host name in the `public` setting fails to lead to this node.
+    /// Set if the host name in the `public` setting does not lead to this node.
     #[serde(default)]
     pub wrong_name: Option<WrongName>,
     /// The members that this node dials and is not connected with.
@@ -95,7 +88,7 @@ pub struct Status {
     pub sign_state: SignStatus,
     /// Why this node neither forges nor votes until its operator has looked at it. Null as long as all is well.
     pub halt: Option<HaltStatus>,
-    /// Null unless members have decided, or are voting, on a parameter that this version does not know.
+    /// Set if members have decided or are voting on a parameter that this version does not know.
     #[serde(default)]
     pub update: Option<UpdateStatus>,
     /// How often the node was about to sign something that conflicts with an earlier signature, and did not.
@@ -112,7 +105,7 @@ pub struct Status {
     pub refused_blocks: BTreeMap<String, u64>,
 }
 
-/// Somebody signed twice.
+/// A member that has signed two conflicting blocks or votes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EvidenceStatus {
     pub kind: OffenceKind,
@@ -126,10 +119,10 @@ pub struct EvidenceStatus {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConflictStatus {
     pub index: u64,
-    /// When this node saw it.
+    /// When this node saw the conflicting certificate.
     pub at: Timestamp,
     pub ruling: Ruling,
-    /// The identity of the checkpoint that counts here, and of the other one.
+    /// The id of the checkpoint that this node follows. `other` is that of the conflicting one.
     pub held: Hash,
     #[serde(rename = "rival")]
     pub other: Hash,
@@ -140,7 +133,7 @@ pub struct ConflictStatus {
 pub struct TipStatus {
     #[serde(flatten)]
     pub point: Point,
-    /// Null for genesis.
+    /// The round of the last block. Null for genesis.
     pub round: Option<Round>,
     pub slot: Option<Slot>,
     pub weight: u64,
@@ -163,12 +156,12 @@ pub struct SealStatus {
     pub delay_ms: Option<u64>,
     /// The voting on the next seal. Null while there is nothing to seal.
     pub open: Option<OpenSeal>,
-    /// The other fields are of round seals. This is null unless a quick seal has followed the newest of them.
+    /// The newest quick seal, if it is newer than the round seal that the other fields describe.
     #[serde(default)]
     pub quick: Option<QuickSealStatus>,
 }
 
-/// How the PoW ledger is followed.
+/// How far this node has read the PoW ledger, and what it has found.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LedgerStatus {
     pub state: LedgerState,
@@ -181,7 +174,7 @@ pub struct LedgerStatus {
     /// of the next round nor that of this one is known.
     pub known_round: Option<Round>,
     pub known_height: Option<u64>,
-    /// What is wrong, and what to do about it; null when nothing is.
+    /// The code of the ledger's fault, which `message` and `action` explain. Null without a fault.
     pub code: Option<String>,
     pub message: Option<String>,
     pub action: Option<String>,
@@ -195,7 +188,7 @@ pub struct LedgerStatus {
 pub enum RegistryMismatch {
     /// Our ledger does not reach far enough yet, or we have none.
     NotYetKnown,
-    /// By our ledger the registry is another one.
+    /// Our copy of the PoW ledger gives a different registry.
     Differs,
 }
 
@@ -205,13 +198,13 @@ pub enum RegistryMismatch {
 pub enum LedgerState {
     /// This node reads no ledger. Others propose the changes of the registry.
     None,
-    /// We have not reached its end yet.
+    /// We have not reached the end of the ledger yet.
     Reading,
-    /// We have read all of it, and read new blocks as they come.
+    /// We have read the whole ledger, and read new blocks as they come.
     Following,
-    /// It cannot be read.
+    /// The ledger cannot be read.
     Fault,
-    /// From some block on its content is impossible.
+    /// The ledger has invalid data from some block on.
     Damaged,
 }
 
@@ -224,15 +217,15 @@ pub struct OpenSeal {
     pub step: Step,
     /// For how long we have followed this voting.
     pub open_ms: u64,
-    /// Whether it takes longer than it should: the voters did not agree within a slot, or not in the first view (under rules 2: the
-    /// first three).
+    /// Whether the seal is overdue: the voters have not agreed within a slot, or not in the first
+    /// view (under rules 2, the first three).
     pub late: bool,
     /// Weight of the voters that take part, and how much of it is needed, in percent of all.
     pub voted_percent: u8,
     pub needed_percent: u8,
     /// Addresses of the voters that are silent, at most 16 of them.
     pub missing: Vec<String>,
-    /// Their names, in the same order; null for those without one.
+    /// The names of the voters in `missing`, in the same order. Null for those without a name.
     #[serde(default)]
     pub missing_names: Vec<Option<Name>>,
     pub missing_count: u32,
@@ -244,7 +237,7 @@ pub struct OpenSeal {
 impl OpenSeal {
     /// The names and addresses of the silent voters.
     pub fn missing_members(&self) -> impl Iterator<Item = (Option<Name>, &str)> {
-        // A node of an older version tells no names.
+        // A node of an older version reports no names.
         let names = self.missing_names.iter().copied().chain(std::iter::repeat(None));
         names.zip(self.missing.iter().map(String::as_str))
     }
@@ -267,21 +260,22 @@ pub struct SyncStatus {
     pub refused: bool,
 }
 
-/// Connections.
+/// Counts of this node's connections.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerCounts {
     pub dialled: u32,
     pub accepted: u32,
-    /// Masternodes among both.
+    /// How many of the connected peers are members, whoever dialled.
     pub masternodes: u32,
-    /// Masternodes that this round asks us to dial: our dial list.
+    /// The length of our dial list: the members to which we should connect in this round.
     pub to_dial: u32,
-    /// How many of them are connected, whoever dialled, and how many of these share our tip.
+    /// How many members of our dial list are connected. `sharing_tip` of them have our tip.
     pub dial_list: u32,
     pub sharing_tip: u32,
-    /// How many must be connected before this node forges.
+    /// How many members must be connected before this node forges.
     pub needed: u32,
-    /// For how long half of the connected ones or fewer have shared our tip; null while more do, and while none is connected.
+    /// For how long at most half of the connected members of our dial list have shared our tip.
+    /// Null while more do, or none is connected.
     pub apart_ms: Option<u64>,
     pub banned: u32,
     /// Whether somebody whom this node dialled lately has another network file, or another version of the protocol.
@@ -292,7 +286,7 @@ pub struct PeerCounts {
 /// An endpoint of this node, and whether connections to it arrive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PortStatus {
-    /// As other members dial it.
+    /// The public address and port that other members dial.
     pub endpoint: Endpoint,
     /// The address and port of the node inside its home network.
     pub local: Endpoint,
@@ -308,7 +302,7 @@ pub struct PortStatus {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WrongName {
     pub name: String,
-    /// Null if the name has no address.
+    /// The IP address to which the name resolves. Null if it has none.
     pub leads_to: Option<IpAddr>,
 }
 
@@ -317,7 +311,7 @@ pub struct WrongName {
 pub struct UnreachedMember {
     pub address: String,
     pub name: Option<Name>,
-    /// Empty if we know no address of it.
+    /// The member's hosts and why each has failed. Empty if we know no address of the member.
     pub tried: Vec<TriedHost>,
 }
 
@@ -349,7 +343,7 @@ pub struct Duties {
     pub recent: Vec<Duty>,
 }
 
-/// A slot of ours to come.
+/// A future slot in which this node is to forge.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NextDuty {
     pub round: Round,
@@ -357,13 +351,13 @@ pub struct NextDuty {
     pub starts_at: Timestamp,
 }
 
-/// A slot of ours that is over.
+/// A past slot in which this node was to forge, and whether it did.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Duty {
     pub round: Round,
     pub slot: Slot,
     pub forged: Option<BlockHash>,
-    /// Null when forged.
+    /// Why this node missed the slot. Null if it forged a block.
     #[serde(with = "miss_name")]
     pub missed: Option<MissReason>,
 }
@@ -377,21 +371,21 @@ pub struct ClockStatus {
     /// By how much our peers' clocks are ahead of ours, in milliseconds: their median, below zero when ours is ahead. It only
     /// leads to a warning.
     pub peers_offset_ms: Option<i64>,
-    /// Whether it is behind more than half of the dial list by more than a slot. Unlike the median, strangers cannot change this.
+    /// Whether our clock is over a slot behind most of our dial list. Strangers cannot affect this.
     pub behind: bool,
 }
 
 /// The sign state: the last things that our key has signed, and whether we can be sure that there is nothing else (`docs/protocol/13-storage.md`).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignStatus {
-    /// Whether we are sure. If not, nothing is signed.
+    /// Whether the sign state is known to be complete. If not, nothing is signed.
     pub proven: bool,
     #[serde(rename = "standing")]
     pub protection: SignProtection,
     /// Why the operator has to decide how to go on; null if that is not needed.
     #[serde(rename = "doubt")]
     pub reason: Option<UnprovenReason>,
-    /// If we are listening for signatures of our key: the round in which we shall be sure.
+    /// While the node listens for other users of its key: the round in which it may sign again.
     pub ready_in: Option<Round>,
     pub block: Option<BlockRecord>,
     pub vote: Option<VoteRecord>,
@@ -401,7 +395,7 @@ pub struct SignStatus {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SignProtection {
-    /// It does.
+    /// The sign state is known to hold every signature of our key.
     Proven,
     /// The key is new to this node, which first listens for two rounds, in case the key has signed something elsewhere.
     New,
@@ -411,38 +405,38 @@ pub enum SignProtection {
     Unproven,
 }
 
-/// What stopped the node for good.
+/// Why the node has stopped forging and voting until its operator intervenes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct HaltStatus {
     pub code: String,
     pub message: String,
     pub at: Timestamp,
-    /// The index of the seal that it is about.
+    /// The index of the seal that caused the halt.
     pub index: u64,
 }
 
-/// This version knows too little for the rounds to come.
+/// Says that this node needs an update, because members want a parameter that it does not know.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct UpdateStatus {
-    /// The number of the parameter that it does not know.
+    /// The number of the parameter that this version does not know.
     pub parameter: u16,
     /// The start of the first round that has the parameter: from then on this node signs nothing. Null while members are still voting.
     pub since: Option<Timestamp>,
 }
 
-/// One connection.
+/// The status of one connection with a peer.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct PeerStatus {
     pub peer: u64,
     pub endpoint: String,
     pub dialled: bool,
-    /// Null until it has proven who it is.
+    /// The peer's key. Null until the peer has proven its identity.
     pub public_key: Option<PublicKey>,
     pub address: Option<String>,
     pub name: Option<Name>,
     /// The version of its software, as its hello says.
     pub version: Option<String>,
-    /// Whether it is a registered masternode. If not, it is an observer.
+    /// Whether the peer is a registered member. If not, it is an observer.
     pub masternode: bool,
     pub tip: Option<Point>,
     pub round_trip_ms: Option<u64>,
@@ -452,7 +446,7 @@ pub struct PeerStatus {
     /// How many times it was asked for messages that it announced and has not delivered.
     #[serde(default)]
     pub unanswered: u32,
-    /// Blocks that it showed more than a slot before their time: one of the two clocks is wrong, or it is up to something.
+    /// How many blocks the peer announced over a slot early, through a wrong clock or on purpose.
     #[serde(default)]
     pub early_blocks: u32,
 }
@@ -460,19 +454,19 @@ pub struct PeerStatus {
 /// Connections that have ended. Those with one address that have ended for the same reason are counted together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct EndedPeer {
-    /// The endpoint of the last one.
+    /// The remote endpoint of the most recent of these connections.
     pub endpoint: String,
     pub dialled: bool,
-    /// Null when it had not proven who it is.
+    /// The peer's key. Null if the peer had not proven its identity.
     pub public_key: Option<PublicKey>,
     pub address: Option<String>,
     pub name: Option<Name>,
-    /// Whether we ended it, or did not let it in.
+    /// Whether our side closed or refused the connection.
     pub by_us: bool,
     pub code: String,
     pub message: String,
     pub count: u64,
-    /// How long ago the last of them ended.
+    /// How long ago the most recent of these connections ended.
     pub ended_ms: u64,
 }
 
@@ -496,4 +490,187 @@ pub struct PoolEntry {
     pub round: Round,
     pub sender: String,
     pub sender_name: Option<Name>,
+}
+
+/// Whether a node belongs to its network, by the newest seal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Standing {
+    /// The node has never been a member.
+    Observer,
+    Member,
+    /// The node is no longer registered, but the other voters cannot seal without it yet.
+    StillNeeded,
+    /// The node was a member, and no longer is.
+    Former,
+}
+
+/// Who would alert the owner of this node when something is wrong.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct AlertStatus {
+    /// Where alerts for the owner go. Null if no contact is configured.
+    pub contact: Option<Contact>,
+    /// Until when alerts to the owner are muted. Null if they are not.
+    pub muted_until: Option<Timestamp>,
+    /// The names or addresses of the members that would send an alert if this node vanished.
+    pub watchers: Vec<String>,
+    /// The members that send alerts, but cannot deliver one to our owner's contact.
+    pub cannot_send: Vec<String>,
+    /// Whether `hypernode watch --on-change` runs on this machine to send alerts.
+    pub is_sending: bool,
+    /// Whether the sender of alerts on this machine can deliver to our owner's contact.
+    pub reaches_contact: bool,
+    /// Why the last alert from this machine could not be sent. Null if it was sent.
+    pub error: Option<String>,
+}
+
+/// How often an idle network under rules 2 forges, and whether anything waits for a seal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct BeatStatus {
+    /// An idle network forges only once in this many rounds.
+    pub beat_rounds: u64,
+    /// The round of the oldest block or message that waits for a seal; null if none does.
+    pub waiting_since: Option<Round>,
+    /// Whether this node is a voter, and has signed no vote since its start.
+    pub awaits_vote: bool,
+    /// Whether so many voters are away that a write could not be sealed.
+    pub lacks_voters: bool,
+}
+
+/// Which version of the rules the network runs, and with which options.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct RulesStatus {
+    /// The version of the rules in force: 1 or 2.
+    pub version: u8,
+    /// The shortest time between two blocks of a slot; null unless records are sealed at once.
+    pub pace_ms: Option<u64>,
+    /// Whether this node serves what members write only to members.
+    pub private: bool,
+    /// The progress of the upgrade to rules 2. Null once the network has them.
+    pub upgrade: Option<UpgradeStatus>,
+}
+
+/// How far a network is on its way to rules 2.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UpgradeStatus {
+    /// Members that are not known to run a version with rules 2: their names or addresses, at most 16.
+    pub waits_for: Vec<String>,
+    pub waits_for_count: u32,
+    /// Whether to offer the upgrade: nearly all members have been ready for a day, and our operator
+    /// has not answered yet.
+    pub offered: bool,
+    /// Whether this node votes for the upgrade to rules 2.
+    pub voted: bool,
+}
+
+/// The newest quick seal.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct QuickSealStatus {
+    pub index: u64,
+    /// All blocks up to this height are final.
+    pub height: Height,
+    /// The time that its voters vouch for; null if they vouch for none.
+    pub time: Option<Timestamp>,
+}
+
+/// Why a fresh read, which first asks the voters for the newest final block, has failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum FreshReadFailure {
+    /// Enough voters are connected, but too few have answered in time.
+    NoAnswer,
+    /// Connections with voters have just ended, or are still being made.
+    Connecting,
+    /// So many voters are away that nothing could be sealed either.
+    VotersAway,
+    /// The voters run, but this node is not connected with enough of them: the network is large, or some run an older version
+    /// behind closed ports. Only in this case does it help to write a record and wait for its seal.
+    NotConnected,
+}
+
+impl SealStatus {
+    /// The index of the newest seal, be it a round seal or a quick one.
+    pub fn newest_index(&self) -> u64 {
+        self.quick.map_or(self.index, |quick| quick.index)
+    }
+
+    /// The height up to which blocks are final.
+    pub fn final_height(&self) -> Height {
+        self.quick.map_or(self.height, |quick| quick.height)
+    }
+}
+
+impl UpgradeStatus {
+    /// Lists the members that still have to update, such as "anna, ben and 3 more".
+    pub fn waited_for(&self) -> String {
+        match (self.waits_for_count as usize).saturating_sub(self.waits_for.len()) {
+            0 => self.waits_for.join(", "),
+            more => format!("{} and {more} more", self.waits_for.join(", ")),
+        }
+    }
+}
+
+/// Which part of the chain this node stores.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct KeptStatus {
+    /// All blocks from this height on are stored. Below it, only blocks with records are.
+    pub first_height: Height,
+    pub first_seal: u64,
+    /// For how long blocks are kept at present; null while none are pruned.
+    pub keep_ms: Option<u64>,
+    /// Whether old blocks are being deleted right now.
+    pub pruning: bool,
+    /// A member whose program is too old to start at the newest seal. Pruning waits for its update, unless room is short.
+    pub pruning_waits_for: Option<String>,
+    /// The progress of an attempt to start at the newest seal. Null if there is none.
+    pub jump: Option<JumpState>,
+    /// The progress in fetching older records. Null if none are being fetched.
+    pub fetching_records: Option<Fetching>,
+    /// The progress of an archive node in fetching old blocks and seals. Null if it fetches none.
+    pub fetching_blocks: Option<Fetching>,
+}
+
+/// How far a jump to the newest seal has come.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum JumpState {
+    /// The node is asking peers for a recent seal to start from.
+    Asking,
+    /// No peer could show seals that lead from ours to a newer one.
+    Unconnected,
+    /// Peers prove seals that do not follow from each other.
+    Disputed,
+}
+
+/// The progress of a download: `have` out of `all` items are stored.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Fetching {
+    pub have: u64,
+    pub all: u64,
+}
+
+/// The size of the database, and what limits it.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DiskStatus {
+    /// The size of the stored rows. The file can be larger, since it never shrinks.
+    pub used_bytes: u64,
+    pub file_bytes: u64,
+    /// By how many bytes the database can still grow. `limit` says what bounds it.
+    pub room_bytes: u64,
+    pub limit: DiskLimit,
+    /// How fast the database grows. Null until that has been measured.
+    pub growth_bytes_per_day: Option<u64>,
+    /// When space runs out at the current rate of growth. Null if not within a hundred years.
+    pub full_at: Option<Timestamp>,
+    /// Whether the node will begin to prune by itself before space runs out.
+    pub will_prune: bool,
+}
+
+/// Which limit the growing database reaches first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum DiskLimit {
+    Disk,
+    /// The largest file that a 32-bit program can map.
+    Map,
 }

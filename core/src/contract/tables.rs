@@ -7,9 +7,6 @@
 //! [`Overlay`], which shows reads the database as it will be. At the end of the event the driver writes all of it as one
 //! [`Batch`], or nothing.
 
-mod extra;
-mod round_seals;
-
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;
 use std::rc::Rc;
@@ -31,18 +28,14 @@ use crate::types::point::{Point, SealRef};
 use crate::types::seal::Seal;
 use crate::types::tx::Tx;
 
-pub(crate) use extra::Extra;
-pub use round_seals::round_seal_up_to;
-pub(crate) use round_seals::round_seals;
-
 /// The longest value that is read: a sealed state. A body is far shorter.
 const VALUE_MAX: usize = STATE_BYTES_MAX;
 
 /// The first byte of a key in table evidence: two blocks for one slot, two votes for one step, or a second certificate for
 /// one index.
-const BLOCKS: u8 = 0;
-const VOTES: u8 = 1;
-const CONFLICT: u8 = 2;
+const BLOCK_EVIDENCE_PREFIX: u8 = 0;
+const VOTE_EVIDENCE_PREFIX: u8 = 1;
+const CONFLICT_PREFIX: u8 = 2;
 
 /// The tables. The checksum of each value covers the name of its table, so a name cannot be changed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,9 +60,9 @@ pub enum Table {
     /// kind ‖ index → [`ConflictingCertificate`](crate::finality::conflicting_certificates::ConflictingCertificate), a second certificate
     /// of an index.
     Evidence,
-    /// What stopped this node for good, until its operator clears it.
+    /// Why this node has halted. The row stays until the operator clears it.
     Halt,
-    /// One key → the decisions that our operator is for.
+    /// A single row with the decisions for which our operator votes.
     Ballot,
     /// public key → an entry of the address book, which says where a member can be reached.
     Endpoints,
@@ -110,7 +103,7 @@ impl Table {
         Table::History,
     ];
 
-    /// Its name in the database.
+    /// The name of the table in the database.
     pub fn name(self) -> &'static str {
         match self {
             Table::Headers => "headers",
@@ -135,6 +128,62 @@ impl Table {
     }
 }
 
+/// The kinds of additional rows in `Table::OwnRecords`, by the first byte of their keys. They have
+/// no tables of their own, because every version that reads format 4 must accept the database. In
+/// an unpruned database each value is one number. The other values are defined in `pruned.rs`.
+#[derive(Debug, Clone, Copy)]
+#[repr(u8)]
+pub(crate) enum Extra {
+    /// Key of an applicant ‖ why its request to join is over → when its invitation ran out.
+    EndedRequest = b'J',
+    /// Digest of a snapshot's description → the members that hold it, until they are a quorum.
+    Holders = b'a',
+    /// Topic ‖ 0 ‖ inverted height → a snapshot that a quorum of members holds.
+    Snapshot = b'b',
+    /// Topic → the height below which some of its records are pruned.
+    CallsGone = b'o',
+    /// Round of a daily reading of the figures → the digest of the registry there.
+    Day = b'c',
+    /// A single row with the height up to which the `RecordBlock` index is complete.
+    Indexed = b'd',
+    /// A single row that says how far an archive node has fetched old blocks and seals.
+    Filled = b'e',
+    /// A single row with the height and the seal from which on nothing is pruned.
+    Floor = b'f',
+    /// A single row that says which records are still missing after a jump to a recent seal.
+    Gap = b'g',
+    /// One-time key of an invitation that this node has made → until when it can be used.
+    Invitation = b'i',
+    /// Topic or sender ‖ 0 ‖ height of a block with such a record → the previous such height, or 0.
+    Term = b'k',
+    /// Index of a seal → that seal with its signers.
+    Link = b'l',
+    /// Digest of a registry → the registry.
+    Registry = b'm',
+    /// Index of a seal that a block with records names → its checkpoint.
+    Named = b'n',
+    /// A single row that says how far pruning has come.
+    Swept = b'p',
+    /// A single row with the index of the seal that has brought rules 2.
+    Switch = b'j',
+    /// A single row with the round in which our operator's vote for rules 2 expires.
+    Upgrade = b'h',
+    /// Height of a sealed block with records → that of the one before, or 0. These are the last rows of the table.
+    RecordBlock = b'r',
+}
+
+impl Extra {
+    /// Builds a row's key by putting the byte of this kind before `rest`.
+    pub(crate) fn key(self, rest: &[u8]) -> Vec<u8> {
+        [&[self as u8], rest].concat()
+    }
+
+    /// Removes the byte of this kind from a key. Returns `None` for a key of another kind.
+    pub(crate) fn rest(self, key: &[u8]) -> Option<&[u8]> {
+        key.strip_prefix(&[self as u8])
+    }
+}
+
 /// Read access to the last persisted state.
 ///
 /// A reader that cannot read (an I/O error) answers nothing and remembers that it failed: the shell looks after each
@@ -152,7 +201,7 @@ pub trait Reader {
     }
 }
 
-/// Writes of one event: value, or nothing for a key to delete. Written whole or not at all.
+/// The writes of one event, which are applied atomically. A value of `None` deletes its key.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Batch(pub BTreeMap<(Table, Vec<u8>), Option<Vec<u8>>>);
 
@@ -163,7 +212,7 @@ impl Batch {
     }
 }
 
-/// The database as it will be after the running event.
+/// A view of the database that includes the pending writes of the current event.
 pub struct Overlay<'a> {
     reader: &'a dyn Reader,
     batch: Batch,
@@ -172,7 +221,7 @@ pub struct Overlay<'a> {
     bodies: RefCell<BTreeMap<Vec<u8>, Rc<BlockBody>>>,
 }
 
-/// How much was read: rows, and the bytes of their values. Peers pay for their questions by this (§11).
+/// The rows and bytes that were read. Peers' requests are charged to their budgets by this (§11).
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Reads {
     pub rows: u64,
@@ -183,9 +232,9 @@ pub(crate) struct Reads {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredHeader {
     pub header: SignedHeader,
-    /// Distinct forgers summed over rounds, up to and with this block (§9).
+    /// The chain's weight at this block: its distinct forgers, summed over all rounds (§9).
     pub weight: u64,
-    /// The anchor of its round on its chain (§6).
+    /// The seal from whose state the jurors of the block's round were drawn (§6).
     pub anchor: SealRef,
 }
 
@@ -199,15 +248,15 @@ pub struct MainRecord {
 /// A seal, and where to find the registry and the voters if it does not bring them itself.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct StoredSeal {
-    /// Its certificate is empty when it was taken from the network file because nobody had one.
+    /// The seal. Its certificate has no signatures if we know it only from the network file.
     pub seal: Seal,
-    /// The newest seal up to this one that brings a registry; 0 for genesis.
+    /// The index of the newest seal up to this one that includes a registry, or 0 for genesis.
     pub registry_at: u64,
-    /// The same for voters.
+    /// The index of the newest seal up to this one that includes the voters, or 0 for genesis.
     pub voters_at: u64,
 }
 
-/// What became of a slot that was ours.
+/// Whether this node forged a block in one of its slots, or why it did not.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum DutyRecord {
@@ -215,7 +264,7 @@ pub enum DutyRecord {
     Missed(super::note::MissReason),
 }
 
-/// height ‖ hash.
+/// The key of a block in the tables of headers and bodies: height ‖ hash.
 pub fn point_key(point: &Point) -> Vec<u8> {
     let mut key = point.height.0.to_be_bytes().to_vec();
     key.extend_from_slice(&point.hash.0.0);
@@ -230,24 +279,24 @@ pub fn parse_point_key(key: &[u8]) -> Option<Point> {
     Some(Point { height: Height(height), hash: BlockHash(hash) })
 }
 
-/// A height as key.
+/// Encodes a height as a key that sorts in numerical order.
 pub fn height_key(height: Height) -> Vec<u8> {
     height.0.to_be_bytes().to_vec()
 }
 
-/// The index of a seal as key.
+/// Encodes the index of a seal as a key that sorts in numerical order.
 pub fn index_key(index: u64) -> Vec<u8> {
     index.to_be_bytes().to_vec()
 }
 
-/// round ‖ id.
+/// The key of a message in [`Table::Pool`]: round ‖ id.
 pub fn pool_key(round: Round, id: &TxId) -> Vec<u8> {
     let mut key = round.0.to_be_bytes().to_vec();
     key.extend_from_slice(&id.0.0);
     key
 }
 
-/// round ‖ slot.
+/// The key of a slot in [`Table::Duties`]: round ‖ slot.
 pub fn duty_key(round: Round, slot: Slot) -> Vec<u8> {
     let mut key = round.0.to_be_bytes().to_vec();
     key.extend_from_slice(&slot.0.to_be_bytes());
@@ -262,16 +311,16 @@ pub fn parse_duty_key(key: &[u8]) -> Option<(Round, Slot)> {
     Some((Round(round), Slot(slot)))
 }
 
-/// Decodes a value. Nothing when it is damaged: callers treat it as absent.
+/// Decodes a value. `None` when it is damaged: callers treat it as absent.
 pub fn parse<T: Serialize + serde::de::DeserializeOwned>(bytes: &[u8]) -> Option<T> {
     codec::decode(bytes, VALUE_MAX).ok()
 }
 
-/// kind ‖ round or index ‖ offender.
+/// The key of an offence in [`Table::Evidence`]: kind ‖ round or index ‖ offender.
 pub fn evidence_key(offence: &Offence) -> Vec<u8> {
     let (kind, number) = match offence.kind {
-        OffenceKind::Blocks { round } => (BLOCKS, round.0),
-        OffenceKind::Votes { index } => (VOTES, index),
+        OffenceKind::Blocks { round } => (BLOCK_EVIDENCE_PREFIX, round.0),
+        OffenceKind::Votes { index } => (VOTE_EVIDENCE_PREFIX, index),
     };
     let mut key = vec![kind];
     key.extend_from_slice(&number.to_be_bytes());
@@ -279,15 +328,15 @@ pub fn evidence_key(offence: &Offence) -> Vec<u8> {
     key
 }
 
-/// kind ‖ index. The kind is the highest, so these come after all other evidence.
+/// The key of a conflicting certificate: kind ‖ index. It sorts after all other evidence.
 pub fn conflict_key(index: u64) -> Vec<u8> {
-    let mut key = vec![CONFLICT];
+    let mut key = vec![CONFLICT_PREFIX];
     key.extend_from_slice(&index.to_be_bytes());
     key
 }
 
-/// The first reading of the members' figures after a round: that of the seal which has sealed the round, with the last round that this
-/// seal has sealed. Nothing if there is no such seal yet.
+/// The members' figures at the first seal that covers `round`, with the round of that seal. Returns
+/// `None` if there is no such seal yet.
 pub fn figures_from(db: &dyn Reader, round: Round) -> Option<(Round, Figures)> {
     let (key, value) = db.next(Table::Figures, &round.0.to_be_bytes())?;
     let sealed = Round(u64::from_be_bytes(key.try_into().ok()?));
@@ -307,7 +356,7 @@ pub fn entries(
     })
 }
 
-/// A block of the best chain.
+/// Reads the hash and the undo data of the best chain's block at a height.
 pub fn main_record(db: &dyn Reader, height: Height) -> Option<MainRecord> {
     parse(&db.get(Table::Main, &height_key(height))?)
 }
@@ -317,7 +366,7 @@ pub fn main_hash(db: &dyn Reader, height: Height) -> Option<BlockHash> {
     codec::decode_start(&db.get(Table::Main, &height_key(height))?).ok()
 }
 
-/// A header of any fork.
+/// Reads the header of a block on any fork.
 pub fn header(db: &dyn Reader, point: &Point) -> Option<StoredHeader> {
     parse(&db.get(Table::Headers, &point_key(point))?)
 }
@@ -343,13 +392,13 @@ pub(crate) fn seal_from(db: &dyn Reader, index: u64) -> Option<StoredSeal> {
     parse(&db.next(Table::Seals, &index_key(index))?.1)
 }
 
-/// The registry as a seal had it, and the index of the seal that brought it. Nothing while it was that of the founders.
+/// The registry as a seal had it, and the index of the seal that brought it. `None` while it was that of the founders.
 pub fn registry_at(db: &dyn Reader, index: u64) -> Option<(u64, Vec<Registered>)> {
     let at = seal(db, index)?.registry_at;
     Some((at, seal(db, at)?.seal.registry?))
 }
 
-/// The newest seal; nothing before the first.
+/// The newest seal, or `None` before the first.
 pub fn last_seal(db: &dyn Reader) -> Result<Option<StoredSeal>, &'static str> {
     let Some((key, value)) = db.last(Table::Seals) else { return Ok(None) };
     let stored: StoredSeal = parse(&value).ok_or("the last record of table seals")?;
@@ -360,7 +409,7 @@ pub fn last_seal(db: &dyn Reader) -> Result<Option<StoredSeal>, &'static str> {
 }
 
 impl StoredSeal {
-    /// What is sealed.
+    /// The checkpoint that this seal certifies.
     pub fn checkpoint(&self) -> &Checkpoint {
         &self.seal.certificate.checkpoint
     }
@@ -401,7 +450,6 @@ impl<'a> Overlay<'a> {
         self.batch.0.insert((table, key), None);
     }
 
-    /// Writes the messages of a block.
     pub(crate) fn put_body(&mut self, point: &Point, body: BlockBody) {
         let key = point_key(point);
         self.put(Table::Bodies, key.clone(), &body.messages);
@@ -419,18 +467,18 @@ impl<'a> Overlay<'a> {
         })
     }
 
-    /// What was read since this was last asked.
+    /// Returns how much was read since the last call, and resets the count.
     pub(crate) fn take_reads(&self) -> Reads {
         self.reads.take()
     }
 
-    fn count(&self, value: Option<&Vec<u8>>) {
+    fn count_read(&self, value: Option<&Vec<u8>>) {
         let Reads { rows, bytes } = self.reads.get();
         let bytes = bytes + value.map_or(0, |value| value.len() as u64);
         self.reads.set(Reads { rows: rows + 1, bytes });
     }
 
-    /// What is to be persisted.
+    /// Returns the pending writes, for the driver to persist.
     pub fn into_batch(self) -> Batch {
         self.batch
     }
@@ -443,7 +491,7 @@ impl Reader for Overlay<'_> {
             false => self.batch.0.get(&(table, key.to_vec())),
         };
         let value = written.cloned().unwrap_or_else(|| self.reader.get(table, key));
-        self.count(value.as_ref());
+        self.count_read(value.as_ref());
         value
     }
 
@@ -451,7 +499,7 @@ impl Reader for Overlay<'_> {
         let mut from = from.to_vec();
         loop {
             let below = self.reader.next(table, &from);
-            self.count(below.as_ref().map(|(_, value)| value));
+            self.count_read(below.as_ref().map(|(_, value)| value));
             let above = self
                 .batch
                 .0
@@ -489,6 +537,46 @@ impl Reader for Overlay<'_> {
     }
 
     fn snapshot_part(&self, part: &SnapshotPart) -> Option<Vec<u8>> {
-        self.reader.snapshot_part(part).inspect(|bytes| self.count(Some(bytes)))
+        self.reader.snapshot_part(part).inspect(|bytes| self.count_read(Some(bytes)))
     }
+}
+
+/// Iterates over the round seals from an index on, skipping the quick seals between them.
+pub(crate) fn round_seals(db: &dyn Reader, mut from: u64) -> impl Iterator<Item = StoredSeal> {
+    std::iter::from_fn(move || {
+        loop {
+            let stored = seal_from(db, from)?;
+            let found = stored.checkpoint();
+            if !found.is_quick() {
+                from = found.index.max(from).checked_add(1)?;
+                return Some(stored);
+            }
+            from = end_of_quick_seals(db, found, u64::checked_add).max(from).checked_add(1)?;
+        }
+    })
+}
+
+/// The index of the last round seal at or before `index`. After pruning it may be any missing seal.
+pub fn round_seal_up_to(db: &dyn Reader, index: u64) -> u64 {
+    let quick = seal(db, index).filter(|it| it.checkpoint().is_quick());
+    quick.map_or(index, |it| {
+        end_of_quick_seals(db, it.checkpoint(), u64::checked_sub).saturating_sub(1)
+    })
+}
+
+/// Finds the first or last index of the quick seals of one round. `go` gives the direction. There
+/// can be thousands of them, all consecutive, so this is an exponential search (§19).
+fn end_of_quick_seals(db: &dyn Reader, quick: &Checkpoint, go: fn(u64, u64) -> Option<u64>) -> u64 {
+    let is_in_run = |index: &u64| {
+        let found = seal(db, *index).map(|it| *it.checkpoint());
+        found.is_some_and(|it| it.is_quick() && it.round == quick.round)
+    };
+    let (mut end, mut step) = (quick.index, 1);
+    while step > 0 {
+        (end, step) = match go(end, step).filter(is_in_run) {
+            Some(further) => (further, step.saturating_mul(2)),
+            None => (end, step / 2),
+        };
+    }
+    end
 }

@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 use crate::types::pow::PowAddress;
 
 /// How many bits of an address choose its map.
-const BITS: u32 = 10;
+const SHARD_BITS: u32 = 10;
 
 /// The balance of each address, in units. Addresses with a balance of zero are not stored.
 #[derive(Debug, Clone, Default)]
@@ -26,16 +26,16 @@ pub struct Balances {
 impl Balances {
     /// The balance of an address.
     pub fn of(&self, address: &PowAddress) -> i128 {
-        let map = self.maps.get(map_of(address));
+        let map = self.maps.get(shard_index(address));
         map.and_then(|map| map.get(address)).copied().unwrap_or(0)
     }
 
     /// Adds to the balance of an address; `by` may be negative.
     pub fn grow(&mut self, address: &PowAddress, by: i128) {
         if self.maps.is_empty() {
-            self.maps.resize_with(1 << BITS, BTreeMap::new);
+            self.maps.resize_with(1 << SHARD_BITS, BTreeMap::new);
         }
-        let map = &mut self.maps[map_of(address)];
+        let map = &mut self.maps[shard_index(address)];
         let balance = map.entry(*address).or_default();
         *balance += by;
         if *balance == 0 {
@@ -66,9 +66,9 @@ impl PartialEq for Balances {
 impl Eq for Balances {}
 
 /// The number of the map that holds an address. Higher addresses are in higher maps, so `iter` is sorted.
-fn map_of(address: &PowAddress) -> usize {
+fn shard_index(address: &PowAddress) -> usize {
     let [first, second, ..] = address.0;
-    usize::from(u16::from_be_bytes([first, second]) >> (u16::BITS - BITS))
+    usize::from(u16::from_be_bytes([first, second]) >> (u16::BITS - SHARD_BITS))
 }
 
 #[cfg(test)]

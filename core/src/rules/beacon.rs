@@ -32,7 +32,7 @@ impl Beacon {
         self.0.update(&secret.0);
     }
 
-    /// The beacon that a seal would have now.
+    /// The beacon that results from the secrets revealed so far.
     pub fn finish(&self) -> Hash {
         self.0.clone().finish()
     }

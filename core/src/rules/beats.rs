@@ -9,15 +9,16 @@ use crate::types::clock::Round;
 use crate::types::network::{BEAT_ROUNDS, Network};
 
 /// The longest time from one beat to the next.
-const APART_MS_MAX: u64 = 6 * 3_600_000;
+const INTERVAL_MS_MAX: u64 = 6 * 3_600_000;
 
-/// Which rounds are beats, by one sealed state.
+/// The schedule of beats: the rounds in which a network forges even when it is idle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Beats {
+    /// The number of rounds from one beat to the next. It is never 0.
     rounds: u64,
 }
 
-/// The beats by the anchor of a block's round, and by that of the round before. A block may hold messages of both.
+/// The beat schedules of a block's round and of the round before. It may hold messages of both.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct BlockBeats {
     pub round: Round,
@@ -26,41 +27,41 @@ pub struct BlockBeats {
 }
 
 impl Beats {
-    /// Every round is one.
+    /// The schedule in which every round is a beat, as under rules 1.
     pub const ALWAYS: Beats = Beats { rounds: 1 };
 
-    /// One in so many rounds.
+    /// The schedule with one beat in this many rounds. 0 counts as 1.
     pub fn every(rounds: u64) -> Beats {
         Beats { rounds: rounds.max(1) }
     }
 
-    /// Those that the members have decided on. Nothing under rules 1.
+    /// The schedule that the members have decided on, or `None` under rules 1.
     pub fn decided(state: &SealedState, network: &Network) -> Option<Beats> {
         let rounds = state.later_parameter(BEAT_ROUNDS)?;
         Some(Beats::every(rounds.min(Beats::rarest(network).rounds)))
     }
 
-    /// Those of a state under either rules.
+    /// The schedule in force in a sealed state. Under rules 1 every round is a beat.
     pub fn of(state: &SealedState, network: &Network) -> Beats {
         Beats::decided(state, network).unwrap_or(Beats::ALWAYS)
     }
 
-    /// The farthest apart that they can be on a network, whatever its members have decided.
+    /// The schedule with the longest interval between beats that this network allows.
     pub fn rarest(network: &Network) -> Beats {
-        Beats::every(APART_MS_MAX / network.clock.round_ms())
+        Beats::every(INTERVAL_MS_MAX / network.clock.round_ms())
     }
 
-    /// Rounds from one to the next.
+    /// The number of rounds from one beat to the next, at least 1.
     pub fn rounds(self) -> u64 {
         self.rounds
     }
 
-    /// Whether a round is one.
+    /// Whether this round is a beat.
     pub fn has(self, round: Round) -> bool {
         round.0 % self.rounds == 0
     }
 
-    /// The first one from a round on.
+    /// The first beat at or after this round.
     pub fn from(self, round: Round) -> Round {
         Round(round.0.checked_next_multiple_of(self.rounds).unwrap_or(u64::MAX))
     }
@@ -72,17 +73,17 @@ impl Beats {
 }
 
 impl BlockBeats {
-    /// Under rules 1.
+    /// The schedules for a block under rules 1, where every round is a beat.
     pub fn always(round: Round) -> BlockBeats {
         BlockBeats { round, present: Beats::ALWAYS, before: Beats::ALWAYS }
     }
 
-    /// Whether the block is of a beat.
+    /// Whether the block's round is a beat.
     pub fn is_beat(&self) -> bool {
         self.present.has(self.round)
     }
 
-    /// Those that count for a message of a round.
+    /// The schedule that applies to a message of this round in the block.
     pub fn of(&self, round: Round) -> Beats {
         if round < self.round { self.before } else { self.present }
     }

@@ -14,7 +14,7 @@ use crate::types::point::Point;
 /// The weight and height of a chain, which decide first. Greater is better.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct ChainWeight {
-    /// Distinct forgers summed over rounds.
+    /// The number of distinct forgers in each round, summed over all rounds.
     pub weight: u64,
     /// Height of the last block.
     pub height: u64,

@@ -5,7 +5,7 @@
 //! collect the ballots, and a seal carries out a decision when voters with more than two thirds of the weight are for it.
 //!
 //! - A ballot replaces the member's previous one. So a ballot that comes twice changes nothing, and a vote is taken back by a ballot
-//!   without it. Ballots that come too late are sorted out before (`SealedStateBuilder::cast`).
+//!   without it. Ballots that come too late are sorted out before (`SealedStateBuilder::record_ballot`).
 //! - A seal carries out at most one decision. Two at once could together do what each alone may not, such as drop the last
 //!   two voters. Under rules 2 it carries out all decisions on parameters beside that one.
 //! - No decision is carried out that could keep the members from making the next one.
@@ -30,13 +30,13 @@ use crate::types::network::{
 /// How long a vote counts.
 const VOTE_LIFETIME_MS: u64 = 7 * DAY_MS;
 /// The highest `record_bytes` under rules 2.
-const LARGE_SHARE_MAX: u64 = 64 * 1024 * 1024;
+const RULES_2_RECORD_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// The votes of a member for decisions that are still open.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Ballot {
     pub member: PublicKey,
-    /// In the order in which the member listed them.
+    /// The member's votes, in the order in which it listed them.
     pub choices: Vec<Choice>,
 }
 
@@ -54,12 +54,12 @@ pub type Ballots = BTreeMap<PublicKey, Vec<Choice>>;
 /// The parts of the sealed state that decisions change.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Decided {
-    /// By address. On a ledger network no decision changes it.
+    /// The registered members, sorted by address. On a ledger network no decision changes them.
     pub registry: Vec<Registered>,
-    /// See `SealedState::voids`.
+    /// The sorted addresses that members have voted to exclude, whatever the PoW ledger says.
     pub voids: Vec<Address>,
     pub parameters: Parameters,
-    /// See `SealedState::later_parameters`.
+    /// The decided parameters that [`Parameters`] has no field for, sorted by number.
     pub later_parameters: Vec<Setting>,
 }
 
@@ -70,7 +70,7 @@ pub struct Tally {
     /// The weight of the voters who are for it, and that of all who can decide.
     pub weight: u64,
     pub total: u64,
-    /// The round of the oldest of these votes.
+    /// The round of the oldest vote for this decision.
     pub since: Round,
 }
 
@@ -129,15 +129,15 @@ pub fn decide(
     ballots.values_mut().for_each(|choices| choices.retain(is_fresh));
     let tallies = tally(&ballots, voters, &before, network).into_iter();
     let enough = tallies.filter(|it| is_two_thirds(it.weight, it.total)).map(|it| it.decision);
-    let is_beside =
+    let is_setting =
         |it: &Decision| has_rules_2(&before.later_parameters) && matches!(it, Decision::Set(_));
-    let (mut beside, others): (Vec<Decision>, Vec<Decision>) = enough.partition(is_beside);
-    beside.sort_unstable();
+    let (mut settings, others): (Vec<Decision>, Vec<Decision>) = enough.partition(is_setting);
+    settings.sort_unstable();
     let (mut decided, mut made) = (before, Vec::new());
-    for choice in std::iter::once(&others[..]).chain(beside.chunks(1)) {
-        let mut open = choice.iter().filter(|it| !decided.has(it));
+    for choice in std::iter::once(&others[..]).chain(settings.chunks(1)) {
+        let mut open = choice.iter().filter(|it| !decided.is_in_effect(it));
         if let Some((decision, after)) =
-            open.find_map(|it| Some((*it, decided.after(it, voters, network)?)))
+            open.find_map(|it| Some((*it, decided.with_decision(it, voters, network)?)))
         {
             made.push(decision);
             decided = after;
@@ -146,7 +146,7 @@ pub fn decide(
     ballots.retain(|member, choices| {
         choices.retain(|choice| {
             let is_void = made.iter().any(|made| made.excludes(&choice.decision));
-            !is_void && !decided.has(&choice.decision)
+            !is_void && !decided.is_in_effect(&choice.decision)
         });
         let is_voter = voters.iter().any(|voter| voter.public_key == *member);
         let is_there = is_voter || decided.is_registered(&network.address_of(member));
@@ -160,7 +160,7 @@ pub fn is_fresh(since: Round, round: Round, network: &Network) -> bool {
     round < end_of_vote(since, network)
 }
 
-/// The first round in which such a vote no longer counts.
+/// The round in which a vote that was cast in the round `since` expires.
 pub(crate) fn end_of_vote(since: Round, network: &Network) -> Round {
     Round(since.0.saturating_add(VOTE_LIFETIME_MS.div_ceil(network.clock.round_ms())))
 }
@@ -168,7 +168,7 @@ pub(crate) fn end_of_vote(since: Round, network: &Network) -> Round {
 impl Decided {
     /// Whether a masternode counts as registered.
     pub fn is_registered(&self, address: &Address) -> bool {
-        let is_in = self.registry.binary_search_by(|hn| hn.address.cmp(address)).is_ok();
+        let is_in = self.registry.binary_search_by(|entry| entry.address.cmp(address)).is_ok();
         is_in && self.voids.binary_search(address).is_err()
     }
 
@@ -183,17 +183,16 @@ impl Decided {
         }
     }
 
-    /// Whether all is already as a decision wants it.
-    pub(super) fn has(&self, decision: &Decision) -> bool {
-        let entry = |member: &Address| {
-            let at = self.registry.binary_search_by(|hn| hn.address.cmp(member)).ok()?;
+    /// Whether a decision is in effect already, so that carrying it out would change nothing.
+    pub(super) fn is_in_effect(&self, decision: &Decision) -> bool {
+        let find = |member: &Address| {
+            let at = self.registry.binary_search_by(|entry| entry.address.cmp(member)).ok()?;
             Some(&self.registry[at])
         };
         match decision {
-            Decision::Admit { member, name, weight } => {
-                entry(member).is_some_and(|hn| (hn.name, hn.weight) == (Some(*name), *weight))
-            }
-            Decision::Drop { member } => entry(member).is_none(),
+            Decision::Admit { member, name, weight } => find(member)
+                .is_some_and(|entry| (entry.name, entry.weight) == (Some(*name), *weight)),
+            Decision::Drop { member } => find(member).is_none(),
             Decision::Set(setting) => match Parameter::of(setting.parameter) {
                 Some(known) => u64::from(self.parameters.value(known)) == setting.value,
                 None => self.later_parameters.contains(setting),
@@ -203,9 +202,9 @@ impl Decided {
         }
     }
 
-    /// What is decided after this decision. Nothing if the decision cannot be carried out, because the members might be unable to
+    /// What is decided after this decision. `None` if the decision cannot be carried out, because the members might be unable to
     /// make another one after it.
-    pub(super) fn after(
+    pub(super) fn with_decision(
         &self,
         decision: &Decision,
         voters: &[Voter],
@@ -216,15 +215,15 @@ impl Decided {
         match decision {
             // To admit somebody under a name that is taken removes the member who has it.
             Decision::Admit { member, name, weight } => {
-                registry.retain(|hn| hn.address == *member || hn.name != Some(*name));
-                match registry.binary_search_by(|hn| hn.address.cmp(member)) {
+                registry.retain(|entry| entry.address == *member || entry.name != Some(*name));
+                match registry.binary_search_by(|entry| entry.address.cmp(member)) {
                     Ok(at) => (registry[at].name, registry[at].weight) = (Some(*name), *weight),
                     Err(at) => {
                         registry.insert(at, Registered::member(*member, Some(*name), *weight));
                     }
                 }
             }
-            Decision::Drop { member } => registry.retain(|hn| hn.address != *member),
+            Decision::Drop { member } => registry.retain(|entry| entry.address != *member),
             Decision::Set(setting) => after.set(*setting, network)?,
             Decision::Void { member } => {
                 if let Err(at) = after.voids.binary_search(member) {
@@ -242,12 +241,12 @@ impl Decided {
     /// The values that a parameter of rules 1 can be given at present.
     pub fn range(&self, parameter: Parameter, network: &Network) -> RangeInclusive<u64> {
         match parameter == Parameter::RecordBytes && has_rules_2(&self.later_parameters) {
-            true => 0..=LARGE_SHARE_MAX,
+            true => 0..=RULES_2_RECORD_BYTES_MAX,
             false => parameter.range(&self.parameters, &network.constants, self.registry.len()),
         }
     }
 
-    /// Gives a parameter another value; nothing if that is out of its bounds.
+    /// Gives a parameter another value, or `None` if that is out of its bounds.
     ///
     /// The bounds of later parameters are not known here. All versions must come to the same state, so the value is taken as it is,
     /// and a version that knows the parameter has to read a value out of bounds as the nearest one within.

@@ -13,23 +13,23 @@ use crate::types::key::PublicKey;
 use crate::types::network::{Network, TestKind};
 use crate::types::tx::{Body, Tx};
 
-/// Goes on counting from a seal, block by block.
+/// Updates the members' performance figures with each block since the last seal.
 #[derive(Debug, Clone)]
-pub struct Counter {
+pub struct FigureCounter {
     rounds: u64,
     members: BTreeMap<Address, MemberFigures>,
     /// The present round, and who was heard in it.
     round: Round,
     heard: BTreeSet<PublicKey>,
-    /// The reports in the blocks of the present round.
+    /// The test reports in the blocks of the current round.
     reports: Option<RoundReports>,
 }
 
-impl Counter {
-    /// Begins with the reading of the last seal, which has closed this round.
-    pub fn new(last: &Figures, round: Round) -> Counter {
+impl FigureCounter {
+    /// Starts from the figures of the last seal, whose block is of `round`.
+    pub fn new(last: &Figures, round: Round) -> FigureCounter {
         let members = last.members.iter().map(|it| (it.address, *it)).collect();
-        Counter { rounds: last.rounds, members, round, heard: BTreeSet::new(), reports: None }
+        FigureCounter { rounds: last.rounds, members, round, heard: BTreeSet::new(), reports: None }
     }
 
     /// Called before the first block of a round, with the plans of this round and of the round before. `weight_of` gives the weights of members,
@@ -50,7 +50,7 @@ impl Counter {
         }
     }
 
-    /// The same for a round that is no beat. Its blocks are not added.
+    /// Finishes the last round and begins one that is not a beat, whose blocks are not counted.
     pub fn skip_round(
         &mut self,
         round: Round,
@@ -61,7 +61,7 @@ impl Counter {
         self.round = round;
     }
 
-    /// Counts a block of the present round. A further one of its slot earns nothing, nor does one in a seal slot.
+    /// Counts a block of the current round. Only the first block of a forging slot earns credit.
     pub fn add(&mut self, header: &Header, is_further: bool, messages: &[Tx], network: &Network) {
         self.member(network.address_of(&header.forger)).blocks +=
             u64::from(!is_further && network.clock.is_forging(header.slot));
@@ -74,7 +74,7 @@ impl Counter {
         }
     }
 
-    /// The reading after the present round, of these members.
+    /// The figures that these members would have if the current round ended now.
     pub fn read(
         &self,
         network: &Network,

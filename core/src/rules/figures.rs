@@ -14,12 +14,12 @@ use crate::types::clock::Round;
 /// Pings are counted in a histogram, because a median cannot be kept as a running total. These are the upper bounds of its buckets.
 pub const LATENCY_BOUNDS_MS: [u16; 8] = [5, 10, 20, 50, 100, 200, 500, u16::MAX];
 
-/// A reading of all counters, as a seal has it.
+/// The performance counters of all members at one seal.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Figures {
-    /// Rounds in which there was a block. In others nobody can be heard.
+    /// The number of rounds that had a block. No member can show activity in other rounds.
     pub rounds: u64,
-    /// By address.
+    /// The counters of each member, sorted by address.
     pub members: Vec<MemberFigures>,
 }
 
@@ -27,22 +27,22 @@ pub struct Figures {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MemberFigures {
     pub address: Address,
-    /// The round since which it is counted. Who leaves and comes back gets another one.
+    /// The round in which counting began. It is reset when the member leaves and joins again.
     pub since: Round,
     /// Rounds in which it was heard: it forged a block, or a block had a message of it.
     pub rounds: u64,
     /// Slots in which it was the juror, which means that only it could produce a block. Rounds without any block do not count.
     pub slots: u64,
-    /// Blocks that it has produced.
+    /// The number of blocks that the member has produced.
     pub blocks: u64,
-    /// Its weight, added up over the rounds in which it was heard. Rewards are split in proportion to this sum.
+    /// The member's weight, summed over the rounds in which it was heard. Rewards are split by it.
     pub shares: u64,
-    /// How its tests went. They are shown, and have no part in the shares.
+    /// The results of the member's tests. They are only displayed, and do not affect rewards.
     pub tests: TestFigures,
 }
 
 impl MemberFigures {
-    /// Of a member that is counted from a round on.
+    /// Creates zeroed counters for a member that is counted from the round `since` on.
     pub fn new(address: Address, since: Round) -> MemberFigures {
         let tests = TestFigures::default();
         MemberFigures { address, since, rounds: 0, slots: 0, blocks: 0, shares: 0, tests }
@@ -50,17 +50,17 @@ impl MemberFigures {
 }
 
 impl Figures {
-    /// The figures of a member, if it is one.
+    /// The counters of the member with this address, or `None` if it is not a member.
     pub fn of(&self, address: &Address) -> Option<&MemberFigures> {
         let at = self.members.binary_search_by(|it| it.address.cmp(address)).ok()?;
         self.members.get(at)
     }
 
-    /// What has come since an earlier reading.
+    /// The difference between these counters and those of an earlier seal.
     pub fn since(&self, earlier: &Figures) -> Figures {
         let members = self.members.iter().map(|now| {
             let before = earlier.of(&now.address);
-            // Who has left and come back has begun at zero.
+            // The counters of a member that has left and joined again have restarted at zero.
             let before = before.filter(|before| before.since == now.since);
             let zero = MemberFigures::new(now.address, now.since);
             let before = before.copied().unwrap_or(zero);
@@ -96,7 +96,7 @@ impl TestFigures {
         self.pings[LATENCY_BOUNDS_MS.partition_point(|bound| *bound < took_ms)] += 1;
     }
 
-    /// The lowest of [`LATENCY_BOUNDS_MS`] within which at least half of the pings were answered. Nothing without a ping.
+    /// The lowest of [`LATENCY_BOUNDS_MS`] within which at least half of the pings were answered. `None` without a ping.
     pub fn median_latency_ms(&self) -> Option<u16> {
         let all: u64 = self.pings.iter().sum();
         let mut within = 0;
@@ -106,7 +106,7 @@ impl TestFigures {
         })
     }
 
-    /// What was added since an earlier reading.
+    /// The difference between these totals and earlier ones.
     pub fn since(&self, earlier: &TestFigures) -> TestFigures {
         TestFigures {
             passed: self.passed.saturating_sub(earlier.passed),

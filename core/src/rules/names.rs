@@ -1,4 +1,4 @@
-//! Who somebody is, for people: the address of a public key, and the name of the member that has it.
+//! Looks up the address and the member's name for a public key, to show them to people.
 //!
 //! People know the members of a network by their names, programs by their addresses. So everything that is shown of a member has
 //! both, and takes them from here. What is then printed, the name or the address, is decided by [`title`](crate::types::name::title).

@@ -1,11 +1,11 @@
-//! The pace, and what else quick seals go by (`docs/protocol/19-rules-2.md`).
+//! The parameters of rules 2 in the sealed state, and the limits of quick seals (§19).
 
 use crate::rules::sealed::SealedState;
 use crate::types::network::{BEAT_ROUNDS, PACE_MS, has_rules_2};
 
-/// From this view on, a seal goes one step only.
+/// The first *late* view under rules 2, in which a seal may add at most one block.
 pub(crate) const LATE_VIEW: u32 = 3;
-/// A chain ends at most so many rounds of blocks above the newest certified seal.
+/// Under rules 2, a chain may grow by this many rounds' worth of blocks above the newest seal.
 pub(crate) const BOUND_ROUNDS: u64 = 3;
 
 impl SealedState {
@@ -19,7 +19,7 @@ impl SealedState {
         self.later_parameter(PACE_MS).filter(|pace| *pace > 0 && self.has_rules_2())
     }
 
-    /// The value of a parameter from number 6 on, if it is decided.
+    /// The value of a parameter that was added after rules 1, if the members have decided on one.
     pub(crate) fn later_parameter(&self, number: u16) -> Option<u64> {
         self.later_parameters.iter().find(|it| it.parameter == number).map(|it| it.value)
     }

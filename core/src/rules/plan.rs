@@ -22,7 +22,7 @@ use crate::types::member_test::{TestId, TestRole};
 use crate::types::network::{Network, Source, TestKind};
 use crate::types::point::SealRef;
 
-/// Plans kept in memory: those of the present round and its neighbours, and those of blocks being fetched.
+/// The most plans in the cache: enough for the rounds around now, and for blocks being fetched.
 const PLANS_MAX: usize = 16;
 
 /// The jurors and the tests of a round.
@@ -47,14 +47,14 @@ impl Plan {
     /// Draws the plan of a round from the state of its anchor.
     pub fn new(network: &Network, state: &SealedState, round: Round) -> Plan {
         let seal_slots = state.pace_ms().map_or(0, |_| network.clock.seal_slots);
-        let jurors = jurors(state, round, (network.clock.slots + seal_slots) as usize);
-        // Their reports are for the blocks of the next round.
+        let jurors = draw_jurors(state, round, (network.clock.slots + seal_slots) as usize);
+        // Tests are reported in the next round, so draw them only if that is sure to have blocks.
         let has_tests = Beats::of(state, network).has(round.next());
         let tests = (0..network.clock.slots)
             .map(|slot| {
                 let forger = jurors.get(slot as usize);
                 if has_tests {
-                    tests(network, state, round, Slot(slot), forger)
+                    draw_tests(network, state, round, Slot(slot), forger)
                 } else {
                     Vec::new()
                 }
@@ -79,7 +79,7 @@ impl Plan {
         ids.zip(self.tests.get(slot.0 as usize).into_iter().flatten())
     }
 
-    /// On which side of a test a member is. Nothing if it takes no part, or there is no such test.
+    /// On which side of a test a member is. `None` if it takes no part, or there is no such test.
     pub fn role_in(&self, id: TestId, member: &Address) -> Option<TestRole> {
         match self.test(id)? {
             test if test.tester == *member => Some(TestRole::Tester),
@@ -90,9 +90,9 @@ impl Plan {
 }
 
 /// Draws a juror for each slot: the owners of the tickets with the lowest hashes, in the order of these hashes.
-fn jurors(state: &SealedState, round: Round, slots: usize) -> Vec<Address> {
-    let drawing = drawing(state, round);
-    let total: u64 = drawing.iter().map(|(_, weight)| weight).sum();
+fn draw_jurors(state: &SealedState, round: Round, slots: usize) -> Vec<Address> {
+    let ticket_holders = ticket_holders(state, round);
+    let total: u64 = ticket_holders.iter().map(|(_, weight)| weight).sum();
     if total == 0 {
         return Vec::new();
     }
@@ -102,7 +102,7 @@ fn jurors(state: &SealedState, round: Round, slots: usize) -> Vec<Address> {
     prefix.update(&state.beacon.0);
     prefix.update(&round.0.to_be_bytes());
     let mut tickets: Vec<(Hash, Address, u64)> = Vec::new();
-    for (address, weight) in &drawing {
+    for (address, weight) in &ticket_holders {
         for number in 0..weight * times {
             let mut score = prefix.clone();
             score.update(&address.0);
@@ -120,19 +120,20 @@ fn jurors(state: &SealedState, round: Round, slots: usize) -> Vec<Address> {
 
 /// Who takes part in the draw, and with how many tickets: the active members that have no penalty and are not voided. If there are
 /// none, all active ones take part, because somebody must forge.
-fn drawing(state: &SealedState, round: Round) -> Vec<(Address, u64)> {
-    let weight_of = |address: &Address| state.member(address).map_or(0, |hn| u64::from(hn.weight));
+fn ticket_holders(state: &SealedState, round: Round) -> Vec<(Address, u64)> {
+    let weight_of =
+        |address: &Address| state.member(address).map_or(0, |entry| u64::from(entry.weight));
     let all: Vec<(Address, u64)> =
-        state.active().map(|hn| (hn.address, weight_of(&hn.address))).collect();
+        state.active().map(|entry| (entry.address, weight_of(&entry.address))).collect();
     let free = |(address, _): &&(Address, u64)| {
         !state.is_penalised(address, round) && !state.is_void(address)
     };
-    let innocent: Vec<(Address, u64)> = all.iter().filter(free).copied().collect();
-    if innocent.is_empty() { all } else { innocent }
+    let eligible: Vec<(Address, u64)> = all.iter().filter(free).copied().collect();
+    if eligible.is_empty() { all } else { eligible }
 }
 
 /// Draws the tests of a slot among the registered masternodes. The juror of the slot is left out: it is busy with its block.
-fn tests(
+fn draw_tests(
     network: &Network,
     state: &SealedState,
     round: Round,
@@ -179,9 +180,9 @@ fn tests(
 /// The members that the node with the address `own` dials in a round, sorted: the `dial_count` active ones with the lowest
 /// hashes, and for a juror the other jurors too. Observers have such a list as well, by the address of their key.
 pub fn dial_list(state: &SealedState, plan: &Plan, own: &Address) -> Vec<Address> {
-    let place = dial_place(state, plan, own);
-    let others = state.active().filter(|hn| hn.address != *own);
-    let mut others: Vec<(Hash, Address)> = others.map(|hn| place(&hn.address)).collect();
+    let rank = dial_ranking(state, plan, own);
+    let others = state.active().filter(|entry| entry.address != *own);
+    let mut others: Vec<(Hash, Address)> = others.map(|entry| rank(&entry.address)).collect();
     others.sort_unstable();
     let count = state.parameters.dial_count as usize;
     let mut list: BTreeSet<Address> =
@@ -207,16 +208,16 @@ pub fn is_on_dial_list(
     if plan.jurors.contains(dialler) && plan.jurors.contains(listed) {
         return true;
     }
-    let place = dial_place(state, plan, dialler);
-    let of_listed = place(listed);
-    let others = state.active().filter(|hn| hn.address != *dialler);
-    let before = others.filter(|hn| place(&hn.address) < of_listed);
+    let rank = dial_ranking(state, plan, dialler);
+    let of_listed = rank(listed);
+    let others = state.active().filter(|entry| entry.address != *dialler);
+    let before = others.filter(|entry| rank(&entry.address) < of_listed);
     let count = state.parameters.dial_count as usize;
     state.active_at(listed).is_some() && before.take(count).count() < count
 }
 
 /// The function that ranks members for the dial list of `dialler`: those with the lowest values are on it.
-fn dial_place(
+fn dial_ranking(
     state: &SealedState,
     plan: &Plan,
     dialler: &Address,
@@ -253,11 +254,11 @@ pub struct Plans {
 #[derive(Debug, Default)]
 struct PlanCache {
     plans: BTreeMap<(SealRef, Round), (u64, Rc<Plan>)>,
-    asked: u64,
+    lookups: u64,
 }
 
 impl Plans {
-    /// Begins with one anchor.
+    /// Creates an empty cache of plans that knows the state of one seal.
     pub fn new(network: Rc<Network>, anchor: Rc<Anchor>) -> Plans {
         let plans = Plans { network, anchors: RefCell::default(), cache: RefCell::default() };
         plans.add(anchor);
@@ -281,7 +282,7 @@ impl Plans {
         self.anchors.borrow().get(&seal.index).filter(|anchor| anchor.seal == *seal).cloned()
     }
 
-    /// The seal of an index, whatever its checkpoint.
+    /// The known seal with this index and its state, without comparing its checkpoint's hash.
     pub(crate) fn anchor_at(&self, index: u64) -> Option<Rc<Anchor>> {
         self.anchors.borrow().get(&index).cloned()
     }
@@ -308,11 +309,11 @@ impl Plans {
     /// The plan of a round with this anchor.
     pub fn of(&self, anchor: &Anchor, round: Round) -> Rc<Plan> {
         let mut cache = self.cache.borrow_mut();
-        cache.asked += 1;
-        let asked = cache.asked;
+        cache.lookups += 1;
+        let lookups = cache.lookups;
         let key = (anchor.seal, round);
         if let Some((last, plan)) = cache.plans.get_mut(&key) {
-            *last = asked;
+            *last = lookups;
             return plan.clone();
         }
         let plan = Rc::new(Plan::new(&self.network, &anchor.state, round));
@@ -321,7 +322,8 @@ impl Plans {
             let oldest = cache.plans.iter().min_by_key(|(_, (last, _))| *last).map(|(it, _)| *it);
             oldest.map(|key| cache.plans.remove(&key));
         }
-        cache.plans.insert(key, (asked, plan.clone()));
+        cache.plans.insert(key, (lookups, plan.clone()));
+        debug_assert!(cache.plans.len() <= PLANS_MAX);
         plan
     }
 }

@@ -50,23 +50,23 @@ const TITLE: &str = "hypernode-proof/1";
 /// The longest proof that is read, in bytes. One of a network with 4,096 members takes 800 KiB for each seal in it.
 pub const PROOF_BYTES_MAX: usize = 16 * 1024 * 1024;
 
-/// Shows that a record stands in a sealed block.
+/// A proof that a record is in a sealed block, which can be checked without a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Proof {
     pub root: Root,
     pub message: Tx,
-    /// The message among those of its block.
+    /// The Merkle path from the message to the root in its block's header.
     pub in_block: Inclusion,
     pub header: SignedHeader,
-    /// What the members call the writer, if they have given a name.
+    /// The proof of the writer's name, if the writer has one.
     pub writer: Option<Membership>,
-    /// The block among all blocks up to the last seal of the proof.
+    /// The Merkle path from the block to the history root of the proof's last seal.
     pub in_history: Inclusion,
     /// Seals that lead from there to one that covers the block, ascending. Empty if the listed checkpoint is the last seal itself.
     pub seals: Vec<SignedSeal>,
 }
 
-/// Shows the registry's entry of a member.
+/// A Merkle proof that a member's entry is in the registry of a seal.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Membership {
     /// The seal that the header of the block names.
@@ -84,7 +84,7 @@ pub struct Root {
     pub listed: Option<(Checkpoint, Vec<Voter>)>,
 }
 
-/// A seal with those who could sign it.
+/// A seal's certificate with the list of voters that is needed to verify it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SignedSeal {
     pub certificate: Quorum,
@@ -102,24 +102,24 @@ pub struct Proven {
     pub name: Option<Name>,
     /// The last seal of the proof, which covers the block.
     pub seal: Checkpoint,
-    /// How many voters have signed it, and how many there were. Nothing if the network file itself lists the seal.
+    /// How many voters have signed it, and how many there were. `None` if the network file itself lists the seal.
     pub signed: Option<(usize, usize)>,
 }
 
 /// Why a proof is not valid.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum ProofError {
-    /// The text is no proof, or was changed. With the line, from 1 on.
+    /// The text is malformed at this line, counted from 1.
     Text(usize),
-    /// The text has no title of a proof.
+    /// The text lacks the title line with which a proof begins.
     Missing,
-    /// It is of another network, or the network file was changed.
+    /// The proof is of another network, or the network file was changed.
     OtherNetwork,
-    /// Voters were gone for good, and either the proof is older than that or the network file.
+    /// A listed checkpoint has replaced the voters, and the proof or the network file predates it.
     OtherRoot,
     /// The network file lists another seal of this index.
     Listed(u64),
-    /// What it shows is no record.
+    /// The message in the proof is not a record.
     NoRecord,
     /// The writer has not signed the record.
     Signature,
@@ -135,16 +135,16 @@ pub enum ProofError {
     NotSealed,
 }
 
-/// The last seal that is believed, and who has decided on it.
+/// The latest trusted seal while a chain of seals is verified, with its voters.
 #[derive(Clone)]
 pub struct Trusted {
     pub checkpoint: Checkpoint,
-    /// Where the trust starts, these are the voters on the next seal.
+    /// The voters on this seal or, at the root of trust, the voters on the next one.
     voters: Electorate,
 }
 
 impl Root {
-    /// What a network file relies on.
+    /// The root of trust that a network file defines.
     pub fn of(network: &Network) -> Root {
         let mut listed = network.checkpoints.iter().rev();
         let listed = listed.find_map(|it| Some((it.checkpoint, it.voters.clone()?)));
@@ -153,7 +153,7 @@ impl Root {
 }
 
 impl Trusted {
-    /// Begins with what a network file says.
+    /// Starts at genesis, or at the newest listed checkpoint that replaces the voters.
     pub fn start(network: &Network) -> Trusted {
         let (checkpoint, voters) = Root::of(network).listed.unwrap_or_else(|| {
             let genesis = Anchor::genesis(network);
@@ -167,7 +167,7 @@ impl Trusted {
         Trusted { checkpoint, voters: Electorate::new(voters) }
     }
 
-    /// Whether a later seal can be believed because of this one, if its signatures are good.
+    /// Whether trust in this seal extends to a later one, provided that its signatures are valid.
     pub fn leads_to(&self, seal: &SignedSeal) -> bool {
         let next = &seal.certificate.checkpoint;
         let is_later = next.index > self.checkpoint.index && next.height > self.checkpoint.height;
@@ -178,7 +178,7 @@ impl Trusted {
         is_later && (next.signers == self.checkpoint.voters || self.voters.is_third(weight))
     }
 
-    /// Goes on to a seal to which this one leads.
+    /// Makes `seal` the trusted one. The caller must have checked it.
     pub fn advance(&mut self, seal: &SignedSeal) {
         let voters = Electorate::new(&seal.voters);
         *self = Trusted { checkpoint: seal.certificate.checkpoint, voters };
@@ -186,7 +186,7 @@ impl Trusted {
 }
 
 impl Proof {
-    /// Checks the proof with what a network file says.
+    /// Verifies the proof against a network file, and returns what it proves.
     pub fn check(&self, network: &Network, verifier: &Verifier) -> Result<Proven, ProofError> {
         let message = &self.message;
         let root = Root::of(network);
@@ -260,7 +260,7 @@ impl Proof {
     /// A proof from its text. Only the text that [`Proof::to_text`] makes is one. Mails and editors may change the ends of its lines.
     pub fn parse(text: &str) -> Result<Proof, ProofError> {
         let text: String = text.lines().flat_map(|line| [line.trim_end(), "\n"]).collect();
-        let mut lines = Lines { rest: text.lines(), number: 0, peeked: None };
+        let mut lines = Lines { rest: text.lines().peekable(), number: 0 };
         if lines.next() != Some((TITLE, "")) {
             return Err(ProofError::Text(1));
         }
@@ -292,18 +292,17 @@ impl Proof {
                 seals
             },
         };
-        // This also finds upper case, spaces and lines that do not belong there.
+        // Comparing with the canonical text also rejects upper case, extra spaces and extra lines.
         if proof.to_text() == text { Ok(proof) } else { Err(ProofError::Text(lines.number + 1)) }
     }
 }
 
 impl SignedSeal {
-    /// The index of the seal.
     pub(crate) fn index(&self) -> u64 {
         self.certificate.checkpoint.index
     }
 
-    /// Whether it can be believed because of a trusted seal.
+    /// Checks that this seal follows from a trusted one, and verifies its signatures.
     pub(crate) fn check(
         &self,
         before: &Trusted,
@@ -319,7 +318,7 @@ impl SignedSeal {
         checked.map_err(|why| ProofError::Seal(self.index(), why))
     }
 
-    /// Checks all but the signatures, and returns those who must have made them.
+    /// Checks everything about this seal except its signatures, and returns its voters.
     pub(crate) fn electorate(
         &self,
         before: &Trusted,
@@ -327,7 +326,7 @@ impl SignedSeal {
     ) -> Result<Electorate, ProofError> {
         let (checkpoint, electorate) =
             (&self.certificate.checkpoint, Electorate::new(&self.voters));
-        // Or one voter could count as many.
+        // Reject duplicate keys, with which one voter could count as many.
         let distinct: BTreeSet<_> = self.voters.iter().map(|voter| voter.public_key).collect();
         if distinct.len() != self.voters.len() || self.voters.len() > REGISTRY_MAX {
             return Err(ProofError::Unconnected(checkpoint.index));
@@ -345,23 +344,19 @@ impl SignedSeal {
 
 /// The lines of a proof, each a name and a value.
 struct Lines<'a> {
-    rest: std::str::Lines<'a>,
-    /// How many were taken.
+    rest: std::iter::Peekable<std::str::Lines<'a>>,
+    /// How many lines have been consumed.
     number: usize,
-    peeked: Option<(&'a str, &'a str)>,
 }
 
 impl<'a> Lines<'a> {
     fn peek(&mut self) -> Option<(&'a str, &'a str)> {
-        if self.peeked.is_none() {
-            self.peeked = self.rest.next().map(|line| line.split_once(' ').unwrap_or((line, "")));
-        }
-        self.peeked
+        self.rest.peek().map(|&line| line.split_once(' ').unwrap_or((line, "")))
     }
 
     fn next(&mut self) -> Option<(&'a str, &'a str)> {
         let line = self.peek();
-        self.peeked = None;
+        self.rest.next();
         self.number += 1;
         line
     }

@@ -16,15 +16,16 @@ use crate::types::seal::{Quorum, Step, Vote};
 pub struct Electorate {
     voters: Vec<Voter>,
     positions: BTreeMap<PublicKey, u16>,
+    /// The sum of the weights of `voters`.
     total: u64,
 }
 
 /// Why a quorum is not valid.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum QuorumError {
-    /// It names a position without a voter, or its signatures are not as many as its voters.
+    /// The quorum's bitmap is malformed, names an unknown voter, or does not match its signatures.
     Shape,
-    /// Its voters have two thirds of the weight or less.
+    /// The signers have only two thirds of the weight, or less.
     Weight,
     /// A signature is wrong.
     Signature,
@@ -151,7 +152,7 @@ impl Electorate {
         Ok(())
     }
 
-    /// H("voters", …).
+    /// The hash of the list of voters, as a checkpoint contains it.
     pub fn digest(&self) -> Hash {
         voters_digest(&self.voters)
     }

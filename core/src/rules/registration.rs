@@ -54,7 +54,7 @@ pub struct Terms {
 }
 
 /// The parts of `ip:port:address[,key=value]…`, not yet checked.
-struct Data<'a> {
+struct DataFields<'a> {
     ip: &'a str,
     port: &'a str,
     address: &'a str,
@@ -62,7 +62,7 @@ struct Data<'a> {
 }
 
 impl Verdict {
-    /// The code, for programs.
+    /// The stable name of this result, for programs.
     pub fn code(self) -> &'static str {
         match self {
             Verdict::Ok => "ok",
@@ -116,11 +116,11 @@ impl Registration {
         terms: &Terms,
         forms: AddressForms,
     ) -> Result<Registration, Verdict> {
-        let data = Data::split(&order.data).ok_or(Verdict::BadData)?;
+        let data = DataFields::split(&order.data).ok_or(Verdict::BadData)?;
         let owner = forms.read(&order.sender).ok_or(Verdict::BadSender)?;
         data.check_source(&order.sender)?;
-        let ip = ip_of(data.ip, terms).ok_or(Verdict::BadIp)?;
-        let port = port_of(data.port).ok_or(Verdict::BadPort)?;
+        let ip = parse_ip(data.ip, terms).ok_or(Verdict::BadIp)?;
+        let port = parse_port(data.port).ok_or(Verdict::BadPort)?;
         let address =
             Address::parse(data.address, terms.prefix).map_err(|_| Verdict::BadAddress)?;
         let reward = match data.options.get("reward") {
@@ -132,7 +132,8 @@ impl Registration {
 
     /// The texts of the owner's address and of the reward address in a row.
     pub(crate) fn texts(order: &Order) -> impl Iterator<Item = &str> {
-        let reward = Data::split(&order.data).and_then(|data| data.options.get("reward").copied());
+        let reward =
+            DataFields::split(&order.data).and_then(|data| data.options.get("reward").copied());
         [order.sender.as_str()].into_iter().chain(reward)
     }
 
@@ -153,14 +154,14 @@ pub struct Removal<'a> {
     pub ip: &'a str,
     pub port: &'a str,
     pub address: &'a str,
-    /// What the controller gives as its reason.
+    /// The reason for the removal, from the row's option `reason=`.
     pub reason: Option<&'a str>,
 }
 
 impl<'a> Removal<'a> {
     /// Reads a row that unregisters.
     pub fn read(order: &'a Order) -> Result<Removal<'a>, Verdict> {
-        let data = Data::split(&order.data).ok_or(Verdict::BadData)?;
+        let data = DataFields::split(&order.data).ok_or(Verdict::BadData)?;
         data.check_source(&order.sender)?;
         let reason = data.options.get("reason").copied();
         Ok(Removal { ip: data.ip, port: data.port, address: data.address, reason })
@@ -174,8 +175,8 @@ impl<'a> Removal<'a> {
     }
 }
 
-impl Data<'_> {
-    fn split(text: &str) -> Option<Data<'_>> {
+impl DataFields<'_> {
+    fn split(text: &str) -> Option<DataFields<'_>> {
         if text.len() > DATA_MAX {
             return None;
         }
@@ -192,7 +193,7 @@ impl Data<'_> {
                 return None;
             }
         }
-        Some(Data { ip, port, address, options })
+        Some(DataFields { ip, port, address, options })
     }
 
     fn check_source(&self, sender: &str) -> Result<(), Verdict> {
@@ -204,13 +205,13 @@ impl Data<'_> {
 }
 
 /// An IPv4 address in its one accepted form: dotted, without leading zeros.
-fn ip_of(text: &str, terms: &Terms) -> Option<Ipv4Addr> {
+fn parse_ip(text: &str, terms: &Terms) -> Option<Ipv4Addr> {
     let ip: Ipv4Addr = text.parse().ok()?;
-    (ip.to_string() == text && !(terms.public_only && is_special(ip))).then_some(ip)
+    (ip.to_string() == text && !(terms.public_only && is_reserved(ip))).then_some(ip)
 }
 
 /// Whether an IP is in a range that is private or reserved, so that nobody on the internet can reach it (§5).
-fn is_special(ip: Ipv4Addr) -> bool {
+fn is_reserved(ip: Ipv4Addr) -> bool {
     let [a, b, _, _] = ip.octets();
     match a {
         0 | 10 | 127 | 224.. => true,
@@ -222,7 +223,7 @@ fn is_special(ip: Ipv4Addr) -> bool {
     }
 }
 
-fn port_of(text: &str) -> Option<u16> {
+fn parse_port(text: &str) -> Option<u16> {
     let port: u16 = text.parse().ok()?;
     (port > 0 && port.to_string() == text).then_some(port)
 }

@@ -43,9 +43,10 @@ pub struct Scope {
 pub struct Registry {
     scope: Scope,
     forms: AddressForms,
-    /// The text of each `Bis1` address that was ever registered. Who has left may still be owed rewards.
+    /// The text of each `Bis1` address ever registered. Former members may still be owed rewards.
     texts: BTreeMap<PowAddress, String>,
     balances: Balances,
+    /// The registered members. `owners` and `ips` have exactly one entry for each of them.
     by_owner: BTreeMap<PowAddress, Registered>,
     owners: BTreeMap<Address, PowAddress>,
     ips: BTreeSet<Ipv4Addr>,
@@ -63,7 +64,7 @@ pub enum Change {
 pub struct Undo {
     /// By how many units each balance grew; negative where it shrank.
     balances: Vec<(PowAddress, i128)>,
-    /// In the order in which they happened.
+    /// The additions and removals of members, in the order in which they happened.
     pub changes: Vec<Change>,
 }
 
@@ -72,12 +73,12 @@ pub struct Undo {
 pub struct Applied {
     /// For each row that registers or unregisters, in ledger order: whether it succeeded, or why not.
     pub verdicts: Vec<Verdict>,
-    /// Masternodes dropped because their owner holds too little, by owner.
+    /// Masternodes dropped because their owner holds too little, sorted by owner.
     pub dropped: Vec<Registered>,
 }
 
 impl Scope {
-    /// The scope of a network.
+    /// Takes the parameters for reading the PoW ledger from a network's definition.
     pub fn new(network: &Network) -> Scope {
         let rules = &network.ledger;
         Scope {
@@ -89,7 +90,7 @@ impl Scope {
 
     /// Whether a row may register or remove anybody. Rows below the first height may not, nor may mirror rows, whose heights are
     /// negative.
-    fn counts(&self, order: &Order) -> bool {
+    fn includes(&self, order: &Order) -> bool {
         u64::try_from(order.height).is_ok_and(|height| height >= self.first_height)
     }
 }
@@ -122,22 +123,22 @@ impl Registry {
     ) -> Option<Registry> {
         let mut registry = Registry::new(scope);
         registry.balances = balances.into_iter().collect();
-        for hn in registered {
-            let is_free = !registry.by_owner.contains_key(&hn.owner)
-                && !registry.owners.contains_key(&hn.address)
-                && !registry.ips.contains(&hn.ip);
+        for entry in registered {
+            let is_free = !registry.by_owner.contains_key(&entry.owner)
+                && !registry.owners.contains_key(&entry.address)
+                && !registry.ips.contains(&entry.ip);
             if !is_free {
                 return None;
             }
-            registry.add(hn);
+            registry.add(entry);
         }
         Some(registry)
     }
 
-    /// A restored registry that takes these forms of addresses, and knows these texts.
+    /// Gives a restored registry its accepted address forms and the texts of `Bis1` addresses.
     pub(crate) fn with_texts(mut self, forms: AddressForms, texts: &[String]) -> Registry {
         self.forms = forms;
-        texts.iter().for_each(|text| self.remember(text));
+        texts.iter().for_each(|text| self.remember_address_text(text));
         self
     }
 
@@ -156,7 +157,7 @@ impl Registry {
         &self.scope
     }
 
-    /// Everybody registered, by owner.
+    /// All registered members, sorted by the PoW address of their owners.
     pub fn by_owner(&self) -> impl ExactSizeIterator<Item = &Registered> {
         self.by_owner.values()
     }
@@ -166,7 +167,7 @@ impl Registry {
         self.balances.iter()
     }
 
-    /// Units that an address holds.
+    /// The balance of a PoW address, in units.
     pub fn balance(&self, address: &PowAddress) -> i128 {
         self.balances.of(address)
     }
@@ -176,7 +177,7 @@ impl Registry {
         self.judge_after_fee(registration, 0)
     }
 
-    /// The same for a registration that is not sent yet: its owner will have paid a fee, in units, when it counts.
+    /// Like [`Registry::judge`], but first deducts a fee, in units, from the owner's balance.
     pub fn judge_after_fee(&self, registration: &Registration, fee: i128) -> Result<u8, Verdict> {
         let Registration { owner, endpoint, address, .. } = registration;
         if self.by_owner.contains_key(owner) {
@@ -195,22 +196,22 @@ impl Registry {
     /// and what it did.
     pub fn apply(&mut self, block: &PowBlock) -> (Undo, Applied) {
         let (mut undo, mut applied) = (Undo::default(), Applied::default());
-        let touched = growth(block);
+        let touched = balance_changes(block);
         for (address, grown) in &touched {
             self.balances.grow(address, *grown);
         }
         // Every registered owner had enough before this block, so only balances that shrank need a look.
         for (owner, _) in touched.iter().filter(|(_, grown)| *grown < 0) {
-            let Some(hn) = self.by_owner.get(owner).copied() else { continue };
-            if self.balance(owner) < i128::from(hn.weight) * COLLATERAL * COIN {
-                self.remove(&hn);
-                undo.changes.push(Change::Removed(hn));
-                applied.dropped.push(hn);
+            let Some(entry) = self.by_owner.get(owner).copied() else { continue };
+            if self.balance(owner) < i128::from(entry.weight) * COLLATERAL * COIN {
+                self.remove(&entry);
+                undo.changes.push(Change::Removed(entry));
+                applied.dropped.push(entry);
             }
         }
         undo.balances = touched;
         for order in block.rows.iter().filter_map(|row| row.order.as_deref()) {
-            if self.scope.counts(order) {
+            if self.scope.includes(order) {
                 let verdict = match order.kind {
                     OrderKind::Register => self.register(order, block.height),
                     OrderKind::Unregister => self.unregister(order),
@@ -225,15 +226,15 @@ impl Registry {
     /// The rows of a block for which `apply` returns a verdict, in the same order.
     pub fn orders<'a>(&'a self, block: &'a PowBlock) -> impl Iterator<Item = &'a Order> {
         let orders = block.rows.iter().filter_map(|row| row.order.as_deref());
-        orders.filter(|order| self.scope.counts(order))
+        orders.filter(|order| self.scope.includes(order))
     }
 
     /// Takes back the last block applied.
     pub fn undo(&mut self, undo: &Undo) {
         for change in undo.changes.iter().rev() {
             match change {
-                Change::Added(hn) => self.remove(hn),
-                Change::Removed(hn) => self.add(*hn),
+                Change::Added(entry) => self.remove(entry),
+                Change::Removed(entry) => self.add(*entry),
             }
         }
         for (address, grown) in &undo.balances {
@@ -244,54 +245,55 @@ impl Registry {
     fn register(&mut self, order: &Order, height: u64) -> Result<Change, Verdict> {
         let registration = Registration::read_with(order, &self.scope.terms, self.forms)?;
         let weight = self.judge(&registration)?;
-        Registration::texts(order).for_each(|text| self.remember(text));
+        Registration::texts(order).for_each(|text| self.remember_address_text(text));
         let Registration { owner, endpoint, address, reward } = registration;
         let (ip, port) = (*endpoint.ip(), endpoint.port());
-        let hn = Registered { address, name: None, ip, port, weight, owner, reward, since: height };
-        self.add(hn);
-        Ok(Change::Added(hn))
+        let entry =
+            Registered { address, name: None, ip, port, weight, owner, reward, since: height };
+        self.add(entry);
+        Ok(Change::Added(entry))
     }
 
     fn unregister(&mut self, order: &Order) -> Result<Change, Verdict> {
         let removal = Removal::read(order)?;
         let sender = self.forms.read(&order.sender);
-        let fits = |hn: &&Registered| removal.fits(&hn.endpoint(), &hn.address);
-        let hn = if sender == Some(self.scope.controller) {
+        let fits = |entry: &&Registered| removal.fits(&entry.endpoint(), &entry.address);
+        let entry = if sender == Some(self.scope.controller) {
             let prefix = self.scope.terms.prefix;
             let address = Address::parse(removal.address, prefix).ok();
             let owner = address.and_then(|address| self.owners.get(&address));
-            let hn = owner.and_then(|owner| self.by_owner.get(owner)).filter(fits);
-            hn.ok_or(Verdict::NotRegistered)?
+            let entry = owner.and_then(|owner| self.by_owner.get(owner)).filter(fits);
+            entry.ok_or(Verdict::NotRegistered)?
         } else {
-            let hn = sender.and_then(|sender| self.by_owner.get(&sender));
-            Some(hn.ok_or(Verdict::NotRegistered)?).filter(fits).ok_or(Verdict::Mismatch)?
+            let entry = sender.and_then(|sender| self.by_owner.get(&sender));
+            Some(entry.ok_or(Verdict::NotRegistered)?).filter(fits).ok_or(Verdict::Mismatch)?
         };
-        let hn = *hn;
-        self.remove(&hn);
-        Ok(Change::Removed(hn))
+        let entry = *entry;
+        self.remove(&entry);
+        Ok(Change::Removed(entry))
     }
 
-    fn remember(&mut self, text: &str) {
+    fn remember_address_text(&mut self, text: &str) {
         if let Some(address) = self.forms.read(text).filter(PowAddress::is_digest) {
             self.texts.insert(address, text.to_owned());
         }
     }
 
-    fn add(&mut self, hn: Registered) {
-        self.ips.insert(hn.ip);
-        self.owners.insert(hn.address, hn.owner);
-        self.by_owner.insert(hn.owner, hn);
+    fn add(&mut self, entry: Registered) {
+        self.ips.insert(entry.ip);
+        self.owners.insert(entry.address, entry.owner);
+        self.by_owner.insert(entry.owner, entry);
     }
 
-    fn remove(&mut self, hn: &Registered) {
-        self.ips.remove(&hn.ip);
-        self.owners.remove(&hn.address);
-        self.by_owner.remove(&hn.owner);
+    fn remove(&mut self, entry: &Registered) {
+        self.ips.remove(&entry.ip);
+        self.owners.remove(&entry.address);
+        self.by_owner.remove(&entry.owner);
     }
 }
 
 /// By how many units a block changes each balance, sorted by address. Balances that stay the same are left out.
-fn growth(block: &PowBlock) -> Vec<(PowAddress, i128)> {
+fn balance_changes(block: &PowBlock) -> Vec<(PowAddress, i128)> {
     let sent = |row: &PowRow| row.sender.map(|sender| (sender, -row.sent));
     let received = |row: &PowRow| row.recipient.map(|recipient| (recipient, row.received));
     let parts = block.rows.iter().flat_map(|row| [sent(row), received(row)]);
@@ -319,8 +321,8 @@ pub(crate) fn weight_of(balance: i128) -> Option<u8> {
 /// count (§5).
 pub fn sealable<'a>(registered: impl Iterator<Item = &'a Registered>) -> Vec<Registered> {
     let mut all: Vec<Registered> = registered.copied().collect();
-    all.sort_unstable_by_key(|hn| (hn.since, hn.address));
+    all.sort_unstable_by_key(|entry| (entry.since, entry.address));
     all.truncate(REGISTRY_MAX);
-    all.sort_unstable_by_key(|hn| hn.address);
+    all.sort_unstable_by_key(|entry| entry.address);
     all
 }

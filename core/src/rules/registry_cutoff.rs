@@ -22,7 +22,7 @@ pub struct RegistryCutoff {
     /// The start of the round before: blocks mined later do not count. None for round 0, for which no block counts, and which
     /// never settles: its registry are the founders.
     start: Option<Timestamp>,
-    /// Height of the last block mined in time.
+    /// The height of the last ledger block that was mined no later than `start`.
     last: u64,
     is_settled: bool,
 }

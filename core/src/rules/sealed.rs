@@ -33,7 +33,7 @@ use crate::types::hash::{BlockHash, Hash, hash};
 use crate::types::key::PublicKey;
 use crate::types::merkle::GrowingTree;
 use crate::types::name::Name;
-use crate::types::network::{LATER_PARAMETERS_MAX, Network, Parameters, Setting, Source};
+use crate::types::network::{LATER_PARAMETERS_MAX, Network, PRIVATE, Parameters, Setting, Source};
 use crate::types::point::SealRef;
 use crate::types::tx::Statement;
 
@@ -71,7 +71,7 @@ pub struct Penalty {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct Writer {
     pub public_key: PublicKey,
-    /// The number of its last record.
+    /// The number of the member's last record.
     pub last: u64,
 }
 
@@ -84,20 +84,20 @@ pub struct SealedState {
     pub history: GrowingTree,
     /// Digest of the voters who decide on this seal.
     pub signers: Hash,
-    /// The registered masternodes, by address.
+    /// The registered masternodes, sorted by address.
     pub registry: Vec<Registered>,
-    /// Voters that the registry has dropped, with their last entries there. By address.
+    /// Voters that the registry has dropped, with their last entries there. Sorted by address.
     pub leaving: Vec<Registered>,
-    /// Masternodes that the members of a ledger network have voided: they count as not registered. By address. One stays here when it
+    /// Masternodes that the members of a ledger network have voided: they count as not registered. Sorted by address. One stays here when it
     /// leaves the registry, or its owner could register it again at once.
     pub voids: Vec<Address>,
     /// The parameters in force. A round has those of its anchor's state.
     pub parameters: Parameters,
-    /// Parameters that came with later versions of the program, by number, as far as members have decided on them. They are apart
+    /// Parameters that came with later versions of the program, sorted by number, as far as members have decided on them. They are apart
     /// from the others because all versions must compute the same bytes, whether they know a parameter or not.
     pub later_parameters: Vec<Setting>,
     /// Members heard since the oldest of the `full_seals`; while these are fewer than `voting_rounds`, all that were ever heard.
-    /// By address.
+    /// Sorted by address.
     pub heard: Vec<Heard>,
     /// Members that were heard in this round or later are active, which means that they draw tickets.
     pub active_since: Round,
@@ -114,13 +114,13 @@ pub struct SealedState {
     /// Equivocations that are proven already, as long as blocks could prove them again.
     pub offences: Vec<Offence>,
     pub penalties: Vec<Penalty>,
-    /// Who decides on the next seal, by address.
+    /// The voters on the next seal, sorted by address.
     pub voters: Vec<Voter>,
-    /// The votes of members for open decisions, by public key.
+    /// The votes of members for open decisions, sorted by public key.
     pub ballots: Vec<Ballot>,
-    /// Who has written records, by public key. Former members stay, since they may come back, and no number may be used twice.
+    /// Who has written records, sorted by public key. Former members stay, since they may come back, and no number may be used twice.
     pub writers: Vec<Writer>,
-    /// How well the members have done their work.
+    /// The members' performance counters, from which rewards are computed.
     pub figures: Figures,
 }
 
@@ -148,23 +148,23 @@ impl SealedState {
         if state.is_ordered() { Ok(state) } else { Err(StateError::Lists) }
     }
 
-    /// The canonical bytes.
+    /// Encodes the state in its canonical form.
     pub fn to_bytes(&self) -> Vec<u8> {
         codec::encode(self)
     }
 
     /// The registry's entry for an address, unless the masternode is voided.
     pub fn registered(&self, address: &Address) -> Option<&Registered> {
-        let at = self.registry.binary_search_by(|hn| hn.address.cmp(address)).ok()?;
+        let at = self.registry.binary_search_by(|entry| entry.address.cmp(address)).ok()?;
         self.registry.get(at).filter(|_| !self.is_void(address))
     }
 
-    /// All masternodes that count as registered, by address.
+    /// All masternodes that count as registered, sorted by address.
     pub fn all_registered(&self) -> impl Iterator<Item = &Registered> {
-        self.registry.iter().filter(|hn| !self.is_void(&hn.address))
+        self.registry.iter().filter(|entry| !self.is_void(&entry.address))
     }
 
-    /// Whether the members have voided a masternode.
+    /// Whether the members have voted to exclude this address, whatever the PoW ledger says.
     pub fn is_void(&self, address: &Address) -> bool {
         self.voids.binary_search(address).is_ok()
     }
@@ -177,42 +177,42 @@ impl SealedState {
     /// The member of an address: registered, or a voter that has left the registry.
     pub fn member(&self, address: &Address) -> Option<&Registered> {
         self.registered(address).or_else(|| {
-            let at = self.leaving.binary_search_by(|hn| hn.address.cmp(address)).ok()?;
+            let at = self.leaving.binary_search_by(|entry| entry.address.cmp(address)).ok()?;
             self.leaving.get(at)
         })
     }
 
-    /// What people call a member.
+    /// The name of the member with this address, if it has one.
     pub fn name_of(&self, address: &Address) -> Option<Name> {
-        if let Some(hn) = self.registered(address) {
-            return hn.name;
+        if let Some(entry) = self.registered(address) {
+            return entry.name;
         }
         // A voter that has left the registry is still known by its old name, unless another member has that name now. This is so
         // when a member has lost its key, and was admitted with a new one.
         let name = self.member(address)?.name?;
-        let is_taken = self.registry.iter().any(|hn| hn.name == Some(name));
+        let is_taken = self.registry.iter().any(|entry| entry.name == Some(name));
         (!is_taken).then_some(name)
     }
 
-    /// The members that draw tickets, by address.
+    /// The members that take part in the draw of jurors, sorted by address.
     pub fn active(&self) -> impl Iterator<Item = &Heard> {
-        self.heard.iter().filter(|hn| hn.last_round >= self.active_since)
+        self.heard.iter().filter(|entry| entry.last_round >= self.active_since)
     }
 
     /// The active member of an address.
     pub fn active_at(&self, address: &Address) -> Option<&Heard> {
-        let at = self.heard.binary_search_by(|hn| hn.address.cmp(address)).ok()?;
-        self.heard.get(at).filter(|hn| hn.last_round >= self.active_since)
+        let at = self.heard.binary_search_by(|entry| entry.address.cmp(address)).ok()?;
+        self.heard.get(at).filter(|entry| entry.last_round >= self.active_since)
     }
 
-    /// Whether all is already as a decision wants it.
+    /// Whether a decision is in effect already, so that carrying it out would change nothing.
     pub fn is_decided(&self, decision: &Decision) -> bool {
-        Decided::from(self).has(decision)
+        Decided::from(self).is_in_effect(decision)
     }
 
     /// Whether the members can carry out a decision at all, or it would keep them from making another one.
     pub fn can_decide(&self, decision: &Decision, network: &Network) -> bool {
-        Decided::from(self).after(decision, &self.voters, network).is_some()
+        Decided::from(self).with_decision(decision, &self.voters, network).is_some()
     }
 
     /// The number of a parameter in force that this version does not know. Then it cannot tell what is valid in rounds that have this
@@ -256,9 +256,9 @@ impl SealedState {
         at.map_or(0, |at| self.writers[at].last)
     }
 
-    /// How many bytes of records a masternode may have written in a round; 0 if it is no member.
+    /// How many bytes of records a masternode may have written in a round; 0 if it is not a member.
     pub fn record_share(&self, address: &Address) -> u64 {
-        let weight = self.member(address).map_or(0, |hn| u64::from(hn.weight));
+        let weight = self.member(address).map_or(0, |entry| u64::from(entry.weight));
         weight * u64::from(self.parameters.record_bytes)
     }
 
@@ -295,15 +295,15 @@ impl SealedState {
         self.active_since = Round(0);
         // The file may name voters that were never registered. Their IP is unknown, so nobody can dial them; they dial others.
         let brought = self.heard.iter().zip(voters);
-        let leaving = brought.filter(|(hn, _)| self.registered(&hn.address).is_none());
-        let entry = |(hn, voter): (&Heard, &Voter)| {
-            let unknown = || Registered::member(hn.address, None, voter.weight);
-            self.member(&hn.address).copied().unwrap_or_else(unknown)
+        let leaving = brought.filter(|(entry, _)| self.registered(&entry.address).is_none());
+        let to_leaving = |(entry, voter): (&Heard, &Voter)| {
+            let unknown = || Registered::member(entry.address, None, voter.weight);
+            self.member(&entry.address).copied().unwrap_or_else(unknown)
         };
-        self.leaving = leaving.map(entry).collect();
+        self.leaving = leaving.map(to_leaving).collect();
     }
 
-    /// H("state", …).
+    /// The hash of the encoded state, as a checkpoint contains it.
     pub fn digest(&self) -> Hash {
         hash("state", &[&self.to_bytes()])
     }
@@ -324,24 +324,35 @@ impl SealedState {
     }
 
     fn is_ordered(&self) -> bool {
-        let hns = [self.registry.len(), self.leaving.len(), self.voids.len(), self.voters.len()];
-        hns.iter().all(|count| *count <= REGISTRY_MAX)
+        let lengths =
+            [self.registry.len(), self.leaving.len(), self.voids.len(), self.voters.len()];
+        lengths.iter().all(|count| *count <= REGISTRY_MAX)
             && self.history.is_whole()
             && self.heard.len() <= 2 * REGISTRY_MAX
-            && ascend(self.registry.iter().map(|hn| hn.address))
-            && ascend(self.leaving.iter().map(|hn| hn.address))
-            && ascend(self.voids.iter())
+            && is_ascending(self.registry.iter().map(|entry| entry.address))
+            && is_ascending(self.leaving.iter().map(|entry| entry.address))
+            && is_ascending(self.voids.iter())
             && self.later_parameters.len() <= LATER_PARAMETERS_MAX
-            && ascend(self.later_parameters.iter().map(|setting| setting.parameter))
-            && ascend(self.heard.iter().map(|hn| hn.address))
-            && ascend(self.full_seals.iter())
-            && ascend(self.commitments.iter().map(|it| (it.round, it.public_key)))
-            && ascend(self.statements.iter())
-            && ascend(self.offences.iter())
-            && ascend(self.penalties.iter().map(|penalty| penalty.address))
-            && ascend(self.ballots.iter().map(|ballot| ballot.member))
-            && ascend(self.writers.iter().map(|writer| writer.public_key))
-            && ascend(self.figures.members.iter().map(|member| member.address))
+            && is_ascending(self.later_parameters.iter().map(|setting| setting.parameter))
+            && is_ascending(self.heard.iter().map(|entry| entry.address))
+            && is_ascending(self.full_seals.iter())
+            && is_ascending(self.commitments.iter().map(|it| (it.round, it.public_key)))
+            && is_ascending(self.statements.iter())
+            && is_ascending(self.offences.iter())
+            && is_ascending(self.penalties.iter().map(|penalty| penalty.address))
+            && is_ascending(self.ballots.iter().map(|ballot| ballot.member))
+            && is_ascending(self.writers.iter().map(|writer| writer.public_key))
+            && is_ascending(self.figures.members.iter().map(|member| member.address))
+    }
+
+    /// Whether the members have decided that records are served only to members.
+    pub(crate) fn is_private(&self) -> bool {
+        self.has_rules_2() && self.later_parameter(PRIVATE).is_some_and(|value| value > 0)
+    }
+
+    /// Whether a key may read on a private network: it is registered, or still a voter.
+    pub(crate) fn may_read(&self, key: &PublicKey, network: &Network) -> bool {
+        self.member(&network.address_of(key)).is_some()
     }
 }
 
@@ -356,7 +367,7 @@ impl From<&SealedState> for Decided {
     }
 }
 
-fn ascend<T: Ord>(mut items: impl Iterator<Item = T>) -> bool {
+fn is_ascending<T: Ord>(mut items: impl Iterator<Item = T>) -> bool {
     let Some(mut last) = items.next() else { return true };
     items.all(|item| {
         let later = last < item;

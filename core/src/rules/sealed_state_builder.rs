@@ -35,7 +35,7 @@ use std::rc::Rc;
 use crate::rules::beacon::Beacon;
 use crate::rules::beats::{Beats, BlockBeats};
 use crate::rules::decisions::{self, Ballot, Ballots, Decided};
-use crate::rules::figure_counter::Counter;
+use crate::rules::figure_counter::FigureCounter;
 use crate::rules::figures::Figures;
 use crate::rules::plan::Plan;
 use crate::rules::quorum::is_two_thirds;
@@ -61,16 +61,16 @@ pub struct SealedStateBuilder {
     before: Rc<Anchor>,
     /// Round of the last block added.
     round: Round,
-    /// Its round and slot, unless it is the sealed one.
+    /// The round and slot of the last block added, or `None` before the first.
     slot: Option<(Round, Slot)>,
     beats: BlockBeats,
-    /// Whether one of the blocks is of a beat.
+    /// Whether any block added so far is in a round that is a beat.
     has_beat: bool,
     /// The tree over the hashes of all blocks so far.
     history: GrowingTree,
     /// The seal that the last block names. It tells how old an equivocation is: two votes of one key for seal i can be proven
     /// only in blocks that name a seal before i + `OFFENCE_SPAN`.
-    named: SealRef,
+    named_seal: SealRef,
     /// Round of the first block since the last seal.
     first_round: Option<Round>,
     /// The members heard since the last seal: those that forged a block or have a message in one. With the round of the last
@@ -87,7 +87,7 @@ pub struct SealedStateBuilder {
     ballots: Ballots,
     /// The number of the last record of each member that has written one.
     written: BTreeMap<PublicKey, u64>,
-    figures: Counter,
+    figures: FigureCounter,
 }
 
 impl SealedStateBuilder {
@@ -102,7 +102,7 @@ impl SealedStateBuilder {
             slot: None,
             history: state.history.clone(),
             // The round seal before the last can be hundreds of indices older, and blocks may still name it.
-            named: SealRef {
+            named_seal: SealRef {
                 index: if state.has_rules_2() { 0 } else { before.seal.index },
                 ..before.seal
             },
@@ -115,7 +115,7 @@ impl SealedStateBuilder {
             offenders: BTreeSet::new(),
             ballots: state.ballots.iter().map(|it| (it.member, it.choices.clone())).collect(),
             written: state.writers.iter().map(|it| (it.public_key, it.last)).collect(),
-            figures: Counter::new(&state.figures, state.round),
+            figures: FigureCounter::new(&state.figures, state.round),
             before,
         }
     }
@@ -135,7 +135,7 @@ impl SealedStateBuilder {
         self.begin_round_in(BlockBeats::always(plan.round), network, (plan, plan_before));
     }
 
-    /// The same under either rules.
+    /// Like `begin_round`, but with a schedule of beats, so that it also works under rules 2.
     pub(crate) fn begin_round_in(
         &mut self,
         beats: BlockBeats,
@@ -153,7 +153,7 @@ impl SealedStateBuilder {
     /// Adds the next block of the chain. The block must be valid: nothing is checked here.
     pub fn apply(&mut self, network: &Network, hash: &BlockHash, header: &Header, messages: &[Tx]) {
         self.history.push(hash.0);
-        self.named = header.seal;
+        self.named_seal = header.seal;
         self.first_round.get_or_insert(header.round);
         self.seen.insert(header.forger, header.round);
         let at = (header.round, header.slot);
@@ -183,14 +183,14 @@ impl SealedStateBuilder {
                 self.commitments.insert(key, commitment);
             }
             if let Body::Ballot(decisions) = &message.body {
-                self.cast(message, decisions);
+                self.record_ballot(message, decisions);
             }
         }
     }
 
     /// Takes in a ballot, unless it comes too late: when the chain holds the sender's ballot of the next round already, or when the
     /// ballot's own round is sealed. That seal may have decided what it is about.
-    fn cast(&mut self, message: &Tx, decisions: &[Decision]) {
+    fn record_ballot(&mut self, message: &Tx, decisions: &[Decision]) {
         let (round, sender) = (message.round, message.sender);
         if self.before.checkpoint.closes(round) {
             return;
@@ -212,7 +212,7 @@ impl SealedStateBuilder {
         }
         let (decided, ballots) =
             decisions::decide(self.ballots.clone(), &before.voters, decided, self.round, network);
-        let registered = |hn: &&Registered| decided.is_registered(&hn.address);
+        let registered = |entry: &&Registered| decided.is_registered(&entry.address);
         let registered: Vec<Registered> =
             decided.registry.iter().filter(registered).copied().collect();
         let values = &before.parameters;
@@ -223,7 +223,7 @@ impl SealedStateBuilder {
             at.map_or(Round(0), |at| full_seals[at])
         };
         let mut heard = self.heard(network);
-        heard.retain(|_, hn| hn.last_round >= since(values.voting_rounds));
+        heard.retain(|_, entry| entry.last_round >= since(values.voting_rounds));
         let voters = next_voters(&registered, &heard, &self.seen)
             .or_else(|| self.without_dropped(network, &registered))
             .unwrap_or_else(|| before.voters.clone());
@@ -232,7 +232,7 @@ impl SealedStateBuilder {
         let next = self.round.next();
         let commitments = self.commitments.iter().filter(|((due, _), _)| *due >= next);
         let statements = self.statements.iter().filter(|it| it.round >= self.round);
-        let provable = |it: &&Offence| may_be_proven(&it.kind, next, &self.named);
+        let provable = |it: &&Offence| may_be_proven(&it.kind, next, &self.named_seal);
         let mut state = SealedState {
             round: self.round,
             history: self.history.clone(),
@@ -258,7 +258,7 @@ impl SealedStateBuilder {
             writers: Vec::new(),
             figures: Figures::default(),
         };
-        let members = heard.into_values().filter(|hn| state.member(&hn.address).is_some());
+        let members = heard.into_values().filter(|entry| state.member(&entry.address).is_some());
         state.heard = members.collect();
         state.writers = self.writers(network, &state);
         let members = state.members().map(|member| member.address);
@@ -266,7 +266,7 @@ impl SealedStateBuilder {
         state
     }
 
-    /// Whether all blocks are of rounds between two beats.
+    /// Whether blocks were added, and none of them is in a round that is a beat.
     fn is_quiet(&self) -> bool {
         self.first_round.is_some() && !self.has_beat
     }
@@ -289,7 +289,7 @@ impl SealedStateBuilder {
     fn forget_before(&mut self, round: Round) {
         self.statements.retain(|it| it.round.next() >= round);
         self.commitments.retain(|(due, _), _| *due >= round);
-        self.offences.retain(|it| may_be_proven(&it.kind, round, &self.named));
+        self.offences.retain(|it| may_be_proven(&it.kind, round, &self.named_seal));
     }
 
     /// The last `window` full seals, each as the round of its first block. By these the absence of members is measured. The seal of
@@ -315,7 +315,7 @@ impl SealedStateBuilder {
     /// The members that the last seal lists as heard, updated with those heard since.
     fn heard(&self, network: &Network) -> BTreeMap<Address, Heard> {
         let mut heard: BTreeMap<Address, Heard> =
-            self.before.state.heard.iter().map(|hn| (hn.address, *hn)).collect();
+            self.before.state.heard.iter().map(|entry| (entry.address, *entry)).collect();
         for (public_key, last_round) in &self.seen {
             let (address, public_key) = (network.address_of(public_key), *public_key);
             heard.insert(address, Heard { address, public_key, last_round: *last_round });
@@ -332,7 +332,7 @@ impl SealedStateBuilder {
         let before = &self.before.state.voters;
         let stays = |voter: &&Voter| {
             let address = network.address_of(&voter.public_key);
-            registry.binary_search_by(|hn| hn.address.cmp(&address)).is_ok()
+            registry.binary_search_by(|entry| entry.address.cmp(&address)).is_ok()
         };
         let staying: Vec<Voter> = before.iter().filter(stays).copied().collect();
         let is_due = network.source == Source::Members && staying.len() < before.len();
@@ -349,8 +349,9 @@ impl SealedStateBuilder {
         voters: &[Voter],
     ) -> Vec<Registered> {
         let addresses = voters.iter().map(|voter| network.address_of(&voter.public_key));
-        let gone = addresses
-            .filter(|address| registry.binary_search_by(|hn| hn.address.cmp(address)).is_err());
+        let gone = addresses.filter(|address| {
+            registry.binary_search_by(|entry| entry.address.cmp(address)).is_err()
+        });
         gone.filter_map(|address| self.before.state.member(&address).copied()).collect()
     }
 
@@ -367,7 +368,7 @@ impl SealedStateBuilder {
     }
 }
 
-/// What members weigh, by a seal.
+/// Returns a function that looks up a member's weight at this seal. Non-members weigh 0.
 fn weights(anchor: &Anchor) -> impl Fn(&Address) -> u64 {
     |address| anchor.state.member(address).map_or(0, |member| u64::from(member.weight))
 }
@@ -388,15 +389,15 @@ fn next_voters(
 ) -> Option<Vec<Voter>> {
     let (mut total, mut present, mut heaviest) = (0, 0, 0);
     let mut voters = Vec::new();
-    for hn in registry {
-        let Some(Heard { public_key, .. }) = heard.get(&hn.address) else { continue };
-        let weight = u64::from(hn.weight);
+    for entry in registry {
+        let Some(Heard { public_key, .. }) = heard.get(&entry.address) else { continue };
+        let weight = u64::from(entry.weight);
         total += weight;
         if seen.contains_key(public_key) {
             present += weight;
             heaviest = heaviest.max(weight);
         }
-        voters.push(Voter { public_key: *public_key, weight: hn.weight });
+        voters.push(Voter { public_key: *public_key, weight: entry.weight });
     }
     is_two_thirds(present - heaviest, total).then_some(voters)
 }

@@ -31,11 +31,11 @@ use crate::types::key::PublicKey;
 use crate::types::point::SealRef;
 use crate::types::tx::{Body, Statement, Tx, TxKey};
 
-/// How long an equivocation can be proven in a block (§7): for so many rounds after two blocks for one slot, and for so many
+/// How long an equivocation can be proven in a block (§7): for this many rounds after two blocks for one slot, and for this many
 /// seals after two votes for one step. The penalty lasts as many rounds.
 pub(crate) const OFFENCE_SPAN: u64 = 24;
 
-/// The state after a block.
+/// The state at the end of a chain, against which its next block is validated.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ChainState {
     /// Round of the last block, called the present round here.
@@ -80,9 +80,9 @@ pub struct Undo {
 }
 
 impl Undo {
-    /// For a block that was sealed when it came. It is never taken back.
+    /// Empty undo data for a block that was already sealed on arrival, and so is never undone.
     pub(crate) fn of_sealed(header: &Header) -> Undo {
-        ChainState::new(header.round, header.seal).nothing_to_undo()
+        ChainState::new(header.round, header.seal).empty_undo()
     }
 }
 
@@ -155,7 +155,7 @@ impl ChainState {
         self.written.last(member)
     }
 
-    /// What members have written, as the next block in this round finds it.
+    /// The members' record numbers and used quotas, as they apply to the next block in `round`.
     pub(crate) fn written_in(&self, round: Round) -> Written {
         let mut written = self.written.clone();
         if round > self.round {
@@ -176,9 +176,9 @@ impl ChainState {
         self.apply_in(BlockBeats::always(header.round), header, messages)
     }
 
-    /// The same under either rules.
+    /// Like [`ChainState::apply`], but with a schedule of beats, as rules 2 need.
     pub fn apply_in(&mut self, beats: BlockBeats, header: &Header, messages: &[Tx]) -> Undo {
-        let mut undo = self.nothing_to_undo();
+        let mut undo = self.empty_undo();
         if header.round > self.round {
             self.begin_round(header.round, &mut undo);
         }
@@ -215,7 +215,7 @@ impl ChainState {
         self.undo_in(BlockBeats::always(header.round), (header, messages), undo);
     }
 
-    /// The same under either rules.
+    /// Like [`ChainState::undo`], but with a schedule of beats, as rules 2 need.
     pub(crate) fn undo_in(
         &mut self,
         beats: BlockBeats,
@@ -253,7 +253,7 @@ impl ChainState {
         self.round = undo.round;
     }
 
-    fn nothing_to_undo(&self) -> Undo {
+    fn empty_undo(&self) -> Undo {
         Undo {
             round: self.round,
             anchors: self.anchors,
@@ -266,7 +266,7 @@ impl ChainState {
         }
     }
 
-    /// Moves on to the round of a new block. What is over goes into `undo`.
+    /// Moves on to the round of a new block, and saves the expired entries in `undo`.
     fn begin_round(&mut self, round: Round, undo: &mut Undo) {
         let before = self.anchor_of(Round(round.0 - 1));
         self.anchors = Anchors { named: self.anchors.named, present: self.anchors.named, before };

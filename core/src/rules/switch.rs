@@ -9,7 +9,7 @@ use crate::types::clock::Height;
 use crate::types::network::{SWITCH, SWITCH_HEIGHT, Setting};
 
 impl SealedState {
-    /// The height of the block whose seal has decided the switch. Nothing before that seal.
+    /// The height of the block whose seal has decided the switch. `None` before that seal.
     pub fn switch_height(&self) -> Option<Height> {
         self.later_parameter(SWITCH)?;
         Some(Height(self.later_parameter(SWITCH_HEIGHT).unwrap_or(self.history.size())))

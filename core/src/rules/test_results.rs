@@ -28,7 +28,6 @@ pub struct RoundReports {
 }
 
 impl RoundReports {
-    /// Begins to collect the reports on the tests of this plan.
     pub fn new(plan: Rc<Plan>) -> RoundReports {
         RoundReports { plan, reports: BTreeMap::new() }
     }

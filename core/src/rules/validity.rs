@@ -286,11 +286,11 @@ impl Rules<'_> {
             }
             Body::Equivocation(evidence) => {
                 self.check_evidence(evidence, block, &anchor)?;
-                // By the round of the block: the headers may be of a later round than the message.
+                // Use the rules of the block's round: the headers may be later than the message.
                 let has_rules_2 =
                     || Ok(self.anchor(&state.anchor_of(block.round))?.state.has_rules_2());
                 if evidence.is_of_two_places() && has_rules_2()? {
-                    // Not `Evidence`: a node that is behind the switch passes this on.
+                    // `Evidence` would blame the peer, which may honestly still be under rules 1.
                     return Err(Refusal::Expired);
                 }
             }
@@ -393,7 +393,7 @@ impl Rules<'_> {
             let bytes = codec::encode(&candidate.tx).len();
             match verdict {
                 Ok(()) if bytes <= bytes_left => {
-                    // A record whose turn has not come stays in the mempool.
+                    // A record that is out of order or over its quota stays in the mempool.
                     let share = self.record_share(&candidate.tx, state)?;
                     if written.check(&candidate.tx, share).is_err() {
                         continue;

@@ -1,6 +1,6 @@
 //! How much members have written: the numbers of their records, and their shares of the space (`docs/protocol.md` §7).
 //!
-//! Blocks are free, so something else must keep a member from filling them. Each may have so many bytes of records in the blocks of
+//! Blocks are free, so something else must keep a member from filling them. Each may have a quota of bytes of records in the blocks of
 //! a round: `record_bytes` for each unit of its weight. Whoever has used that up waits for the next round, and delays nobody else.
 
 use std::collections::BTreeMap;
@@ -10,7 +10,7 @@ use crate::types::codec;
 use crate::types::key::PublicKey;
 use crate::types::tx::{Body, Tx};
 
-/// What members have written up to the end of a chain.
+/// Each member's last record number and used quota, at the end of a chain.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub struct Written {
     /// The number of the last record of each member that has ever written one.
@@ -20,7 +20,7 @@ pub struct Written {
 }
 
 impl Written {
-    /// At the start of a round, when members have written records up to these numbers.
+    /// Starts a round with these last record numbers, and with no quota used.
     pub fn after(last: impl Iterator<Item = (PublicKey, u64)>) -> Written {
         Written { last: last.collect(), bytes: BTreeMap::new() }
     }
@@ -37,14 +37,14 @@ impl Written {
             return Err(Refusal::RecordGap);
         }
         let used = self.bytes.get(&record.sender).copied().unwrap_or(0);
-        if used + bytes_of(record) > share { Err(Refusal::RecordShare) } else { Ok(()) }
+        if used + encoded_len(record) > share { Err(Refusal::RecordShare) } else { Ok(()) }
     }
 
     /// Adds a message of a block, if it is a record. Within a block the order does not matter.
     pub fn add(&mut self, message: &Tx) {
         if number_of(message).is_some() {
             *self.last.entry(message.sender).or_default() += 1;
-            *self.bytes.entry(message.sender).or_default() += bytes_of(message);
+            *self.bytes.entry(message.sender).or_default() += encoded_len(message);
         }
     }
 
@@ -52,22 +52,22 @@ impl Written {
     pub fn take_back(&mut self, message: &Tx) {
         if number_of(message).is_some() {
             subtract(&mut self.last, &message.sender, 1);
-            subtract(&mut self.bytes, &message.sender, bytes_of(message));
+            subtract(&mut self.bytes, &message.sender, encoded_len(message));
         }
     }
 
-    /// A new round begins: all have their whole share again. Returns the bytes of the last round, for `end_round`.
+    /// Resets all quotas for a new round. Returns the bytes used so far, for `end_round`.
     pub fn begin_round(&mut self) -> Vec<(PublicKey, u64)> {
         std::mem::take(&mut self.bytes).into_iter().collect()
     }
 
-    /// Goes back to the end of the round before.
+    /// Undoes `begin_round` by restoring the used quotas that it returned.
     pub fn end_round(&mut self, bytes: Vec<(PublicKey, u64)>) {
         self.bytes = bytes.into_iter().collect();
     }
 }
 
-/// The number of a record; nothing for other messages.
+/// The number of a record, or `None` for other messages.
 pub(crate) fn number_of(message: &Tx) -> Option<u64> {
     match &message.body {
         Body::Record(record) => Some(record.number),
@@ -77,8 +77,8 @@ pub(crate) fn number_of(message: &Tx) -> Option<u64> {
     }
 }
 
-/// What a record counts: all of its message, with the signature.
-fn bytes_of(message: &Tx) -> u64 {
+/// The bytes that a record takes from its writer's quota: the whole signed message.
+fn encoded_len(message: &Tx) -> u64 {
     codec::encode(message).len() as u64
 }
 

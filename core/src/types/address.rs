@@ -12,7 +12,7 @@ use super::key::PublicKey;
 /// The longest address in characters: 25 bytes take at most 35 in base58. Longer texts are not decoded.
 const TEXT_MAX: usize = 35;
 
-/// `prefix ‖ BLAKE2b-160(public key) ‖ BLAKE2b-32(prefix ‖ hash)`, 25 bytes; base58 for people.
+/// A member's address, shown in base58: `prefix ‖ BLAKE2b-160(key) ‖ BLAKE2b-32(prefix ‖ hash)`.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Address(pub [u8; 25]);
 
@@ -21,11 +21,11 @@ pub struct Address(pub [u8; 25]);
 pub enum AddressError {
     /// This character does not occur in base58. With its position, counted from 1.
     Character(char, usize),
-    /// A text of so many characters does not hold 25 bytes.
+    /// The text, which has this many characters, does not decode to 25 bytes.
     Length(usize),
     /// The checksum does not fit the rest, so a character is mistyped.
     Checksum,
-    /// It is an address of another network, whose prefix is `found`.
+    /// The address belongs to another network, whose prefix is `found`.
     Network { found: u8, expected: u8 },
 }
 

@@ -18,18 +18,18 @@ use super::pow::PowAddress;
 
 /// The most masternodes in a registry, and so the most founders and the most voters (§2).
 pub const REGISTRY_MAX: usize = 4096;
-/// The field `state` of a quick seal begins with so many zero bytes. No digest does.
+/// A quick seal is marked by this many leading zero bytes in `state`, which no real digest has.
 const QUICK_ZEROS: usize = 24;
 
 /// The registry's entry of a masternode (§5).
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Registered {
     pub address: Address,
-    /// What people call it; on a ledger network nobody has a name.
+    /// The member's name. On a network with a PoW ledger nobody has one.
     pub name: Option<Name>,
     pub ip: Ipv4Addr,
     pub port: u16,
-    /// 1 to 3.
+    /// The member's weight in votes and in the draw of jurors, from 1 to 3.
     pub weight: u8,
     /// The PoW address that registered it and holds the collateral. 28 zero bytes for founders.
     pub owner: PowAddress,
@@ -51,7 +51,7 @@ pub struct Voter {
 pub struct Checkpoint {
     /// Number of the seal; genesis is 0.
     pub index: u64,
-    /// Round of its block.
+    /// The round of the sealed block.
     pub round: Round,
     pub height: Height,
     pub block: BlockHash,
@@ -78,14 +78,14 @@ pub fn registry_digest(registry: &[Registered]) -> Hash {
 }
 
 impl Registered {
-    /// A member that no PoW address has registered, and whose endpoint the registry does not tell.
+    /// The entry of a founder or an admitted member, which has no PoW owner and no endpoint.
     pub fn member(address: Address, name: Option<Name>, weight: u8) -> Registered {
         let (ip, port, since) = (Ipv4Addr::UNSPECIFIED, 0, 0);
         let (owner, reward) = (PowAddress([0; 28]), PowAddress([0; 28]));
         Registered { address, name, ip, port, weight, owner, reward, since }
     }
 
-    /// H("registered", entry): its leaf in the tree over the registry.
+    /// The hash of this entry as a leaf of the registry's Merkle tree.
     pub fn leaf(&self) -> Hash {
         hash("registered", &[&codec::encode(self)])
     }
@@ -97,7 +97,7 @@ impl Registered {
 }
 
 impl Checkpoint {
-    /// H("checkpoint", …), the identity of a seal.
+    /// The hash that identifies this checkpoint in votes and blocks.
     pub fn id(&self) -> Hash {
         hash("checkpoint", &[&codec::encode(self)])
     }
@@ -114,7 +114,7 @@ impl Checkpoint {
         self.index > 0 && (round < self.round || round == self.round && !self.is_quick())
     }
 
-    /// Whether it makes a block final and changes no state (§19). The others are *round seals*.
+    /// Whether this is a quick seal, which makes a block final but changes no state (§19).
     pub fn is_quick(&self) -> bool {
         self.state.0[..QUICK_ZEROS] == [0; QUICK_ZEROS]
     }
@@ -138,7 +138,7 @@ impl Checkpoint {
         Checkpoint { index, round, height, block, history, state, signers: self.voters, ..*self }
     }
 
-    /// Whether a checkpoint may be the next one, by its round, its block and its kind.
+    /// Whether `next` may directly follow this checkpoint, given its round, block and kind.
     pub(crate) fn may_precede(&self, next: &Checkpoint) -> bool {
         let is_higher = next.height > self.height;
         let fits = match next.is_quick() {
@@ -151,7 +151,7 @@ impl Checkpoint {
         fits && !self.closes(next.round)
     }
 
-    /// Whether this is a listed checkpoint, or a later one that its voters have decided on.
+    /// Whether this checkpoint is `listed` itself, or a later one by the voters that it names.
     pub(crate) fn vouches_for(&self, listed: &Checkpoint) -> bool {
         self == listed || self.index > listed.index && self.signers == listed.voters
     }

@@ -36,9 +36,9 @@ pub struct Height(pub u64);
 /// The moment of an event, as the shell read it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Now {
-    /// The time on the wall, which says what round and slot it is.
+    /// The wall-clock time, which determines the round and the slot.
     pub wall: Timestamp,
-    /// The time for time-outs.
+    /// The monotonic time, by which time-outs are measured.
     pub mono: Monotonic,
     /// Whether the system says that its clock is synchronised.
     pub synchronised: bool,
@@ -52,12 +52,12 @@ impl Now {
 }
 
 impl Timestamp {
-    /// From whole seconds of Unix time.
+    /// Converts whole seconds of Unix time.
     pub fn from_secs(seconds: u64) -> Timestamp {
         Timestamp(seconds.saturating_mul(1000))
     }
 
-    /// Later by milliseconds.
+    /// Adds milliseconds, saturating on overflow.
     pub fn plus(self, ms: u64) -> Timestamp {
         Timestamp(self.0.saturating_add(ms))
     }
@@ -69,7 +69,7 @@ impl Timestamp {
 }
 
 impl Monotonic {
-    /// Later by milliseconds.
+    /// Adds milliseconds, saturating on overflow.
     pub fn plus(self, ms: u64) -> Monotonic {
         Monotonic(self.0.saturating_add(ms))
     }
@@ -104,11 +104,10 @@ impl Height {
 pub struct Clock {
     /// Start of round 0.
     pub origin: Timestamp,
-    /// Length of a slot.
     pub slot_ms: u64,
-    /// Forging slots in a round.
+    /// The number of forging slots in a round.
     pub slots: u32,
-    /// Slots after them, for the seal.
+    /// The number of slots at the end of a round that are set aside for voting on its seal.
     pub seal_slots: u32,
 }
 
@@ -118,7 +117,7 @@ impl Clock {
         self.slot_ms * (u64::from(self.slots) + u64::from(self.seal_slots))
     }
 
-    /// Round and slot at a time; nothing before the origin.
+    /// Round and slot at a time, or `None` before the origin.
     pub fn at(&self, time: Timestamp) -> Option<(Round, Slot)> {
         let since = time.0.checked_sub(self.origin.0)?;
         let round = since / self.round_ms();
@@ -158,7 +157,7 @@ impl Clock {
     }
 }
 
-/// Milliseconds, short and for people: `850 ms`, `42 s`, `3 min`, `5 h 10 min`, `12 days`.
+/// Formats a duration for people: `850 ms`, `42 s`, `3 min`, `5 h 10 min`, `12 days`.
 pub fn words(ms: u64) -> String {
     let seconds = ms / 1000;
     match seconds {

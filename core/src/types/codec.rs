@@ -10,17 +10,17 @@ use postcard::ser_flavors::Flavor;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// More bytes than most values take, such as a header, a message, or an answer without bodies.
-const USUAL: usize = 384;
+/// The initial size of the encoding buffer. Most values fit, such as a header or a message.
+const INITIAL_CAPACITY: usize = 384;
 
 /// Why bytes cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum CodecError {
-    /// More bytes than this kind of value may have.
+    /// The input is longer than the limit for this kind of value.
     TooLong,
-    /// They are not a value of this type.
+    /// The bytes do not encode a value of this type.
     Malformed,
-    /// They are a value of this type, but not in its canonical form.
+    /// The bytes encode a value of this type, but not in its canonical form.
     NotCanonical,
 }
 
@@ -41,21 +41,21 @@ pub fn encode<T: Serialize>(value: &T) -> Vec<u8> {
     encode_after(&[], value)
 }
 
-/// The same, behind some other bytes.
+/// Returns `head` followed by the canonical bytes of a value.
 pub(crate) fn encode_after<T: Serialize>(head: &[u8], value: &T) -> Vec<u8> {
     // With room from the start the buffer need not grow, which would cost more than the encoding.
-    let mut bytes = Collect(Vec::with_capacity(USUAL));
+    let mut bytes = ByteCollector(Vec::with_capacity(INITIAL_CAPACITY));
     bytes.0.extend_from_slice(head);
     postcard::serialize_with_flavor(value, bytes).expect("plain values in memory always encode")
 }
 
-/// Decodes a value from its canonical bytes, of which there may be `max`.
+/// Decodes a value. Refuses input that is longer than `max` or not canonical.
 pub fn decode<T: Serialize + DeserializeOwned>(bytes: &[u8], max: usize) -> Result<T, CodecError> {
     if bytes.len() > max {
         return Err(CodecError::TooLong);
     }
     let value: T = postcard::from_bytes(bytes).map_err(|_| CodecError::Malformed)?;
-    match postcard::serialize_with_flavor(&value, Compare(bytes)) {
+    match postcard::serialize_with_flavor(&value, ByteComparer(bytes)) {
         Ok([]) => Ok(value),
         Ok(_) | Err(_) => Err(CodecError::NotCanonical),
     }
@@ -69,9 +69,9 @@ pub fn decode_start<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, CodecError> 
 
 /// Collects encoded bytes. It does the same as postcard's own collector, but adds single bytes more quickly, and keys and
 /// hashes come as single bytes.
-struct Collect(Vec<u8>);
+struct ByteCollector(Vec<u8>);
 
-impl Flavor for Collect {
+impl Flavor for ByteCollector {
     type Output = Vec<u8>;
 
     #[inline]
@@ -92,26 +92,26 @@ impl Flavor for Collect {
 }
 
 /// Says that the bytes differ. postcard offers no error for that, so it is any of its errors; `decode` does not look at it.
-const DIFFERENT: postcard::Error = postcard::Error::SerializeBufferFull;
+const MISMATCH: postcard::Error = postcard::Error::SerializeBufferFull;
 
 /// Compares encoded bytes with the expected ones as they come, without storing them. Holds the expected bytes that are still
 /// to come.
-struct Compare<'a>(&'a [u8]);
+struct ByteComparer<'a>(&'a [u8]);
 
-impl<'a> Flavor for Compare<'a> {
+impl<'a> Flavor for ByteComparer<'a> {
     type Output = &'a [u8];
 
     #[inline]
     fn try_push(&mut self, byte: u8) -> postcard::Result<()> {
         // Comparing a single byte is quicker than comparing slices of one byte.
-        let (_, rest) = self.0.split_first().filter(|(due, _)| **due == byte).ok_or(DIFFERENT)?;
+        let (_, rest) = self.0.split_first().filter(|(due, _)| **due == byte).ok_or(MISMATCH)?;
         self.0 = rest;
         Ok(())
     }
 
     #[inline]
     fn try_extend(&mut self, bytes: &[u8]) -> postcard::Result<()> {
-        self.0 = self.0.strip_prefix(bytes).ok_or(DIFFERENT)?;
+        self.0 = self.0.strip_prefix(bytes).ok_or(MISMATCH)?;
         Ok(())
     }
 

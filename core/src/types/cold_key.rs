@@ -7,36 +7,36 @@ use super::hex;
 use super::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
 use super::name::Name;
 
-/// The topic of the records that hold orders.
+/// The topic of the records that hold orders signed by cold keys.
 pub const TOPIC: &str = "cold-key";
-/// The most orders for one member. This bounds what a faulty one can make the others remember and write.
+/// The most cold-key orders for one member. This bounds what a faulty one makes others store.
 pub const ORDERS_MAX: u64 = 64;
 
-/// What a key that an order names is for.
+/// Which of a member's two keys a cold-key order replaces.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Role {
-    /// It takes the place of the key on the board.
+    /// The new key replaces the one with which the member's node signs.
     Board,
-    /// It takes the place of the cold key.
+    /// The new key replaces the cold key, which the owner keeps offline.
     Cold,
 }
 
-/// A cold key names another key. That one signs too, so nobody can name a key that is not theirs.
+/// An order by a member's cold key to use a new key. That signs too, to prove its ownership.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ColdOrder {
     pub role: Role,
-    /// One more than that of the member's order before. The first has 1, and names the key that is on the board.
+    /// The member's orders are numbered from 1. The first one names the node's current key.
     pub number: u64,
     pub cold: PublicKey,
     pub named: PublicKey,
-    /// By these two keys.
+    /// The signatures of `cold` and of `named`, in this order.
     pub signatures: [Signature; 2],
 }
 
-/// What a new board and a member say to each other.
+/// A message between a member and a new node that is to replace another by means of a cold key.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ColdMessage {
-    /// Whose cold key is this?
+    /// Asks which member has this cold key.
     Ask(PublicKey),
     /// Asks the member to write an order into the chain.
     Order(Box<ColdOrder>),
@@ -47,9 +47,9 @@ pub enum ColdMessage {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ColdAnswer {
     pub cold: ColdKey,
-    /// Whether that board is the one that answers, or is connected with it.
+    /// Whether the node to be replaced is the one that answers, or is connected with it.
     pub is_running: bool,
-    /// Whether the other voters have too little weight to seal without it.
+    /// Whether the other voters have too little weight to seal without the node to be replaced.
     pub is_needed: bool,
 }
 
@@ -57,21 +57,21 @@ pub struct ColdAnswer {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ColdKey {
     pub key: PublicKey,
-    /// The number of the last order.
+    /// The sequence number of the member's last cold-key order.
     pub number: u64,
     pub name: Option<Name>,
-    /// The key that is registered.
+    /// The key with which the member's node is registered at present.
     pub board: PublicKey,
-    /// The key that the members are voting into its place.
+    /// The key that is to replace `board`, while the members are voting on that.
     pub wanted: Option<PublicKey>,
 }
 
-/// Why an order does not count.
+/// Why a cold-key order is refused.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum ColdRefusal {
-    /// This is the cold key of no member.
+    /// No member has this cold key.
     Unknown,
-    /// The key that it names has been in use.
+    /// The new key in the order has been used before.
     Used,
     /// The member has had [`ORDERS_MAX`] orders.
     TooMany,
@@ -91,7 +91,7 @@ impl ColdOrder {
         ColdOrder { signatures, ..unsigned }
     }
 
-    /// The content of its record.
+    /// The text of the record in which this order is written into the chain.
     pub fn to_text(&self) -> String {
         let [first, second] = self.signatures.map(|it| hex::encode(&it.0));
         format!("{} {first} {second}", self.signed_text())
@@ -100,7 +100,7 @@ impl ColdOrder {
     pub(crate) fn parse(text: &str) -> Option<ColdOrder> {
         let words: Vec<&str> = text.splitn(6, ' ').collect();
         let [role, number, cold, named, first, second] = words[..] else { return None };
-        let role = [Role::Board, Role::Cold].into_iter().find(|it| it.word() == role)?;
+        let role = [Role::Board, Role::Cold].into_iter().find(|it| it.as_str() == role)?;
         let signature = |text| hex::decode_array(text).ok().map(Signature);
         Some(ColdOrder {
             role,
@@ -119,12 +119,12 @@ impl ColdOrder {
     }
 
     fn signed_text(&self) -> String {
-        format!("{} {} {} {}", self.role.word(), self.number, self.cold, self.named)
+        format!("{} {} {} {}", self.role.as_str(), self.number, self.cold, self.named)
     }
 }
 
 impl Role {
-    fn word(self) -> &'static str {
+    fn as_str(self) -> &'static str {
         match self {
             Role::Board => "board",
             Role::Cold => "cold",

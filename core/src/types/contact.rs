@@ -19,29 +19,29 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// The longest contact, in characters.
 pub const CONTACT_MAX: usize = 200;
-/// Ends of names that lead into a home network, or nowhere.
-const PRIVATE_ENDS: [&str; 9] =
+/// Top-level domains that resolve only in a private network, or not at all.
+const PRIVATE_DOMAINS: [&str; 9] =
     ["local", "localhost", "localdomain", "lan", "home", "internal", "arpa", "intranet", "private"];
 
-/// `mailto:anna@example.org`, or `https://example.org/page`.
+/// Where an owner gets alerts: `mailto:anna@example.org` or `https://example.org/page`.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Contact(String);
 
-/// Why a text is no contact.
+/// Why a text is not a valid contact.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ContactError {
-    /// It begins with neither `mailto:` nor `https://`.
+    /// The contact begins with neither `mailto:` nor `https://`.
     Kind,
-    /// There is not one mail address behind `mailto:`.
+    /// `mailto:` is not followed by exactly one valid mail address.
     Mail,
-    /// It is longer than [`CONTACT_MAX`], or has a character that no contact needs.
+    /// The contact is longer than [`CONTACT_MAX`], or has a forbidden character.
     Characters,
     /// The host is an IP address, or a name that only a home network knows.
     Private,
 }
 
 impl Contact {
-    /// A contact to which other members may write.
+    /// Parses a public contact, to which other members may send alerts.
     pub fn parse(text: &str) -> Result<Contact, ContactError> {
         if text.starts_with("http://") {
             return Err(ContactError::Kind);
@@ -49,12 +49,13 @@ impl Contact {
         let contact = Contact::parse_own(text)?;
         match split_port(contact.authority())? {
             (_, Some(_)) => Err(ContactError::Characters),
-            (host, None) if is_at_home(host) => Err(ContactError::Private),
+            (host, None) if is_private_host(host) => Err(ContactError::Private),
             (_, None) => Ok(contact),
         }
     }
 
-    /// A contact to which the owner's own board may write. `http://` is only for a server at home.
+    /// Parses a contact for the owner's own node, which may be private. Only then is `http://`
+    /// allowed.
     pub fn parse_own(text: &str) -> Result<Contact, ContactError> {
         if text.len() > CONTACT_MAX {
             return Err(ContactError::Characters);
@@ -78,23 +79,23 @@ impl Contact {
             return Err(ContactError::Characters);
         }
         let (host, _) = split_port(authority)?;
-        match scheme == "https" || is_at_home(host) {
+        match scheme == "https" || is_private_host(host) {
             true => Ok(Contact(text.to_owned())),
             false => Err(ContactError::Kind),
         }
     }
 
-    /// Whether other members may write to it.
+    /// Whether other members may send alerts to this contact.
     pub fn is_public(&self) -> bool {
         Contact::parse(&self.0).is_ok()
     }
 
-    /// The text.
+    /// The contact as a URL.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// The host of a page, without a port; nothing for a mail address.
+    /// The host of a web contact without its port, or `None` for a mail address.
     pub fn web_host(&self) -> Option<&str> {
         let (host, _) = split_port(self.authority()).ok()?;
         (!self.0.starts_with("mailto:")).then_some(host)
@@ -109,7 +110,7 @@ impl Contact {
     }
 }
 
-/// The host and the port of a page. An IPv6 address loses its brackets.
+/// Splits a URL's authority into host and port. An IPv6 address loses its brackets.
 fn split_port(authority: &str) -> Result<(&str, Option<u16>), ContactError> {
     let (host, port) = match authority.rsplit_once(':').filter(|_| !authority.ends_with(']')) {
         Some((host, port)) => {
@@ -134,12 +135,12 @@ fn check_name(host: &str) -> Result<(), ContactError> {
 }
 
 /// Whether a host is an IP address, or has a name that cannot be public.
-fn is_at_home(host: &str) -> bool {
+fn is_private_host(host: &str) -> bool {
     let Some((_, end)) = host.rsplit_once('.') else { return true };
     let end = end.to_ascii_lowercase();
     // The end of an IP address is a number, and no name ends like that.
     end.bytes().any(|byte| byte.is_ascii_digit()) && !end.starts_with("xn--")
-        || PRIVATE_ENDS.contains(&end.as_str())
+        || PRIVATE_DOMAINS.contains(&end.as_str())
 }
 
 impl fmt::Display for Contact {
@@ -186,7 +187,7 @@ impl Serialize for Contact {
 
 impl<'de> Deserialize<'de> for Contact {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Contact, D::Error> {
-        // What a peer sends is binary. Text comes from the owner's own node.
+        // Binary input comes from peers and must be public. Text comes from the owner's own node.
         let parse =
             if deserializer.is_human_readable() { Contact::parse_own } else { Contact::parse };
         parse(&String::deserialize(deserializer)?).map_err(de::Error::custom)

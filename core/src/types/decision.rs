@@ -6,7 +6,7 @@ use super::address::Address;
 use super::name::Name;
 use super::network::{Setting, Source};
 
-/// The most decisions that a member can be for at the same time.
+/// The most decisions for which a member can vote at the same time.
 pub const BALLOT_MAX: usize = 4;
 
 /// A change that takes effect when enough members are for it. It says what is to be the case afterwards, so it does no harm if
@@ -17,18 +17,18 @@ pub enum Decision {
     /// This masternode is a member, with this name and weight, and nobody else has the name. So it also gives a member another
     /// name or weight, and a new key to somebody who has lost the old one.
     Admit { member: Address, name: Name, weight: u8 },
-    /// This masternode is no member.
+    /// Removes this member from the network.
     Drop { member: Address },
-    /// A parameter of the rules has this value.
+    /// Sets a parameter of the rules to a value.
     Set(Setting),
     /// This masternode counts as not registered, whatever the PoW ledger says.
     Void { member: Address },
-    /// This masternode counts as registered if the PoW ledger says so.
+    /// Undoes `Void`: the member counts as registered again if the PoW ledger says so.
     Unvoid { member: Address },
 }
 
 impl Decision {
-    /// The masternode that it is about, if it is about one.
+    /// The member that this decision concerns, or `None` for a change of a parameter.
     pub fn member(&self) -> Option<&Address> {
         match self {
             Decision::Admit { member, .. }
@@ -54,7 +54,7 @@ impl Decision {
 
     /// Whether the members of a network can decide this at all. Where a PoW ledger says who is registered, they cannot admit or drop
     /// anybody, but they can void a masternode.
-    fn is_for(&self, source: Source) -> bool {
+    fn is_allowed_for(&self, source: Source) -> bool {
         match self {
             Decision::Admit { weight, .. } => source == Source::Members && (1..=3).contains(weight),
             Decision::Drop { .. } => source == Source::Members,
@@ -70,6 +70,6 @@ impl Decision {
 pub fn is_ballot(decisions: &[Decision], source: Source) -> bool {
     let excluded = |at: usize| decisions[..at].iter().any(|other| decisions[at].excludes(other));
     decisions.len() <= BALLOT_MAX
-        && decisions.iter().all(|decision| decision.is_for(source))
+        && decisions.iter().all(|decision| decision.is_allowed_for(source))
         && !(0..decisions.len()).any(excluded)
 }

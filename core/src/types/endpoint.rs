@@ -39,7 +39,7 @@ impl Family {
 }
 
 impl Endpoint {
-    /// The family of its address.
+    /// Whether this endpoint is IPv4 or IPv6.
     pub fn family(&self) -> Family {
         Family::of(self.ip)
     }
@@ -120,7 +120,7 @@ impl fmt::Debug for Endpoint {
     }
 }
 
-/// A text that is no IP address with a port.
+/// The error for a text that is not an IP address with a port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct EndpointError;
 

@@ -51,7 +51,7 @@ impl Evidence {
         Some(Evidence::Votes(*a.min(b), *a.max(b))).filter(Evidence::is_proof)
     }
 
-    /// The offence that it proves.
+    /// Who has signed twice according to this evidence, and in which round or seal.
     pub fn offence(&self) -> Offence {
         match self {
             Evidence::Blocks(low, _) => Offence {
@@ -64,8 +64,8 @@ impl Evidence {
         }
     }
 
-    /// Whether only one of the two was allowed, and they are in the right order. Two signatures under the same content prove
-    /// nothing.
+    /// Whether the two blocks or votes conflict, and are in canonical order. Two signatures on the
+    /// same content prove nothing.
     pub fn is_proof(&self) -> bool {
         match self {
             Evidence::Blocks(low, high) => {
@@ -81,7 +81,8 @@ impl Evidence {
         }
     }
 
-    /// Whether rules 2 allow both headers: at least one is a further block, and they are not both that at one height.
+    /// Whether these are two headers that rules 2 allow in one slot: see
+    /// `Header::signing_position`.
     pub(crate) fn is_of_two_places(&self) -> bool {
         matches!(self, Evidence::Blocks(low, high) if low.header.place() != high.header.place())
     }

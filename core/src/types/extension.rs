@@ -9,7 +9,7 @@ pub mod relay;
 pub mod reserve;
 
 use super::codec::{self, CodecError};
-use super::message::{FRAME_HEAD, FrameError, body_max};
+use super::message::{FrameError, body_max, encode_frame};
 
 use join::JoinMessage;
 use outage::OutageMessage;
@@ -51,23 +51,17 @@ impl Extension {
         }
     }
 
-    /// The whole frame.
+    /// Encodes the message as a frame: its kind, its length and its body.
     pub fn to_frame(&self) -> Vec<u8> {
-        let body = match self {
-            Extension::Relay(message) => codec::encode(message),
-            Extension::Outage(message) => codec::encode(message),
-            Extension::Join(message) => codec::encode(message),
-            Extension::Reserve(message) => codec::encode(message),
-        };
-        let length = u32::try_from(body.len()).expect("limits are far below 4 GiB");
-        let mut frame = Vec::with_capacity(FRAME_HEAD + body.len());
-        frame.push(self.kind());
-        frame.extend(length.to_be_bytes());
-        frame.extend(body);
-        frame
+        match self {
+            Extension::Relay(message) => encode_frame(self.kind(), message),
+            Extension::Outage(message) => encode_frame(self.kind(), message),
+            Extension::Join(message) => encode_frame(self.kind(), message),
+            Extension::Reserve(message) => encode_frame(self.kind(), message),
+        }
     }
 
-    /// Decodes the body of a frame. Returns nothing if its kind is not a known extension.
+    /// Decodes the body of a frame. Returns `None` if its kind is not a known extension.
     pub fn from_body(kind: u8, body: &[u8]) -> Result<Option<Extension>, FrameError> {
         let max = body_max(kind)?;
         let decoded = match kind {

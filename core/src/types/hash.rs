@@ -26,7 +26,7 @@ pub struct BlockHash(pub Hash);
 #[serde(transparent)]
 pub struct TxId(pub Hash);
 
-/// H(tag, x), where x is `parts` one after another.
+/// Hashes the concatenation of `parts` with BLAKE2b-256. `tag` separates the domains.
 pub fn hash(tag: &str, parts: &[&[u8]]) -> Hash {
     let mut hasher = Hasher::new(tag);
     for part in parts {
@@ -35,12 +35,12 @@ pub fn hash(tag: &str, parts: &[&[u8]]) -> Hash {
     hasher.finish()
 }
 
-/// H(tag, …) over input that comes in pieces.
+/// Computes the same tagged hash as [`hash`], over input that comes in pieces.
 #[derive(Clone)]
 pub struct Hasher(Blake2b<U32>);
 
 impl Hasher {
-    /// Starts H(tag, …). Tags are short constants of the protocol.
+    /// Starts a hash in the domain `tag`, which is a short constant of the protocol.
     pub fn new(tag: &str) -> Hasher {
         let mut inner = Blake2b::<U32>::new();
         let length = u8::try_from(tag.len()).expect("tags are short constants");

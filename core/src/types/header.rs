@@ -9,7 +9,7 @@ use super::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
 use super::network::Network;
 use super::point::{Point, SealRef};
 
-/// What a forger signs.
+/// The header of a block, which its forger signs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Header {
     pub height: Height,
@@ -17,7 +17,7 @@ pub struct Header {
     pub slot: Slot,
     pub timestamp: Timestamp,
     pub previous: BlockHash,
-    /// Root of the tree over the ids of its messages, which ascend.
+    /// The Merkle root over the sorted ids of the block's messages.
     pub messages_root: Hash,
     /// The newest seal that the forger knows on its chain.
     pub seal: SealRef,
@@ -34,7 +34,7 @@ pub struct SignedHeader {
 }
 
 impl Header {
-    /// What a further block has in the place of a secret.
+    /// The value of `reveal` that marks a *further block*: one that is not the first of its slot.
     pub(crate) const FURTHER: Option<Hash> = Some(Hash([0; 32]));
 
     /// Whether it is marked as a *further block*: one on a sealed block of its own slot (§19). Under rules 1 this means nothing.
@@ -42,7 +42,8 @@ impl Header {
         self.reveal == Header::FURTHER
     }
 
-    /// Under rules 2 a juror signs one header for each of these: its slot, and the height of a further block.
+    /// Under rules 2 a juror may sign one header for each such position: the round, the slot and,
+    /// for a block that is not the first of its slot, the height.
     pub(crate) fn place(&self) -> (Round, Slot, Option<Height>) {
         (self.round, self.slot, self.is_further().then_some(self.height))
     }
@@ -62,7 +63,7 @@ impl SignedHeader {
         BlockHash(hash("block", &[&codec::encode(&self.header), &self.signature.0]))
     }
 
-    /// Height and hash.
+    /// The height and hash of this block.
     pub fn point(&self) -> Point {
         Point { height: self.header.height, hash: self.hash() }
     }

@@ -5,7 +5,7 @@ use std::fmt;
 /// Why a text cannot be decoded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum HexError {
-    /// The character at this position, counted from 0, is no hex digit.
+    /// The character at this position, counted from 0, is not a hex digit.
     Digit(usize),
     /// The text has another number of digits than it should.
     Length { found: usize, expected: usize },

@@ -26,7 +26,7 @@ pub enum HostPort {
     Name(HostName, u16),
 }
 
-/// A text that is no host with a port.
+/// The error for a text that is not a dialable host with a port.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HostPortError;
 
@@ -46,27 +46,27 @@ impl HostName {
 }
 
 impl HostPort {
-    /// A host as people type it. Without a port it has the usual one.
+    /// Parses a host as people type it. A missing port defaults to [`PORT`].
     pub fn typed(text: &str) -> Result<HostPort, String> {
         let with_port = [format!("{text}:{PORT}"), format!("[{text}]:{PORT}")];
         let found = with_port.iter().find_map(|text| text.parse().ok());
         found.map_or_else(|| text.parse().map_err(|error| format!("{text:?}: {error}")), Ok)
     }
 
-    /// Such hosts with commas, semicolons or spaces between them.
+    /// Parses hosts with optional ports, separated by commas, semicolons or spaces.
     pub fn typed_list(text: &str) -> Result<Vec<HostPort>, String> {
         let hosts = text.split(|it: char| it.is_whitespace() || matches!(it, ',' | ';'));
         hosts.filter(|host| !host.is_empty()).map(HostPort::typed).collect()
     }
 
-    /// Its port.
+    /// The TCP port.
     pub fn port(&self) -> u16 {
         match self {
             HostPort::Ip(Endpoint { port, .. }) | HostPort::Name(_, port) => *port,
         }
     }
 
-    /// The endpoint, unless it has to be looked up.
+    /// The IP address and port, or `None` for a host name.
     pub fn endpoint(&self) -> Option<Endpoint> {
         match self {
             HostPort::Ip(endpoint) => Some(*endpoint),
@@ -74,7 +74,7 @@ impl HostPort {
         }
     }
 
-    /// The name, if it has one.
+    /// The host name, or `None` for an IP address.
     pub fn name(&self) -> Option<&HostName> {
         match self {
             HostPort::Ip(_) => None,
@@ -90,14 +90,14 @@ impl HostPort {
         }
     }
 
-    fn of_ip(ip: IpAddr, port: u16) -> Result<HostPort, HostPortError> {
+    fn from_ip(ip: IpAddr, port: u16) -> Result<HostPort, HostPortError> {
         Some(Endpoint { ip, port })
             .filter(Endpoint::is_dialable)
             .map(HostPort::Ip)
             .ok_or(HostPortError)
     }
 
-    fn of_name(name: String, port: u16) -> Result<HostPort, HostPortError> {
+    fn from_name(name: String, port: u16) -> Result<HostPort, HostPortError> {
         let is_allowed = |byte: u8| matches!(byte, b'a'..=b'z' | b'0'..=b'9' | b'-' | b'_');
         let is_label = |label: &str| {
             (1..=63).contains(&label.len())
@@ -118,11 +118,11 @@ impl FromStr for HostPort {
 
     fn from_str(text: &str) -> Result<HostPort, HostPortError> {
         if let Ok(Endpoint { ip, port }) = text.parse() {
-            return HostPort::of_ip(ip, port);
+            return HostPort::from_ip(ip, port);
         }
         let (name, port) = text.split_once(':').ok_or(HostPortError)?;
         let name = name.strip_suffix('.').unwrap_or(name).to_ascii_lowercase();
-        HostPort::of_name(name, port.parse().map_err(|_| HostPortError)?)
+        HostPort::from_name(name, port.parse().map_err(|_| HostPortError)?)
     }
 }
 
@@ -163,9 +163,9 @@ impl<'de> Deserialize<'de> for HostPort {
             return String::deserialize(deserializer)?.parse().map_err(de::Error::custom);
         }
         let checked = match Encoded::deserialize(deserializer)? {
-            Encoded::V4(ip, port) => HostPort::of_ip(ip.into(), port),
-            Encoded::V6(ip, port) => HostPort::of_ip(ip.into(), port),
-            Encoded::Name(name, port) => HostPort::of_name(name, port),
+            Encoded::V4(ip, port) => HostPort::from_ip(ip.into(), port),
+            Encoded::V6(ip, port) => HostPort::from_ip(ip.into(), port),
+            Encoded::Name(name, port) => HostPort::from_name(name, port),
         };
         checked.map_err(de::Error::custom)
     }

@@ -1,4 +1,4 @@
-//! How somebody who is no member yet asks to become one (`docs/protocol.md` §5).
+//! How somebody who is not a member yet asks to become one (`docs/protocol.md` §5).
 //!
 //! Anybody can connect to a node. If anybody could also ask to join, strangers would fill the list of requests, and the members would
 //! learn to ignore it. So a request needs an invitation. But a member that makes one cannot tell all others about it: some are
@@ -21,7 +21,7 @@ use super::name::Name;
 pub const INVITATION_MS: u64 = 7 * 24 * HOUR_MS;
 const HOUR_MS: u64 = 60 * 60 * 1000;
 
-/// A member's signature under a one-time key.
+/// A member's signature on the one-time key of an invitation, which proves who has invited.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Voucher {
     /// The first bytes of the public key of the member who invites: enough to find it among all members, and an invitation must
@@ -29,11 +29,11 @@ pub struct Voucher {
     pub inviter: [u8; 4],
     /// Until when the invitation can be used, in hours of Unix time.
     pub until_hour: u32,
-    /// sign("invitation", one-time key ‖ until).
+    /// The inviter's signature: sign("invitation", one-time key ‖ until).
     pub signature: Signature,
 }
 
-/// Somebody's wish to become a member.
+/// A request to become a member, authorised by an invitation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct JoinRequest {
     /// Public half of the one-time key of the invitation.
@@ -42,32 +42,32 @@ pub struct JoinRequest {
     /// The key of the future member, and how it wants to be called.
     pub applicant: PublicKey,
     pub name: Name,
-    /// sign("join", applicant ‖ name) with the one-time key.
+    /// The signature of the invitation's one-time key: sign("join", applicant ‖ name).
     pub signature: Signature,
 }
 
 /// An invitation that can still be used, or whose request is still open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct OpenInvitation {
-    /// Public half of its one-time key.
+    /// The public half of the invitation's one-time key.
     pub key: PublicKey,
-    /// As in its [`Voucher`].
+    /// When the invitation expires, in hours of Unix time.
     pub until_hour: u32,
 }
 
-/// The word of a member that an invitation of its own no longer counts.
+/// A member's signed statement that it has revoked one of its invitations.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revocation {
     pub invitation: PublicKey,
-    /// As that of the invitation, but with sign("revocation", one-time key ‖ until).
+    /// Has the fields of the invitation's voucher, but sign("revocation", one-time key ‖ until).
     pub voucher: Voucher,
 }
 
-/// What a member answers to a request.
+/// A member's answer to a request to join.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum JoinVerdict {
-    /// The members see the request now, under this name. A member may have the name already: then they need the key to admit the
-    /// sender in its place.
+    /// The request is pending under this name. If a member has the name already (`is_taken`), the
+    /// others must give the applicant's key to admit it in that member's place.
     Stands {
         name: Name,
         is_taken: bool,
@@ -77,7 +77,7 @@ pub enum JoinVerdict {
     /// Somebody else has used the invitation, or it was revoked, or the request was declined.
     Used,
     Expired,
-    /// No member has made this invitation, or who made it is no member any more.
+    /// No member has made this invitation, or who made it is not a member any more.
     NotInvited,
     /// There are too many requests.
     Full,
@@ -123,14 +123,13 @@ impl Voucher {
 }
 
 impl OpenInvitation {
-    /// Until when it can be used.
+    /// When the invitation expires.
     pub fn until(&self) -> Timestamp {
         Timestamp(u64::from(self.until_hour) * HOUR_MS)
     }
 }
 
 impl Revocation {
-    /// Takes an invitation back.
     pub(crate) fn sign(
         key: &SecretKey,
         OpenInvitation { key: invitation, until_hour }: OpenInvitation,
@@ -143,7 +142,6 @@ impl Revocation {
         Revocation { invitation, voucher: Voucher { inviter: [a, b, c, d], until_hour, signature } }
     }
 
-    /// Whether this member has signed it.
     pub(crate) fn is_signed(
         &self,
         member: &PublicKey,
@@ -170,7 +168,7 @@ impl JoinRequest {
         JoinRequest { invitation: invitation.public(), voucher, applicant, name, signature }
     }
 
-    /// Whether it comes from the owner of the one-time key.
+    /// Whether the request is signed with the invitation's one-time key.
     pub fn is_signed(&self, network_id: &Hash, verifier: &Verifier) -> bool {
         let parts: [&[u8]; 2] = [&self.applicant.0, self.name.as_str().as_bytes()];
         verifier.verify(&self.invitation, Purpose::Join, network_id, &parts, &self.signature)

@@ -6,8 +6,6 @@
 //! Ed25519 libraries disagree about some odd signatures, and nodes that disagree about a signature disagree about a block.
 //! Here the verdict of ed25519-compact 2.6 counts.
 
-mod tape;
-
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::fmt;
@@ -19,12 +17,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use super::clock::Round;
 use super::hash::{Hash, Hasher, hash};
 use super::hex;
-pub use tape::KeyResult;
-use tape::Tape;
 
 /// How many verified signatures a [`Verifier`] remembers by default. They take about 1.5 MiB.
 const VERIFIED_MAX: usize = 16_384;
-/// How many greetings made here are remembered: those of 32 simulated nodes with each other.
+/// The most cached signatures of our own `Hello`s: enough for 32 connected simulated nodes.
 const GREETINGS_MAX: usize = 2048;
 
 /// What a signature is for; its text is the tag of §1.
@@ -73,7 +69,7 @@ pub struct PublicKey(pub [u8; 32]);
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Signature(pub [u8; 64]);
 
-/// The secret half. Never printed, never serialised outside its PEM file.
+/// An Ed25519 secret key. It is never printed, and is serialised only into its PEM file.
 #[derive(Clone)]
 pub struct SecretKey(ed25519_compact::KeyPair);
 
@@ -105,7 +101,7 @@ impl fmt::Display for PemError {
 
 impl std::error::Error for PemError {}
 
-/// The bytes that are really signed.
+/// The bytes that Ed25519 signs: "hypernode" and a hash of purpose, network and content.
 fn signed_text(purpose: Purpose, network_id: &Hash, parts: &[&[u8]]) -> [u8; 41] {
     let mut hasher = Hasher::new(purpose.tag());
     hasher.update(&network_id.0);
@@ -143,7 +139,7 @@ impl SecretKey {
         if key.to_pem() == exact { Ok(key) } else { Err(PemError::Damaged) }
     }
 
-    /// PKCS#8 PEM, with a line end after it.
+    /// Encodes the key as PKCS#8 PEM, with a trailing newline.
     pub fn to_pem(&self) -> String {
         let mut text = self.0.sk.to_pem();
         if !text.ends_with('\n') {
@@ -152,7 +148,7 @@ impl SecretKey {
         text
     }
 
-    /// The public half.
+    /// The public key that belongs to this secret key.
     pub fn public(&self) -> PublicKey {
         PublicKey(*self.0.pk)
     }
@@ -163,9 +159,16 @@ impl SecretKey {
         hash("secret", &[&*self.0.sk.seed(), &network_id.0, &round.0.to_be_bytes()])
     }
 
-    /// sign(tag, parts), deterministic.
+    /// Signs the concatenation of `parts` for one purpose and network, deterministically.
     pub fn sign(&self, purpose: Purpose, network_id: &Hash, parts: &[&[u8]]) -> Signature {
         Signature(*self.0.sk.sign(signed_text(purpose, network_id, parts), None))
+    }
+
+    /// Stands in for a key in a replay. Its own signatures are invalid.
+    pub fn stand_in(public: PublicKey) -> SecretKey {
+        let mut key = SecretKey::from_seed([1; 32]);
+        key.0.pk = ed25519_compact::PublicKey::new(public.0);
+        key
     }
 }
 
@@ -199,18 +202,18 @@ impl PublicKey {
 /// That pays because a node sees the same signature several times: a message first alone and then in a block, for example.
 /// All nodes of a simulation share one verifier. That changes no result, because a signature is valid for all or for none.
 #[derive(Clone)]
-pub struct Verifier(Rc<RefCell<Verified>>);
+pub struct Verifier(Rc<RefCell<VerifierState>>);
 
-struct Verified {
-    /// How many valid signatures are remembered.
-    most: usize,
+struct VerifierState {
+    /// The most valid signatures that are cached.
+    capacity: usize,
     checks: u64,
     known: BTreeSet<Hash>,
-    /// The same, oldest first.
+    /// Exactly the entries of `known`, oldest first, for eviction.
     order: VecDeque<Hash>,
-    /// The signatures of greetings made here, by key and text.
+    /// The `Hello` signatures that were made through this verifier, by key and signed bytes.
     greetings: BTreeMap<(PublicKey, [u8; 41]), Signature>,
-    tape: Tape,
+    recorder: KeyRecorder,
 }
 
 impl Default for Verifier {
@@ -220,16 +223,16 @@ impl Default for Verifier {
 }
 
 impl Verifier {
-    /// A verifier that remembers up to `most` signatures.
-    pub fn remembering(most: usize) -> Verifier {
+    /// A verifier that remembers up to `capacity` signatures.
+    pub fn remembering(capacity: usize) -> Verifier {
         let (known, order, greetings) = (BTreeSet::new(), VecDeque::new(), BTreeMap::new());
-        Verifier(Rc::new(RefCell::new(Verified {
-            most,
+        Verifier(Rc::new(RefCell::new(VerifierState {
+            capacity,
             checks: 0,
             known,
             order,
             greetings,
-            tape: Tape::Off,
+            recorder: KeyRecorder::Off,
         })))
     }
 
@@ -243,14 +246,14 @@ impl Verifier {
         signature: &Signature,
     ) -> bool {
         let text = signed_text(purpose, network_id, parts);
-        let name = Self::name(key, &text, signature);
-        if self.0.borrow().known.contains(&name) {
+        let cache_key = Self::cache_key(key, &text, signature);
+        if self.0.borrow().known.contains(&cache_key) {
             return true;
         }
         self.0.borrow_mut().checks += 1;
         let good = key.verify_text(&text, signature);
         if good {
-            self.remember(name);
+            self.remember(cache_key);
         }
         good
     }
@@ -270,7 +273,7 @@ impl Verifier {
         signature: &Signature,
     ) -> bool {
         let text = signed_text(purpose, network_id, parts);
-        self.0.borrow().known.contains(&Self::name(key, &text, signature))
+        self.0.borrow().known.contains(&Self::cache_key(key, &text, signature))
     }
 
     /// Signs with `mark` as extra input to the secret nonce, as hedged Ed25519 does with random bytes.
@@ -278,7 +281,8 @@ impl Verifier {
     /// signing again.
     pub(crate) fn sign_marked(
         &self,
-        (key, mark): (&SecretKey, &Hash),
+        key: &SecretKey,
+        mark: &Hash,
         purpose: Purpose,
         network_id: &Hash,
         parts: &[&[u8]],
@@ -286,8 +290,8 @@ impl Verifier {
         let text = signed_text(purpose, network_id, parts);
         let noise = *mark.0.first_chunk().expect("a hash is longer than the noise");
         let sign = || Signature(*key.0.sk.sign(text, Some(ed25519_compact::Noise::new(noise))));
-        let signature = self.0.borrow_mut().tape.result(&[&text, &mark.0], sign);
-        self.remember(Self::name(&key.public(), &text, &signature));
+        let signature = self.0.borrow_mut().recorder.run(&[&text, &mark.0], sign);
+        self.remember(Self::cache_key(&key.public(), &text, &signature));
         signature
     }
 
@@ -303,8 +307,8 @@ impl Verifier {
         let (public, text) = (key.public(), signed_text(purpose, network_id, parts));
         let made = self.0.borrow().greetings.get(&(public, text)).copied();
         let sign = || made.unwrap_or_else(|| Signature(*key.0.sk.sign(text, None)));
-        let signature = self.0.borrow_mut().tape.result(&[&text, &public.0], sign);
-        self.remember(Self::name(&public, &text, &signature));
+        let signature = self.0.borrow_mut().recorder.run(&[&text, &public.0], sign);
+        self.remember(Self::cache_key(&public, &text, &signature));
         if made.is_none() && matches!(purpose, Purpose::Identity) {
             let greetings = &mut self.0.borrow_mut().greetings;
             if greetings.len() >= GREETINGS_MAX {
@@ -315,19 +319,47 @@ impl Verifier {
         signature
     }
 
-    fn name(key: &PublicKey, text: &[u8; 41], signature: &Signature) -> Hash {
+    fn cache_key(key: &PublicKey, text: &[u8; 41], signature: &Signature) -> Hash {
         hash("verified", &[&key.0, text, &signature.0])
     }
 
-    fn remember(&self, name: Hash) {
+    fn remember(&self, cache_key: Hash) {
         let mut verified = self.0.borrow_mut();
-        if verified.known.insert(name) {
-            verified.order.push_back(name);
-            if verified.order.len() > verified.most {
+        if verified.known.insert(cache_key) {
+            verified.order.push_back(cache_key);
+            if verified.order.len() > verified.capacity {
                 let oldest = verified.order.pop_front().expect("it is not empty");
                 verified.known.remove(&oldest);
             }
         }
+        debug_assert_eq!(verified.known.len(), verified.order.len());
+    }
+
+    /// Takes the signatures and secrets recorded so far, and turns recording on or off.
+    pub fn take_key_results(&self, keep_recording: bool) -> Vec<KeyResult> {
+        let next =
+            if keep_recording { KeyRecorder::Recording(Vec::new()) } else { KeyRecorder::Off };
+        match std::mem::replace(&mut self.0.borrow_mut().recorder, next) {
+            KeyRecorder::Recording(results) => results,
+            KeyRecorder::Off | KeyRecorder::Playing(_) => Vec::new(),
+        }
+    }
+
+    /// Starts a replay: signatures and secrets are looked up in `results` instead of computed.
+    pub fn play_key_results(&self, results: &[KeyResult]) {
+        self.0.borrow_mut().recorder =
+            KeyRecorder::Playing(results.iter().map(|it| (it.0, it.1)).collect());
+    }
+
+    /// Like [`SecretKey::secret_of`], but the result is recorded or replayed.
+    pub(crate) fn secret_of(&self, key: &SecretKey, network_id: &Hash, round: Round) -> Hash {
+        let compute = || {
+            let mut result = [0; 64];
+            result[..32].copy_from_slice(&key.secret_of(network_id, round).0);
+            Signature(result)
+        };
+        let result = self.0.borrow_mut().recorder.run(&[&round.0.to_be_bytes()], compute);
+        Hash(*result.0.first_chunk().expect("it has twice as many bytes"))
     }
 }
 
@@ -392,6 +424,34 @@ impl<'de> Deserialize<'de> for Signature {
         bytes[..32].copy_from_slice(&low);
         bytes[32..].copy_from_slice(&high);
         Ok(Signature(bytes))
+    }
+}
+
+/// A signature or the secret of a round, and the hash of what it is for.
+#[derive(Debug, Clone, Copy, Serialize, Deserialize)]
+pub struct KeyResult(Hash, Signature);
+
+/// Records what secret keys compute, or plays that back, so that a replay needs no key.
+enum KeyRecorder {
+    Off,
+    Recording(Vec<KeyResult>),
+    Playing(BTreeMap<Hash, Signature>),
+}
+
+impl KeyRecorder {
+    /// Runs, records or replays an operation of a key. A result that was not recorded is all zeros.
+    fn run(&mut self, of: &[&[u8]], compute: impl FnOnce() -> Signature) -> Signature {
+        match self {
+            KeyRecorder::Off => compute(),
+            KeyRecorder::Recording(results) => {
+                let result = compute();
+                results.push(KeyResult(hash("key result", of), result));
+                result
+            }
+            KeyRecorder::Playing(results) => {
+                results.get(&hash("key result", of)).copied().unwrap_or(Signature([0; 64]))
+            }
+        }
     }
 }
 

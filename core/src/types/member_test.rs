@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::clock::{Round, Slot};
 
-/// The most reports in one message. With so many it is as long as the longest record.
+/// The most test reports in one message, which is then about as long as the longest record.
 pub const REPORTS_MAX: usize = 128;
 /// The length of the answer in a bandwidth test. No answer is longer.
 pub const BANDWIDTH_BYTES: usize = 32 * 1024;
@@ -14,7 +14,7 @@ pub const BANDWIDTH_BYTES: usize = 32 * 1024;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub struct TestId {
     pub slot: Slot,
-    /// Its position among the tests of the slot.
+    /// The position of the test among those of its slot.
     pub index: u32,
 }
 
@@ -54,7 +54,7 @@ pub enum TestAnswer {
     Solution(Vec<u8>),
     /// The member does not have the block.
     Missing,
-    /// The member saves its traffic. Only a bandwidth test may be declined.
+    /// The member declines in order to save traffic. Only a bandwidth test may be declined.
     Declined,
 }
 
@@ -71,11 +71,11 @@ pub struct TestReport {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Outcome {
-    /// The tester got the right answer. The tested member has answered, and knows of no fault of its own.
+    /// From the tester: the answer was right. From the tested member: it answered without a fault.
     Passed,
-    /// The tester got a wrong answer. The tested member lacked something that it should have.
+    /// From the tester: the answer was wrong. From the tested member: it lacked the data.
     Failed,
-    /// The tester got no answer. The tested member got no question.
+    /// From the tester: no answer came. From the tested member: no question came.
     Absent,
 }
 

@@ -8,7 +8,7 @@
 //!       a    b  c    d
 //! ```
 //!
-//! The trees have the form of RFC 6962 §2.1: when the number of leaves is no power of two, the left part has the largest power of two
+//! The trees have the form of RFC 6962 §2.1: when the number of leaves is not a power of two, the left part has the largest power of two
 //! that is smaller. So a tree grows at its right end, and what is full never changes.
 //!
 //! Leaves are hashes that were made with a tag of their own, such as message ids. Inner nodes have the tag "node". So nobody can show
@@ -18,11 +18,11 @@ use serde::{Deserialize, Serialize};
 
 use super::hash::{Hash, hash};
 
-/// A tree to which leaves are added at the end. It holds only what is needed for that: the roots of its full parts.
+/// An append-only Merkle tree. It stores only the roots of its perfect subtrees.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct GrowingTree {
     size: u64,
-    /// One for each binary digit 1 of the size, the largest part first: 13 leaves are full trees of 8, 4 and 1.
+    /// The subtrees' roots, largest first, one for each set bit of `size`: 13 leaves are 8 + 4 + 1.
     full: Vec<Hash>,
 }
 
@@ -33,7 +33,7 @@ pub struct Inclusion {
     pub at: u64,
     /// Number of leaves in the tree.
     pub size: u64,
-    /// The other half at each fork on the way, from the leaf up.
+    /// The sibling hashes on the path from the leaf up to the root.
     pub path: Vec<Hash>,
 }
 
@@ -49,7 +49,7 @@ pub fn root(leaves: impl IntoIterator<Item = Hash>) -> Hash {
     tree.root()
 }
 
-/// How many of `size` leaves are in the left part. `size` is at least 2.
+/// How many of `size` leaves are in the left subtree. `size` is at least 2.
 pub(crate) fn left_part(size: u64) -> u64 {
     1 << (size - 1).ilog2()
 }
@@ -74,21 +74,22 @@ impl GrowingTree {
         parts.reduce(|right, left| join(&left, &right)).unwrap_or_else(|| hash("node", &[]))
     }
 
-    /// Its full parts: up to which leaf each goes, how many it has, and its root.
+    /// The perfect subtrees, each as the position of its end, its number of leaves and its root.
     pub(crate) fn peaks(&self) -> impl Iterator<Item = (u64, u64, Hash)> {
         let sizes =
             (0..u64::BITS).rev().map(|level| 1 << level).filter(|size| self.size & size != 0);
         sizes.zip(&self.full).map(|(size, root)| (self.size & !(size - 1), size, *root))
     }
 
-    /// Whether it has as many parts as its size asks for. One that was decoded may not.
+    /// Whether the number of subtree roots matches the size. In a decoded tree it may not.
     pub fn is_whole(&self) -> bool {
         self.full.len() == self.size.count_ones() as usize
     }
 }
 
 impl Inclusion {
-    /// Finds the way of a leaf. `part` returns the root over so many leaves from a position on; without one of them there is no way.
+    /// Builds the Merkle path of the leaf at `at`. `part(from, count)` returns the root over a
+    /// range of leaves. If one of those is missing, the result is `None`.
     pub fn find(at: u64, size: u64, part: impl Fn(u64, u64) -> Option<Hash>) -> Option<Inclusion> {
         let (mut from, mut rest, mut path) = (0, size, Vec::new());
         while rest > 1 {
@@ -105,7 +106,7 @@ impl Inclusion {
         (at < size).then_some(Inclusion { at, size, path })
     }
 
-    /// The parts whose roots the path holds: up to which leaf each goes, how many it has, and its root.
+    /// The path's sibling subtrees, each as the position of its end, its size and its root.
     pub(crate) fn parts(&self) -> Vec<(u64, u64, Hash)> {
         let parts = std::cell::RefCell::new(Vec::new());
         Inclusion::find(self.at, self.size, |from, size| {
@@ -121,7 +122,7 @@ impl Inclusion {
             .collect()
     }
 
-    /// The way of a leaf of this list.
+    /// Builds the Merkle path of `leaves[at]`.
     pub fn in_list(leaves: &[Hash], at: usize) -> Option<Inclusion> {
         let part = |from, count| {
             let (from, count) = (usize::try_from(from).ok()?, usize::try_from(count).ok()?);
@@ -130,7 +131,7 @@ impl Inclusion {
         Inclusion::find(at as u64, leaves.len() as u64, part)
     }
 
-    /// The root to which the path leads from this leaf. Nothing when the path has another length than it must have.
+    /// The root to which the path leads from this leaf. `None` when the path has another length than it must have.
     pub fn root(&self, leaf: Hash) -> Option<Hash> {
         if self.at >= self.size {
             return None;
@@ -158,15 +159,15 @@ mod tests {
         (0..count).map(|leaf| hash("leaf", &[&[leaf]])).collect()
     }
 
-    /// The shape of RFC 6962 §2.1, written as it stands there.
-    fn by_the_book(leaves: &[Hash]) -> Hash {
+    /// Computes the root by the recursive definition of RFC 6962 §2.1.
+    fn reference_root(leaves: &[Hash]) -> Hash {
         match leaves {
             [] => hash("node", &[]),
             [leaf] => *leaf,
             _ => {
                 let powers = (0..).map(|power| 1 << power);
                 let left = powers.take_while(|power| *power < leaves.len()).last().unwrap();
-                join(&by_the_book(&leaves[..left]), &by_the_book(&leaves[left..]))
+                join(&reference_root(&leaves[..left]), &reference_root(&leaves[left..]))
             }
         }
     }
@@ -174,14 +175,14 @@ mod tests {
     #[test]
     fn trees_are_those_of_the_rfc() {
         for count in 0..40 {
-            assert_eq!(root(leaves(count)), by_the_book(&leaves(count)), "{count}");
+            assert_eq!(root(leaves(count)), reference_root(&leaves(count)), "{count}");
         }
     }
 
     #[test]
     fn each_leaf_is_shown_at_its_place_and_nowhere_else() {
         for count in 1..20 {
-            let (leaves, root) = (leaves(count), by_the_book(&leaves(count)));
+            let (leaves, root) = (leaves(count), reference_root(&leaves(count)));
             for at in 0..leaves.len() {
                 let inclusion = Inclusion::in_list(&leaves, at).unwrap();
                 assert_eq!(inclusion.root(leaves[at]), Some(root), "{at} of {count}");

@@ -29,6 +29,7 @@ use super::watch::{Sending, WatchMessage};
 use past::{PastAnswer, PastQuestion};
 use space::SpaceMessage;
 
+pub(super) use frame::encode_frame;
 pub use frame::{BODIES_BYTES_MAX, FRAME_HEAD, FrameError, KIND_LATER, body_max, parse_head};
 
 /// The most ids in a [`Message::Have`] or [`Message::Want`].
@@ -37,17 +38,17 @@ pub const IDS_MAX: usize = 64;
 pub(crate) const BLOCK_IDS_MAX: usize = 1_000;
 /// The most points in a [`Message::Find`]. Each is twice as far below the tip as the one before, so 64 reach down to any height.
 pub const LOCATOR_MAX: usize = 64;
-/// Headers in one answer: 512 of 300 bytes stay below the limit of a frame.
+/// The most headers in one answer: 512 of 300 bytes stay below the limit of a frame.
 pub const HEADERS_MAX: usize = 512;
-/// Headers in the answer to a question for ancestors. One event must be able to verify all of them.
+/// The most headers in an answer to `WantAncestors`. One event must be able to verify them all.
 pub const ANCESTORS_MAX: usize = 32;
-/// Bodies asked for in one request.
+/// The most block bodies that one request may ask for.
 pub const BODIES_MAX: usize = 128;
-/// Revocations in one message, of 105 bytes each.
+/// The most revocations in one message. Each takes 105 bytes.
 pub(crate) const REVOCATIONS_MAX: usize = 128;
-/// Votes in one answer: 256 of 150 bytes stay below the limit of control messages.
+/// The most votes in one answer: 256 of 150 bytes stay below the limit of control messages.
 pub const VOTES_MAX: usize = 256;
-/// Seals in one answer, as many as fit into a frame.
+/// The most seals in one answer. Fewer are sent if they do not fit into a frame.
 pub const SEALS_MAX: usize = 64;
 /// How many bytes of a state one answer holds.
 pub const STATE_PART_BYTES: usize = 512 * 1024;
@@ -101,7 +102,7 @@ pub enum Message {
         request: u32,
         locator: Vec<Point>,
     },
-    /// The first of these points that is on the answering peer's best chain. If none is, the answer is [`Message::Gone`].
+    /// Answers `Find` with its first point that is on our best chain. Without one, `Gone` is sent.
     Intersect {
         request: u32,
         point: Point,
@@ -136,7 +137,7 @@ pub enum Message {
         prepares: Vec<u8>,
         commits: Vec<u8>,
     },
-    /// The answer: votes that the asking peer lacks.
+    /// Answers `WantVotes` with votes that the asking peer lacks.
     Votes(Vec<Vote>),
     /// The prepare quorum of the latest view for which the sender knows one.
     Prepared(Box<Quorum>),
@@ -145,7 +146,7 @@ pub enum Message {
         request: u32,
         after: u64,
     },
-    /// These seals, ascending and without gaps, as many as fit into one answer. Empty if the sender has none.
+    /// Answers `WantSeals` with as many consecutive seals as fit. Empty if the sender has none.
     Seals {
         request: u32,
         seals: Vec<Seal>,
@@ -162,24 +163,24 @@ pub enum Message {
         bytes_total: u32,
         bytes: Vec<u8>,
     },
-    /// Where members can be reached.
+    /// Exchanges and probes the addresses at which members can be reached.
     Addresses(AddressMessage),
-    /// Somebody wants to become a member. It comes from himself, or from a member that passes it on.
+    /// A request to become a member, from the applicant or from a member that forwards it.
     Join(Box<JoinRequest>),
-    /// The answer to himself: what the member says to it, and the network's definition if it may be known to him.
+    /// Answers an applicant's `Join`. It includes the network's definition if they may see it.
     Joined {
         verdict: JoinVerdict,
         definition: Vec<u8>,
     },
-    /// Who is there, and who writes to the owner of a member that is not.
+    /// Finds out which members are online, and arranges alerts to the owners of absent ones.
     Watch(Box<WatchMessage>),
     /// The question or the answer of a test between two members.
     Test(TestMessage),
     /// The sender closes the connection for this reason.
     Bye(ByeReason),
-    /// What the sender can send to the owner of the receiver.
+    /// Says which kinds of alerts the sender can deliver to the owner of the receiver.
     Sending(Sending),
-    /// Invitations that those who made them have taken back.
+    /// Announces invitations that their makers have revoked.
     Revoked(Vec<Revocation>),
     /// Goes before `Joined`: the listed checkpoints that have brought new voters, as a network file has them. They have no
     /// certificate, so a newcomer cannot get past them otherwise.
@@ -187,7 +188,7 @@ pub enum Message {
     /// From this height on the sender has all blocks. Sent on a new connection and when it changes. It also says that the sender
     /// answers `WantPast`.
     Floor(Height),
-    /// Asks about the sealed past. The answer is `Past` or `Gone`.
+    /// Asks for old seals or blocks, or for a seal to start from. The answer is `Past` or `Gone`.
     WantPast {
         request: u32,
         question: PastQuestion,
@@ -196,9 +197,9 @@ pub enum Message {
         request: u32,
         answer: Box<PastAnswer>,
     },
-    /// For a fresh read, or about a snapshot.
+    /// A request or answer on behalf of a program: for a fresh read, or for part of a snapshot.
     Space(SpaceMessage),
-    /// Between a member and a new board whose owner has a cold key.
+    /// A request or answer about replacing a member's key by means of its owner's cold key.
     Cold(ColdMessage),
 }
 
@@ -246,13 +247,13 @@ fn role(dialled: bool) -> [u8; 1] {
     [u8::from(!dialled)]
 }
 
-/// Where a peer's best chain ends, and what else it shows of its view.
+/// The end of a peer's best chain, with its newest seal and the juror that it expects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tip {
     pub point: Point,
     pub round: Round,
     pub slot: Slot,
-    /// Distinct forgers summed over rounds (§9).
+    /// The chain's weight: its distinct forgers, summed over all rounds (§9).
     pub weight: u64,
     /// The newest seal whose certificate the peer has. If its chain is as high as the sealed block, it goes through that block.
     pub seal: SealRef,
@@ -274,7 +275,7 @@ pub enum ByeReason {
     Full,
     /// A new round has begun, and the node has others on its dial list.
     Rotation,
-    /// No answer in time.
+    /// The peer did not answer in time.
     Timeout,
     /// The peer has sent more than it may.
     Budget,
@@ -293,7 +294,7 @@ pub enum ByeReason {
 }
 
 impl ByeReason {
-    /// Its name in JSON and counters.
+    /// The name of the reason in JSON and counters.
     pub fn code(self) -> &'static str {
         match self {
             ByeReason::Stopping => "stopping",
@@ -334,93 +335,16 @@ impl fmt::Display for ByeReason {
 }
 
 impl Message {
-    /// The number that stands for this kind of message in a frame.
-    pub fn kind(&self) -> u8 {
-        match self {
-            Message::Hello(_) => 1,
-            Message::Ping { .. } => 2,
-            Message::Pong { .. } => 3,
-            Message::Tip(_) => 4,
-            Message::Have(_) => 5,
-            Message::Want(_) => 6,
-            Message::Messages(_) => 7,
-            Message::NewBlock { .. } => 8,
-            Message::WantBodies { .. } => 9,
-            Message::Bodies { .. } => 10,
-            Message::Find { .. } => 11,
-            Message::Intersect { .. } => 12,
-            Message::WantHeaders { .. } => 13,
-            Message::Headers { .. } => 14,
-            Message::Gone { .. } => 15,
-            Message::Bye(_) => 16,
-            Message::Proposal(_) => 17,
-            Message::Vote(_) => 18,
-            Message::WantVotes { .. } => 19,
-            Message::Votes(_) => 20,
-            Message::Prepared(_) => 21,
-            Message::WantSeals { .. } => 22,
-            Message::Seals { .. } => 23,
-            Message::WantState { .. } => 24,
-            Message::State { .. } => 25,
-            Message::Addresses(_) => 26,
-            Message::Join(_) => 27,
-            Message::Joined { .. } => 28,
-            Message::Watch(_) => 29,
-            Message::Test(_) => 30,
-            Message::WantAncestors { .. } => 31,
-            Message::Sending(_) => 96,
-            Message::Revoked(_) => 97,
-            Message::Recoveries(_) => 98,
-            Message::Floor(_) => 99,
-            Message::WantPast { .. } => 100,
-            Message::Past { .. } => 101,
-            Message::Space(_) => 102,
-            Message::Cold(_) => 103,
-        }
-    }
-
     /// The single votes in this message. A proposal counts as a vote; the votes inside a quorum are not listed.
     pub fn votes(&self) -> &[Vote] {
-        match self {
-            Message::Vote(vote) => std::slice::from_ref(vote),
-            Message::Proposal(proposal) => std::slice::from_ref(&proposal.vote),
-            Message::Votes(votes) => votes,
-            Message::Hello(_)
-            | Message::Ping { .. }
-            | Message::Pong { .. }
-            | Message::Tip(_)
-            | Message::Have(_)
-            | Message::Want(_)
-            | Message::Messages(_)
-            | Message::NewBlock { .. }
-            | Message::WantBodies { .. }
-            | Message::Bodies { .. }
-            | Message::Find { .. }
-            | Message::Intersect { .. }
-            | Message::WantHeaders { .. }
-            | Message::WantAncestors { .. }
-            | Message::Headers { .. }
-            | Message::Gone { .. }
-            | Message::WantVotes { .. }
-            | Message::Prepared(_)
-            | Message::WantSeals { .. }
-            | Message::Seals { .. }
-            | Message::WantState { .. }
-            | Message::State { .. }
-            | Message::Addresses(_)
-            | Message::Join(_)
-            | Message::Joined { .. }
-            | Message::Sending(_)
-            | Message::Revoked(_)
-            | Message::Recoveries(_)
-            | Message::Floor(_)
-            | Message::Space(_)
-            | Message::Cold(_)
-            | Message::Past { .. }
-            | Message::WantPast { .. }
-            | Message::Watch(_)
-            | Message::Test(_)
-            | Message::Bye(_) => &[],
+        if let Message::Vote(vote) = self {
+            std::slice::from_ref(vote)
+        } else if let Message::Proposal(proposal) = self {
+            std::slice::from_ref(&proposal.vote)
+        } else if let Message::Votes(votes) = self {
+            votes
+        } else {
+            &[]
         }
     }
 }

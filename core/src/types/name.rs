@@ -13,15 +13,15 @@ pub const NAME_MAX: usize = 20;
 /// The name of a member: 1 to 20 small letters, digits and dashes, with a letter or digit at both ends.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Name {
-    /// The characters, then zeros.
+    /// The name in ASCII, padded with zeros.
     bytes: [u8; NAME_MAX],
 }
 
-/// A text that is no name.
+/// The error for a text that is not a valid name of a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NameError;
 
-/// How people call a member: by its name, or by its address if it has none.
+/// The text to display for a member: its name, or its address if it has none.
 pub fn title(name: Option<Name>, address: &str) -> String {
     name.map_or_else(|| address.to_owned(), |name| name.to_string())
 }
@@ -33,7 +33,7 @@ pub fn is_called(name: Option<Name>, address: &str, who: &str) -> bool {
 }
 
 impl Name {
-    /// A name from its text.
+    /// Checks that a text is a valid name, and converts it.
     pub fn parse(text: &str) -> Result<Name, NameError> {
         let plain = |byte: &u8| byte.is_ascii_lowercase() || byte.is_ascii_digit();
         let inner = text.bytes().all(|byte| plain(&byte) || byte == b'-');
@@ -47,7 +47,7 @@ impl Name {
         Ok(Name { bytes })
     }
 
-    /// The text.
+    /// The name as text.
     pub fn as_str(&self) -> &str {
         let end = self.bytes.iter().position(|byte| *byte == 0).unwrap_or(NAME_MAX);
         std::str::from_utf8(&self.bytes[..end]).expect("a name is ASCII")

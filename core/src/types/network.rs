@@ -41,7 +41,7 @@ pub struct Network {
     pub first_round: Round,
     pub source: Source,
     pub constants: Constants,
-    /// Those that the network begins with.
+    /// The parameters at genesis. Those in force are in the sealed state.
     pub parameters: Parameters,
     pub ledger: LedgerRules,
     pub founders: Vec<Founder>,
@@ -49,10 +49,10 @@ pub struct Network {
     pub peers: Vec<HostPort>,
     /// Checkpoints that the file lists, by index. They are not part of the network's identity, so an operator can add some.
     pub checkpoints: Vec<Listed>,
-    /// How many parameters this program knows: those with lower numbers. It is no part of the file. A test sets another number to
+    /// How many parameters this program knows: those with lower numbers. It is not part of the file. A test sets another number to
     /// play an older or a newer version.
     pub parameters_known: u16,
-    /// What its founders vote for from the start. It is no part of the network's identity.
+    /// The settings of rules 2 for which the founders vote. They are not part of the network's id.
     pub profile: Option<Profile>,
     address_forms: AddressForms,
     id: Hash,
@@ -62,7 +62,7 @@ pub struct Network {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Source {
-    /// The founders, and whom the members have admitted since.
+    /// The members are the founders, and those whom the members have admitted by vote.
     Members,
     /// Owners register their masternodes on the PoW ledger.
     Ledger,
@@ -73,18 +73,18 @@ pub enum Source {
 #[serde(deny_unknown_fields)]
 pub struct Founder {
     pub public_key: PublicKey,
-    /// What people call it.
+    /// The founder's name as a member.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub name: Option<Name>,
-    /// 1 to 3.
-    #[serde(default = "one")]
+    /// The founder's weight in votes and in the draw of jurors, from 1 to 3.
+    #[serde(default = "default_weight")]
     pub weight: u8,
-    /// Where others can try to reach it at first. It is no part of the network's identity, and the founder may move.
+    /// Where others can try to reach it at first. It is not part of the network's identity, and the founder may move.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub endpoint: Option<Endpoint>,
 }
 
-fn one() -> u8 {
+fn default_weight() -> u8 {
     1
 }
 
@@ -97,10 +97,10 @@ pub struct Constants {
     pub clock: ClockSource,
     /// The fewest messages that a block may hold. Only 0 is safe against hostile jurors (`docs/protocol/08-blocks.md`).
     pub messages_min: u32,
-    /// The fewest different senders of these messages. Only 0 is safe here, too.
+    /// The fewest distinct senders of a block's messages. Only 0 is safe against hostile jurors.
     pub senders_min: u32,
     pub test_kinds: Vec<TestKind>,
-    /// A juror forges only if so many of the connected members on its dial list have the same tip (§8).
+    /// A juror forges only if this many of the connected members on its dial list have the same tip (§8).
     pub forge_peers_min: u32,
 }
 
@@ -113,9 +113,9 @@ pub struct Constants {
 pub struct Parameters {
     /// The most messages that a block may hold.
     pub messages_max: u32,
-    /// A member that was not heard in so many full seals draws no tickets (§6). There is about one seal in a round.
+    /// A member that was not heard in this many full seals draws no tickets (§6). There is about one seal in a round.
     pub activity_rounds: u32,
-    /// A member that was not heard in so many full seals loses its vote.
+    /// A member that was not heard in this many full seals loses its vote.
     pub voting_rounds: u32,
     pub tests_per_slot: u32,
     /// How many others each masternode connects to.
@@ -128,7 +128,7 @@ pub struct Parameters {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum ClockSource {
-    /// One that was synchronised since the machine has booted.
+    /// The clock must have been synchronised since the machine booted.
     Synchronised,
     /// Any clock. For networks whose nodes are all on one machine, and so have the same clock.
     Local,
@@ -153,9 +153,9 @@ pub struct LedgerRules {
     pub depth: u64,
     /// The last block that counts is rounded down to a multiple of this.
     pub step: u64,
-    /// Earlier blocks register nobody.
+    /// Registrations in ledger blocks below this height are ignored.
     pub first_height: u64,
-    /// PoW address of the controller, 56 hex digits.
+    /// The PoW address that may unregister any member, as 56 hex digits.
     pub controller: String,
 }
 
@@ -168,26 +168,6 @@ impl Network {
     /// The test network, compiled in.
     pub fn test() -> Network {
         Network::parse(include_str!("../../networks/test.toml")).expect("a test parses the file")
-    }
-
-    /// A network from the text of its file.
-    pub fn parse(text: &str) -> Result<Network, NetworkError> {
-        file::parse(text)
-    }
-
-    /// The text that `parse` reads back as this network.
-    pub fn to_toml(&self) -> String {
-        file::write(self)
-    }
-
-    /// A network from its definition: the bytes of which its id is the hash.
-    pub fn from_definition(bytes: &[u8]) -> Result<Network, NetworkError> {
-        file::from_definition(bytes)
-    }
-
-    /// Everything that all nodes of the network must share, as bytes. Endpoints and listed checkpoints are not in it.
-    pub fn definition(&self) -> Vec<u8> {
-        file::definition(self)
     }
 
     /// Whether it is the main network, where everybody must be reachable from everywhere.
@@ -210,7 +190,7 @@ impl Network {
         self.constants.prefix
     }
 
-    /// The listed checkpoint of an index.
+    /// The checkpoint that the network file lists for this seal index, if any.
     pub fn listed(&self, index: u64) -> Option<&Listed> {
         self.checkpoints.iter().find(|listed| listed.checkpoint.index == index)
     }
@@ -235,7 +215,7 @@ impl TestKind {
 }
 
 impl Default for Constants {
-    /// What suits friends with boards at home.
+    /// The defaults suit a small network of friends with nodes at home.
     fn default() -> Constants {
         Constants {
             prefix: 0x7f,
@@ -255,7 +235,7 @@ impl Default for Constants {
 }
 
 impl Default for Parameters {
-    /// What suits friends with boards at home.
+    /// The defaults suit a small network of friends with nodes at home.
     fn default() -> Parameters {
         Parameters {
             messages_max: 1_000,
@@ -269,7 +249,7 @@ impl Default for Parameters {
 }
 
 impl Default for LedgerRules {
-    /// Those of a network without a PoW ledger: nothing reads them.
+    /// Placeholder values for a network without a PoW ledger, where they are never read.
     fn default() -> LedgerRules {
         LedgerRules { depth: 0, step: 1, first_height: 1, controller: "0".repeat(56) }
     }

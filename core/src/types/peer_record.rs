@@ -1,4 +1,4 @@
-//! Where a member can be reached, in its own words, and the messages about that (`docs/protocol.md` §18).
+//! The signed addresses of members, and the messages that spread them (`docs/protocol.md` §18).
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -21,11 +21,11 @@ pub const BUCKETS: usize = 16;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct PeerRecord {
     pub key: PublicKey,
-    /// At least one. At most one name, one IPv4 and one IPv6 address.
+    /// The member's hosts: at least one, and at most one name, one IPv4 and one IPv6 address.
     pub hosts: Vec<HostPort>,
     /// When it was signed. A later record replaces an earlier one.
     pub signed_at: Timestamp,
-    /// sign("endpoint", hosts ‖ time).
+    /// The member's signature: sign("endpoint", hosts ‖ time).
     pub signature: Signature,
 }
 
@@ -40,7 +40,7 @@ pub enum AddressMessage {
     Records(Vec<PeerRecord>),
     /// Asks the receiver to try whether the sender can be reached at this endpoint.
     Probe(Endpoint),
-    /// The answer. There is none if the receiver could not try.
+    /// Answers `Probe` with the result. It is not sent if the probe could not be made.
     Probed(Endpoint, PortState),
 }
 
@@ -76,12 +76,12 @@ impl PeerRecord {
         verifier.verify(&self.key, Purpose::Endpoint, &network.id(), &parts, &self.signature)
     }
 
-    /// The bucket in which it is compared.
+    /// The bucket that this record falls into when two nodes compare their address books.
     pub fn bucket(&self) -> usize {
         usize::from(self.key.0[0]) % BUCKETS
     }
 
-    /// Its IP addresses.
+    /// The IP addresses among the record's hosts.
     pub fn ips(&self) -> impl Iterator<Item = IpAddr> {
         self.hosts.iter().filter_map(|host| Some(host.endpoint()?.ip))
     }

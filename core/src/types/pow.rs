@@ -95,7 +95,7 @@ pub struct Order {
     pub data: String,
 }
 
-/// What such a row asks for.
+/// Whether a row of the PoW ledger registers or unregisters a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum OrderKind {
     Register,
@@ -177,7 +177,7 @@ pub fn units_of_decimal(text: &str) -> Option<i128> {
         None => (false, text.strip_prefix('+').unwrap_or(text)),
     };
     let (mantissa, exponent) = match rest.split_once(['e', 'E']) {
-        Some((mantissa, exponent)) => (mantissa, exponent_of(exponent)?),
+        Some((mantissa, exponent)) => (mantissa, parse_exponent(exponent)?),
         None => (rest, 0),
     };
     let (whole, fraction) = mantissa.split_once('.').unwrap_or((mantissa, ""));
@@ -211,7 +211,7 @@ pub fn units_of_decimal(text: &str) -> Option<i128> {
     (units <= AMOUNT_MAX).then_some(if negative { -units } else { units })
 }
 
-fn exponent_of(text: &str) -> Option<i64> {
+fn parse_exponent(text: &str) -> Option<i64> {
     let digits = text.strip_prefix(['-', '+']).unwrap_or(text);
     if digits.is_empty() || digits.len() > 4 || !digits.bytes().all(|byte| byte.is_ascii_digit()) {
         return None;

@@ -5,31 +5,31 @@
 
 use serde::{Deserialize, Serialize};
 
-/// The longest content of a record, in bytes.
+/// The longest content of a record under rules 1, in bytes.
 pub const CONTENT_MAX: usize = 1024;
-/// The same under rules 2.
+/// The longest content of a record under rules 2, in bytes.
 pub const LONG_CONTENT_MAX: usize = 60 * 1024;
 /// The longest topic, in bytes.
 pub const TOPIC_MAX: usize = 32;
 
-/// What a member has written.
+/// A text that a member writes into the chain.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Record {
-    /// One more than that of the sender's record before. The first one has 1.
+    /// The writer's sequence number. It starts at 1 and has no gaps.
     pub number: u64,
-    /// What it is about, for those who read only some records. It may be empty.
+    /// A label by which readers can filter records. It may be empty.
     pub topic: String,
     /// Any text. It is empty where a member has lost what it had written under this number.
     pub content: String,
 }
 
 impl Record {
-    /// Whether topic and content may stand in a block.
+    /// Whether the record's number, topic and content are valid under rules 1.
     pub fn is_valid(&self) -> bool {
         self.number > 0 && is_topic(&self.topic) && self.content.len() <= CONTENT_MAX
     }
 
-    /// The same under either rules. Rules 2 allow a longer text, and a colon in the topic.
+    /// Whether the record is valid. Rules 2 allow a longer content, and a colon in the topic.
     pub(crate) fn is_valid_by(&self, has_rules_2: bool) -> bool {
         let is_long_one = || {
             self.number > 0
@@ -46,7 +46,7 @@ pub fn is_topic(text: &str) -> bool {
     text.len() <= TOPIC_MAX && text.bytes().all(is_plain)
 }
 
-/// The same under rules 2, which also allow `:`.
+/// Whether a text can be a topic under rules 2, which allow `:` beside what [`is_topic`] does.
 pub fn is_topic_of_rules_2(text: &str) -> bool {
     is_topic(&text.replace(':', "."))
 }

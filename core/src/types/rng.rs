@@ -10,12 +10,12 @@ use super::hash::{Hash, hash};
 pub struct Rng([u64; 4]);
 
 impl Rng {
-    /// The stream of a seed.
+    /// Creates a generator from a seed.
     pub fn new(seed: &Hash) -> Rng {
         Rng([0, 1, 2, 3].map(|index| seed.u64_at(index) | u64::from(index == 0)))
     }
 
-    /// The stream of any text.
+    /// Creates a generator that is seeded with the hash of a text.
     pub fn from_text(text: &str) -> Rng {
         Rng::new(&hash("seed", &[text.as_bytes()]))
     }
@@ -34,24 +34,24 @@ impl Rng {
         result
     }
 
-    /// A number below `bound`; 0 when `bound` is 0.
+    /// A random number below `bound`, or 0 if `bound` is 0.
     pub fn below(&mut self, bound: u64) -> u64 {
         // The high half of a product: bias below bound / 2^64, which no use here can notice.
         let product = u128::from(self.next_u64()) * u128::from(bound);
         u64::try_from(product >> 64).expect("the high half of 128 bits")
     }
 
-    /// A number below `bound`; 0 when `bound` is 0.
+    /// A random number below `bound`, or 0 if `bound` is 0.
     pub fn below_u32(&mut self, bound: u32) -> u32 {
         u32::try_from(self.below(u64::from(bound))).expect("below a bound of 32 bits")
     }
 
-    /// True once in `of` times; never when `of` is 0.
+    /// Returns true with a probability of 1 / `of`, and never if `of` is 0.
     pub fn one_in(&mut self, of: u64) -> bool {
         of > 0 && self.below(of) == 0
     }
 
-    /// An index of a list of `length` entries.
+    /// A random index into a list of `length` entries.
     pub fn index(&mut self, length: usize) -> usize {
         usize::try_from(self.below(length as u64)).expect("below a length")
     }

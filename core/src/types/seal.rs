@@ -7,7 +7,7 @@ use super::hash::Hash;
 use super::key::{PublicKey, Purpose, SecretKey, Signature, Verifier};
 use super::network::Network;
 
-/// A step of a view.
+/// The steps of a consensus view. Tendermint calls them propose, prevote and precommit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Step {
@@ -38,7 +38,7 @@ pub struct Quorum {
     /// Who voted: one bit for each voter, in the order of their addresses, beginning with the lowest bit of the first byte.
     /// The last byte is never zero, so that there is one form.
     pub voters: Vec<u8>,
-    /// The signatures of these voters, in the same order.
+    /// One signature for each bit that is set in `voters`, in the same order.
     pub signatures: Vec<Signature>,
 }
 

@@ -72,12 +72,12 @@ pub struct Lock {
     pub value: Hash,
 }
 
-/// What a key has signed.
+/// The last block, vote and heartbeat that a key has signed, kept to prevent double signing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct SignState {
     /// The block of the latest slot. The slots before it count as signed, too, except for the gaps.
     pub block: Option<BlockRecord>,
-    /// Slots before that block which are known to be unsigned.
+    /// The ranges of slots before `block` that are known to be unsigned.
     pub gaps: Gaps,
     /// The last vote. All votes before it count as cast.
     pub vote: Option<VoteRecord>,
@@ -91,8 +91,8 @@ pub struct SignState {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ProtectionState {
-    /// It is known to be complete. Nothing is signed in any other state. This is the default, for a key that was just made and has
-    /// signed nothing.
+    /// The sign state is known to be complete, and only then is anything signed. This is the
+    /// default, for a key that was just made.
     #[default]
     Proven,
     /// This sign state was made for a key that existed before. The key may have been used elsewhere: the node listens for two
@@ -100,7 +100,7 @@ pub enum ProtectionState {
     New,
     /// The operator has asked for two rounds of listening (`hypernode sign-state wait`).
     Waiting,
-    /// It is incomplete, or may be: the operator decides how to go on.
+    /// The sign state may be incomplete, and the operator has to decide how to go on.
     Unproven(UnprovenReason),
 }
 
@@ -112,9 +112,9 @@ pub enum UnprovenReason {
     Missing,
     /// Somebody holds a signature of ours that is later than the last one in the file.
     Older,
-    /// The file is a copy of another.
+    /// The sign state's file is a copy, so the original may hold later signatures.
     Copied,
-    /// Its owner has exported it, to go on with this key elsewhere.
+    /// The owner has exported the sign state, to use this key on another machine.
     Retired,
     /// Somebody else signs with our key.
     Elsewhere,
@@ -123,11 +123,11 @@ pub enum UnprovenReason {
 /// How a signature compares with what a sign state holds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Comparison {
-    /// Its position counts as signed. Whether the key made this very signature is not known any more.
+    /// The position counts as signed, but the state no longer knows what was signed there.
     AlreadySigned,
-    /// It is the signature that the state holds.
+    /// The signature is the very one that the state holds.
     Identical,
-    /// It has the position of the signature that the state holds, but is for something else. No single node makes both.
+    /// The state holds a different signature for the same position. No single node makes both.
     Conflicting,
     /// The key has signed nothing for its position, as far as the state knows.
     New,
@@ -137,7 +137,7 @@ pub enum Comparison {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "always boxed")]
 pub enum SignError {
-    /// The key has signed something else there or later; or the vote would give up a lock.
+    /// The key has signed something else at this or a later position, or the vote drops a lock.
     Conflict { held: SignRecord, asked: SignRecord },
     /// No block is held, but the key may have signed for this slot before its sign state began.
     Unknown { asked: SignRecord },
@@ -173,8 +173,9 @@ impl SignState {
         }
         match asked {
             SignRecord::Block(block) => {
-                let gaps = self.gaps.signed(self.newest(), block.at());
-                let latest = self.block.filter(|held| held.at() > block.at()).unwrap_or(block);
+                let gaps = self.gaps.signed(self.last_signed_slot(), block.position());
+                let latest =
+                    self.block.filter(|held| held.position() > block.position()).unwrap_or(block);
                 Ok(SignState { block: Some(latest), gaps, ..*self })
             }
             SignRecord::Vote(vote) => Ok(SignState { vote: Some(vote), ..*self }),
@@ -187,7 +188,7 @@ impl SignState {
 
     /// Whether the key has signed nothing for a slot, as far as the state knows.
     pub fn is_free(&self, round: Round, slot: Slot) -> bool {
-        self.gaps.is_free(self.newest(), (round, slot))
+        self.gaps.is_free(self.last_signed_slot(), (round, slot))
     }
 
     /// Whether this can be the present slot, by what we have signed. If not, the clock is wrong. It can be in three cases: we have
@@ -195,12 +196,12 @@ impl SignState {
     /// ahead.
     pub(crate) fn may_be_now(&self, round: Round, slot: Slot) -> bool {
         let now = Some((round, slot));
-        self.newest() == now
+        self.last_signed_slot() == now
             || self.is_free(round, slot)
             || self.gaps.iter().any(|gap| gap.after == now)
     }
 
-    /// The same state, but all slots up to this one count as signed: the key may have been used elsewhere until then.
+    /// Returns a copy in which all slots up to this one count as signed.
     pub fn closed(&self, round: Round, slot: Slot) -> SignState {
         SignState { gaps: self.gaps.closed((round, slot)), ..*self }
     }
@@ -234,7 +235,8 @@ impl SignState {
     pub fn compare(&self, record: &SignRecord) -> Comparison {
         let (order, same) = match (record, &self.block, &self.vote) {
             (SignRecord::Block(block), Some(held), _)
-                if held.at() == block.at() && self.gaps.since() < Some(held.at()) =>
+                if held.position() == block.position()
+                    && self.gaps.since() < Some(held.position()) =>
             {
                 (Ordering::Equal, block.hash == held.hash)
             }
@@ -243,7 +245,7 @@ impl SignState {
                 false => (Ordering::Less, false),
             },
             (SignRecord::Vote(vote), _, Some(held)) => {
-                (vote.at().cmp(&held.at()), vote.value == held.value)
+                (vote.position().cmp(&held.position()), vote.value == held.value)
             }
             (SignRecord::Vote(_) | SignRecord::Heartbeat(_) | SignRecord::Correction(_), ..) => {
                 (Ordering::Greater, false)
@@ -264,19 +266,19 @@ impl SignState {
     /// state. Of two locks in one instance the later one stays. The protection state is that of this one.
     pub(crate) fn merged(&self, other: &SignState) -> SignState {
         let block = match (self.block, other.block) {
-            (Some(held), Some(new)) if new.at() <= held.at() => Some(held),
+            (Some(held), Some(new)) if new.position() <= held.position() => Some(held),
             (held, new) => new.or(held),
         };
         let vote = match (self.vote, other.vote) {
             (Some(held), Some(new)) => {
-                let later = if new.at() <= held.at() { held } else { new };
+                let later = if new.position() <= held.position() { held } else { new };
                 let locks = [held, new].into_iter().filter(|vote| vote.index == later.index);
                 let lock = locks.filter_map(|vote| vote.lock).max_by_key(|lock| lock.view);
                 Some(VoteRecord { lock, ..later })
             }
             (held, new) => new.or(held),
         };
-        let gaps = self.gaps.common(self.newest(), &other.gaps, other.newest());
+        let gaps = self.gaps.common(self.last_signed_slot(), &other.gaps, other.last_signed_slot());
         let heartbeat = self.heartbeat.max(other.heartbeat);
         SignState { block, gaps, vote, heartbeat, protection: self.protection }
     }
@@ -293,9 +295,8 @@ impl SignState {
         Ok(self.merged(other))
     }
 
-    /// The latest slot signed.
-    fn newest(&self) -> Option<(Round, Slot)> {
-        self.block.map(|block| block.at())
+    fn last_signed_slot(&self) -> Option<(Round, Slot)> {
+        self.block.map(|block| block.position())
     }
 
     /// The record of the same kind that the state holds.
@@ -309,19 +310,19 @@ impl SignState {
 }
 
 impl BlockRecord {
-    fn at(&self) -> (Round, Slot) {
+    fn position(&self) -> (Round, Slot) {
         (self.round, self.slot)
     }
 }
 
 impl VoteRecord {
-    fn at(&self) -> (u64, u32, Step) {
+    fn position(&self) -> (u64, u32, Step) {
         (self.index, self.view, self.step)
     }
 }
 
 impl UnprovenReason {
-    /// Its name in JSON and logs.
+    /// The name of the reason in JSON and logs.
     pub fn name(self) -> &'static str {
         match self {
             UnprovenReason::Missing => "missing",

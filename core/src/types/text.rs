@@ -14,7 +14,7 @@ pub fn is_active(character: char) -> bool {
     character.is_control() || changes_direction
 }
 
-/// A text that takes one line and does nothing to a terminal.
+/// Escapes control characters, so that the text takes one line and is safe for a terminal.
 pub fn plain(text: &str) -> Cow<'_, str> {
     if !text.contains(is_active) {
         return Cow::Borrowed(text);
@@ -36,7 +36,7 @@ pub fn mailed_words(text: &str) -> impl Iterator<Item = &str> {
     text.split(is_gap).filter(|word| !word.is_empty())
 }
 
-/// Whether a character takes no room. Chats and web pages put such ones into long words.
+/// Whether a character has zero width. Chats and web pages insert these into long words.
 pub fn is_invisible(character: char) -> bool {
     matches!(character, '\u{ad}' | '\u{200b}'..='\u{200f}' | '\u{2060}' | '\u{feff}')
 }

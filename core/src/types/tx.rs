@@ -23,7 +23,7 @@ pub const TX_BYTES_MAX: usize = 4096;
 /// A signed message of a masternode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Tx {
-    /// Valid in blocks of this round and the next; but see [`Tx::first_round`].
+    /// The message is valid in blocks of this round and the next, but see [`Tx::first_round`].
     pub round: Round,
     pub sender: PublicKey,
     pub body: Body,
@@ -44,7 +44,7 @@ pub enum Body {
     Equivocation(Box<Evidence>),
     /// All decisions that the sender is for at the moment. The latest ballot of a member replaces those before it.
     Ballot(Vec<Decision>),
-    /// Something that the sender wants to have written down.
+    /// A text that the sender writes into the chain.
     Record(Record),
 }
 
@@ -53,7 +53,7 @@ pub enum Body {
 pub enum TxKey {
     /// What a sender says about itself or its tests. Each sender may say it once.
     Statement(Statement),
-    /// What is proven about somebody. It may be said once, no matter who says it.
+    /// The key of evidence. Each offence may be reported once, no matter by whom.
     Offence(Offence),
     /// A record. Each sender has one of each number, whatever the round.
     Record { sender: PublicKey, number: u64 },
@@ -67,7 +67,7 @@ pub struct Statement {
     pub subject: Subject,
 }
 
-/// What such a message is about.
+/// The kinds of messages of which a sender may have only one in each round.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub enum Subject {
     Heartbeat,
@@ -108,8 +108,7 @@ impl Tx {
     ) -> Tx {
         let sender = key.public();
         let bytes = codec::encode(&(round, sender, &body));
-        let signature =
-            verifier.sign_marked((key, mark), Purpose::Message, &network.id(), &[&bytes]);
+        let signature = verifier.sign_marked(key, mark, Purpose::Message, &network.id(), &[&bytes]);
         Tx { round, sender, body, signature }
     }
 
@@ -133,7 +132,7 @@ impl Tx {
         }
     }
 
-    /// H("message", body ‖ signature).
+    /// The hash that identifies this message. It covers the content and the signature.
     pub fn id(&self) -> TxId {
         TxId(hash("message", &[&self.signed_bytes(), &self.signature.0]))
     }

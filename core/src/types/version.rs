@@ -11,7 +11,7 @@ pub(crate) const FIRST_WITH_EXTENSIONS: u32 = pack("0.3.0");
 /// The first version that knows the switch (§22).
 pub(crate) const FIRST_WITH_SWITCH: u32 = pack("0.3.0");
 
-/// `major.minor.patch` as a number; digits and dots only.
+/// Packs `major.minor.patch` into a number. A suffix such as `-beta` is ignored.
 const fn pack(text: &str) -> u32 {
     let bytes = text.as_bytes();
     let mut parts = [0_u32; 3];

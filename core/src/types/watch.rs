@@ -10,116 +10,116 @@ use super::network::Network;
 /// Whatever members say about each other is ignored if it is dated further than this ahead of our clock.
 pub const AHEAD_MS: u64 = 60_000;
 
-/// How many members a member can ask to write to its owner.
+/// The most members that one member can ask to alert its owner.
 pub const WATCHERS_MAX: usize = 3;
 
-/// Everything that members say to each other about who is there. All of it has the same kind of frame.
+/// A message with which members find out who is online, and arrange alerts to owners.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum WatchMessage {
-    /// Who is connected to this member, or has heard of it since then? The sender has lost it.
+    /// Asks who has heard from this member since the sender lost contact with it at `lost_at`.
     Search { member: PublicKey, lost_at: Timestamp },
-    /// A member shows that it is there, or that it is leaving.
+    /// A member proves that it is online, or announces that it is shutting down.
     LifeSign(LifeSign),
-    /// The sender leaves a contact with the receiver, or takes it back.
+    /// The sender gives the receiver its owner's contact for alerts, or withdraws it.
     Entrust(Entrusted),
-    /// Somebody has written to the owner of a member.
+    /// A watcher has sent an alert to the owner of a member.
     Told(Told),
 }
 
-/// A signed proof that a member was there at a time. Whoever holds it can pass it on.
+/// A signed proof that a member was online at a time. Anybody can forward it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LifeSign {
     pub member: PublicKey,
     pub at: Timestamp,
-    /// Whether it was being switched off, or started again, on purpose.
+    /// Whether the member was being shut down or restarted on purpose.
     pub is_leaving: bool,
-    /// Whether a program on its machine can write to owners.
+    /// Whether a program on the member's machine can send alerts to owners.
     pub can_tell: bool,
-    /// sign("life", time ‖ is leaving ‖ can tell).
+    /// The member's signature: sign("life", time ‖ is leaving ‖ can tell).
     pub signature: Signature,
 }
 
-/// Where the owner of a member wants to be told, and who is to do it.
+/// Where the owner of a member wants to get alerts, and which members are to send them.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Entrusted {
-    /// Nothing when the receiver has to do nothing, or nothing any more.
+    /// Where to send alerts, or `None` if the receiver is not, or no longer, to send any.
     pub contact: Option<Contact>,
-    /// Who is to write there: the first of them who can. At most [`WATCHERS_MAX`].
+    /// At most [`WATCHERS_MAX`] members, of which the first that is able sends the alert.
     pub watchers: Vec<PublicKey>,
-    /// Nobody writes before this time.
+    /// No alerts are sent before this time.
     pub muted_until: Timestamp,
-    /// When the owner last asked for a message, to see whether one arrives.
+    /// When the owner last asked for a test alert.
     pub tested_at: Timestamp,
 }
 
-/// What an owner is told about a board of theirs.
+/// The reason for an alert to the owner of a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Occasion {
-    /// It has vanished, or was switched off.
+    /// The node has vanished, or was switched off.
     Away,
-    /// It is back.
+    /// The node is online again.
     Back,
-    /// Nothing has happened. The owner wants to see whether messages arrive.
+    /// The owner has asked for a test alert, to see whether it arrives.
     Test,
 }
 
-/// The signed word of a member that it has written to the owner of another one.
+/// A member's signed statement that it has sent an alert to the owner of another member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Told {
-    /// Whose owner knows it.
+    /// The member whose owner was alerted.
     pub member: PublicKey,
     pub occasion: Occasion,
     pub at: Timestamp,
     pub by: PublicKey,
-    /// sign("told", member ‖ occasion ‖ time).
+    /// The signature of `by`: sign("told", member ‖ occasion ‖ time).
     pub signature: Signature,
 }
 
-/// A message that a client of this node is to write to somebody's owner.
+/// An alert that a client of this node is to send to the owner of a member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
 pub struct Notice {
     pub member: PublicKey,
     pub contact: Contact,
     pub occasion: Occasion,
-    /// When it happened.
+    /// The time of the event that the alert reports.
     pub at: Timestamp,
     /// Whether the member had said goodbye: it was switched off, and did not lose its power.
     pub is_leaving: bool,
 }
 
-/// What a client that watches says and wants.
+/// The request with which a client polls the node for alerts to send, or mutes or tests them.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct WatchCall {
-    /// It can write to owners.
+    /// Whether the client can send alerts to owners.
     pub can_tell: bool,
-    /// It has written these messages since it last asked.
+    /// The alerts that the client has sent since its last request.
     pub sent: Vec<(PublicKey, Occasion)>,
-    /// Nobody is to write to our own owner until then.
+    /// Mutes the alerts to this node's owner until this time.
     pub mute_until: Option<Timestamp>,
-    /// Our own owner wants to see whether a message arrives.
+    /// Whether this node's owner asks for a test alert.
     pub is_test: bool,
 }
 
-/// What a member can send to the owner of another one. A member that does not say it is taken to send everything.
+/// Which kinds of alerts a member can send to another's owner. By default all are assumed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Sending {
     pub mail: bool,
     pub pages: bool,
-    /// Whether its last message to that owner has failed.
+    /// Whether the sender's last alert to the receiver's owner has failed.
     pub has_failed: bool,
 }
 
-/// What the client that writes to owners can send.
+/// A client's report of which kinds of alerts it can send, and which alerts have failed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct SendingReport {
     pub mail: bool,
     pub pages: bool,
-    /// The members to whose owners its last message has failed.
+    /// The members to whose owners the client's last alert has failed.
     #[serde(default)]
     pub failed: Vec<PublicKey>,
-    /// Why its last message to anybody has failed; null if it has not.
+    /// Why the client's most recent alert has failed. Null if it has not.
     #[serde(default)]
     pub error: Option<String>,
 }
@@ -132,7 +132,7 @@ impl Sending {
 }
 
 impl LifeSign {
-    /// Signs that we are there. `is_leaving` and `can_tell` are as in [`LifeSign`].
+    /// Signs that we are online at this time. The flags are those of [`LifeSign`].
     pub fn sign(
         (key, network, verifier): (&SecretKey, &Network, &Verifier),
         at: Timestamp,
@@ -153,7 +153,7 @@ impl LifeSign {
 }
 
 impl Told {
-    /// Signs that we have written to the owner of `member`.
+    /// Signs that we have sent an alert to the owner of `member`.
     pub fn sign(
         (key, network, verifier): (&SecretKey, &Network, &Verifier),
         member: PublicKey,
@@ -173,7 +173,7 @@ impl Told {
 }
 
 impl Occasion {
-    /// Its name in documents, and for programs that write to owners.
+    /// The name of the occasion in JSON, and for the programs that send alerts.
     pub fn name(self) -> &'static str {
         match self {
             Occasion::Away => "member_away",

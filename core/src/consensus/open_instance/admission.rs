@@ -10,14 +10,14 @@ use crate::types::clock::Monotonic;
 use crate::types::network::Network;
 use crate::types::seal::{Proposal, Step, Vote};
 
-/// Proposals kept of the present view and later ones.
+/// The most proposals that an instance stores for the current view and later ones.
 pub(super) const PROPOSALS_MAX: usize = 4;
-/// A voter may go on to another view later than ours this often per base time.
-const LATER_PER_BASE: u64 = 2;
+/// How often per base time-out a voter may move on to another view that is ahead of ours.
+const FUTURE_VIEWS_PER_TIMEOUT: u64 = 2;
 
 impl OpenInstance {
     /// Whether a vote of this instance can change anything, before its signature is verified.
-    pub fn is_of_use(&self, now: Monotonic, vote: &Vote) -> bool {
+    pub fn is_vote_useful(&self, now: Monotonic, vote: &Vote) -> bool {
         if vote.index != self.index || vote.step == Step::Propose || self.is_decided() {
             return false;
         }
@@ -26,8 +26,12 @@ impl OpenInstance {
         match votes.held(&indexed) {
             // Another vote for the same step proves that the voter cheats. One such proof is enough.
             Some(value) => value != indexed.value && !self.equivocators.contains(&indexed.voter),
-            None if Some(indexed.view) > self.instance.view() => self.may_be_later(now, &indexed),
-            None => self.instance.view() == Some(indexed.view) || votes.is_late_news(&indexed),
+            None if Some(indexed.view) > self.instance.view() => {
+                self.may_admit_future_vote(now, &indexed)
+            }
+            None => {
+                self.instance.view() == Some(indexed.view) || votes.is_past_vote_useful(&indexed)
+            }
         }
     }
 
@@ -35,8 +39,8 @@ impl OpenInstance {
     /// parts belong together, and it is by the right proposer.
     ///
     /// For later views the proposer is not looked up yet. That takes a hash for each voter, and somebody could send us proposals
-    /// for one view after another. `take_proposal` does it when the signature is verified and `admits` lets the voter go on.
-    pub fn is_proposal_of_use(
+    /// for one view after another. `handle_proposal` does it when the signature is verified and `admit` lets the voter go on.
+    pub fn is_proposal_useful(
         &self,
         now: Monotonic,
         proposal: &Proposal,
@@ -55,9 +59,9 @@ impl OpenInstance {
             self.proposals.len() < PROPOSALS_MAX || self.proposals.keys().last() > Some(&vote.view);
         let Some(indexed) = IndexedVote::of(vote, &self.electorate) else { return false };
         let room = room && !self.instance.is_full(&indexed);
-        in_time && whole && room && self.is_news(proposal) && {
+        in_time && whole && room && self.is_new_proposal(proposal) && {
             if Some(vote.view) > self.instance.view() {
-                self.may_be_later(now, &indexed)
+                self.may_admit_future_vote(now, &indexed)
             } else {
                 self.proposer(network, vote.view) == Some(indexed.voter)
             }
@@ -66,22 +70,22 @@ impl OpenInstance {
 
     /// Whether we do not hold this proposal yet, or only without its prepare quorum or with an earlier one. A peer that passes a
     /// proposal on can remove the quorum, because the proposer does not sign it.
-    pub(super) fn is_news(&self, proposal: &Proposal) -> bool {
+    pub(super) fn is_new_proposal(&self, proposal: &Proposal) -> bool {
         let of_view = self.instance.proposals().of_view(proposal.vote.view);
         let same = |held: &Proposed| Some(held.value) == proposal.vote.value;
         let prepared_view = proposal.prepared.as_ref().map(|quorum| quorum.view);
         of_view.filter(same).all(|held| prepared_view > held.prepared)
     }
 
-    /// Whether a verified vote is taken. One of a later view is not if its voter goes on too fast.
-    pub(super) fn admits(&mut self, now: Monotonic, vote: &IndexedVote) -> bool {
-        let pause_ms = self.base_ms() / LATER_PER_BASE;
+    /// Whether to accept a verified vote. One of a future view counts against a rate limit.
+    pub(super) fn admit(&mut self, now: Monotonic, vote: &IndexedVote) -> bool {
+        let pause_ms = self.base_timeout_ms() / FUTURE_VIEWS_PER_TIMEOUT;
         Some(vote.view) <= self.instance.view()
-            || self.rate_limit.admits(vote.voter, vote.view, now, pause_ms)
+            || self.rate_limit.admit(vote.voter, vote.view, now, pause_ms)
     }
 
-    /// The same for a vote of a later view whose signature is not verified yet.
-    fn may_be_later(&self, now: Monotonic, vote: &IndexedVote) -> bool {
+    /// Whether the rate limit would admit this unverified vote of a future view.
+    fn may_admit_future_vote(&self, now: Monotonic, vote: &IndexedVote) -> bool {
         self.rate_limit.may_admit(vote.voter, vote.view, now)
     }
 }

@@ -1,4 +1,4 @@
-//! How our votes leave this node: signed, written to disk, sent, and sent again while nothing goes on.
+//! Signs our votes, writes them to disk, sends them, and resends them while the voting is stalled.
 
 use super::{OpenInstance, Outcome, VoterInputs};
 use crate::consensus::instance::Input;
@@ -12,7 +12,6 @@ use crate::contract::tables::{self, Reader, Table};
 use crate::types::clock::Monotonic;
 use crate::types::key::{SecretKey, Verifier};
 use crate::types::message::Message;
-use crate::types::network::Network;
 use crate::types::seal::{Proposal, Quorum, Step, Vote};
 use crate::types::sign::{SignRecord, SignState, VoteRecord};
 
@@ -22,19 +21,20 @@ impl OpenInstance {
         &mut self,
         ctx: &mut EventContext,
         inputs: &VoterInputs,
-        (key, network, verifier): (&SecretKey, &Network, &Verifier),
+        key: &SecretKey,
+        verifier: &Verifier,
         signed: &mut SignState,
         outcomes: &mut Vec<Outcome>,
     ) {
         let Some(UnsignedVote { record, prepared }) = self.outgoing.next() else { return };
-        // It waited until we were allowed to sign, and the others are in a later view. There it counts for nothing.
+        // The view has moved on while this vote waited to be signed, so it is useless now.
         if self.instance.view().is_some_and(|now| record.view < now) {
             return;
         }
         // Our chain may have changed since the algorithm chose this vote. A prepare for a value that we would refuse now becomes
         // a prepare for nothing: without any vote of ours the others might wait for ever. Only the vote that was signed last
         // before a restart is sent again as it was.
-        let stays = signed.vote == Some(record) || self.is_prepared_still(&record);
+        let stays = signed.vote == Some(record) || self.would_still_cast(&record);
         let record = if stays { record } else { VoteRecord { value: None, ..record } };
         let quorum = prepared.as_ref().and_then(|prepared| self.quorum_of(prepared));
         if prepared.is_some() && quorum.is_none() {
@@ -42,11 +42,11 @@ impl OpenInstance {
             return;
         }
         if let Some(quorum) = &quorum {
-            self.hold(quorum);
+            self.update_prepare_quorum(quorum);
         }
         let prepared_view = quorum.as_ref().map(|quorum| quorum.view);
         let needed = prepared_view.max(record.lock.map(|lock| lock.view));
-        let kept = self.kept_view(ctx);
+        let kept = self.stored_quorum_view(ctx);
         // The quorum on which this vote rests has to be on disk before the vote is noted: after a crash between the two we
         // would be locked on a value without being able to prove why. In one event the sign state is written first, so the
         // quorum is written in this event and the vote is signed in the next. When we do not have the quorum, since it was
@@ -70,29 +70,29 @@ impl OpenInstance {
         }
         ctx.out.guard(asked);
         let position = (record.index, record.view, record.step);
-        let vote = Vote::sign(position, record.value, key, network, verifier);
+        let vote = Vote::sign(position, record.value, key, inputs.chain.network(), verifier);
         let indexed = IndexedVote::of(&vote, &self.electorate);
-        let peers = masternodes(inputs, None);
+        let peers = connected_members(inputs, None);
         if record.step == Step::Propose {
             // After a restart our candidate has to be computed again. When it is another one now, the proposal is lost.
             let ours = self.candidate(ctx, inputs);
             let both = ours.iter().flat_map(|ours| [Some(ours.present), ours.renewed]);
-            both.flatten().for_each(|checkpoint| self.know(checkpoint));
+            both.flatten().for_each(|checkpoint| self.remember_checkpoint(checkpoint));
             let checkpoint = record.value.and_then(|value| self.checkpoint(&value));
             let Some(checkpoint) = checkpoint else { return };
             let proposal = Proposal { vote, checkpoint, prepared: quorum };
-            self.outgoing.proposed(proposal.clone());
+            self.outgoing.record_proposal(proposal.clone());
             self.proposals.insert(record.view, proposal.clone());
-            let of = (record.view, proposal.prepared.is_some());
-            let verdict = self.verdict_on(ctx, inputs, &checkpoint, of);
+            let has_quorum = proposal.prepared.is_some();
+            let verdict = self.verdict_on(ctx, inputs, &checkpoint, record.view, has_quorum);
             ctx.out.broadcast(peers, Message::Proposal(Box::new(proposal)));
             let Some(indexed) = indexed else { return };
             self.input(ctx.now, Input::Proposal { vote: indexed, prepared, verdict }, outcomes);
         } else {
-            self.outgoing.voted(vote);
-            self.gossip.voted(
+            self.outgoing.record_vote(vote);
+            self.gossip.record_vote(
                 ctx.now.mono,
-                self.base_ms(),
+                self.base_timeout_ms(),
                 peers.len() + 1 < self.electorate.voters().len(),
             );
             ctx.out.broadcast(peers, Message::Vote(vote));
@@ -104,7 +104,7 @@ impl OpenInstance {
 
     /// Whether we would still cast this vote. Only for a prepare of a value can this have changed (lines 22 and 28 of the
     /// algorithm).
-    fn is_prepared_still(&self, record: &VoteRecord) -> bool {
+    fn would_still_cast(&self, record: &VoteRecord) -> bool {
         let Some(value) = record.value.filter(|_| record.step == Step::Prepare) else {
             return true;
         };
@@ -117,7 +117,7 @@ impl OpenInstance {
     }
 
     /// The view of the prepare quorum on disk.
-    fn kept_view(&self, ctx: &EventContext) -> Option<u32> {
+    fn stored_quorum_view(&self, ctx: &EventContext) -> Option<u32> {
         let kept = ctx.db.get(Table::Prepared, &tables::index_key(self.index))?;
         tables::parse::<Quorum>(&kept).map(|kept| kept.view)
     }
@@ -136,21 +136,21 @@ impl OpenInstance {
         }
     }
 
-    /// If nothing has gone on for a while, messages may have got lost. Then we send our votes again, and ask one peer for the
-    /// votes that we lack, which we also do earlier (`gossip.rs`).
-    pub fn repeat(&mut self, ctx: &mut EventContext, inputs: &VoterInputs) {
+    /// Resends our votes when the voting has stalled, since messages may have been lost. Also asks
+    /// one peer for the votes that we lack, then or earlier (`gossip.rs`).
+    pub fn resend_if_stalled(&mut self, ctx: &mut EventContext, inputs: &VoterInputs) {
         let is_due = |at: Option<Monotonic>| at.is_some_and(|at| ctx.now.mono >= at);
-        let (repeats, asks) = (is_due(self.outgoing.again_at()), is_due(self.gossip.due()));
+        let (repeats, asks) = (is_due(self.outgoing.resend_at()), is_due(self.gossip.due()));
         if self.is_decided() || self.started.is_none() || !repeats && !asks {
             return;
         }
-        let peers = masternodes(inputs, None);
+        let peers = connected_members(inputs, None);
         if repeats {
-            self.outgoing.rest_until(ctx.now.mono.plus(self.base_ms()));
+            self.outgoing.schedule_resend(ctx.now.mono.plus(self.base_timeout_ms()));
             self.resend(ctx, peers.clone());
         }
         if let (Some(peer), Some(at)) =
-            (self.gossip.ask(&peers, self.base_ms()), self.instance.view())
+            (self.gossip.next_peer_to_ask(&peers, self.base_timeout_ms()), self.instance.view())
         {
             let votes = self.instance.votes();
             let (prepares, commits) = (votes.bitmap(Step::Prepare), votes.bitmap(Step::Commit));
@@ -160,8 +160,8 @@ impl OpenInstance {
     }
 }
 
-/// All connected masternodes, without this one if there is one to leave out.
-pub(super) fn masternodes(inputs: &VoterInputs, except: Option<PeerId>) -> Vec<PeerId> {
-    let of_use = inputs.peers.ready().filter(|peer| peer.masternode && Some(peer.id) != except);
-    of_use.map(|peer| peer.id).collect()
+/// All connected members other than `except`.
+pub(super) fn connected_members(inputs: &VoterInputs, except: Option<PeerId>) -> Vec<PeerId> {
+    let members = inputs.peers.ready().filter(|peer| peer.masternode && Some(peer.id) != except);
+    members.map(|peer| peer.id).collect()
 }

@@ -29,19 +29,11 @@ fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
     let mut ctx = fixture::event_context(&network, 0, &disk);
     let (now, electorate) = (ctx.now, Rc::clone(certificates.electorate()));
     let own = Some(key.public());
-    let mut open = OpenInstance::new(
-        &network,
-        (chain.adopted(), chain.sealed()),
-        electorate,
-        own,
-        None,
-        now,
-        &ctx.db,
-    );
+    let mut open = OpenInstance::new(&chain, electorate, own, None, now, &ctx.db);
     let mut outcomes = Vec::new();
     let (checkpoint, voter) =
         (fixture::checkpoint(1, 7), open.proposer(&network, 0).expect("voters"));
-    open.know(checkpoint);
+    open.remember_checkpoint(checkpoint);
     open.input(now, Input::Start, &mut outcomes);
     let (value, signature) = (checkpoint.id(), Signature([1; 64]));
     let indexed =
@@ -63,7 +55,7 @@ fn signs_after(verdict: Verdict, before: Option<VoteRecord>) -> VoteRecord {
     };
     let mut signed =
         SignState { protection: ProtectionState::Proven, vote: before, ..SignState::default() };
-    open.sign_one(&mut ctx, &inputs, (&key, &network, &verifier), &mut signed, &mut outcomes);
+    open.sign_one(&mut ctx, &inputs, &key, &verifier, &mut signed, &mut outcomes);
     let record = signed.vote.expect("it has signed");
     let (_, sent) = open.outgoing.sent();
     let sent: Vec<_> = sent.iter().map(|vote| (vote.view, vote.step, vote.value)).collect();
@@ -83,7 +75,7 @@ fn waiting_prepare_becomes_nil_when_its_value_is_no_longer_acceptable() {
     ] {
         assert_eq!(signs_after(verdict, None), prepare(signs), "{verdict:?}");
     }
-    // What was signed before a restart is never another vote.
+    // A vote that was signed before a restart is resent unchanged.
     let before = Some(prepare(value));
     assert_eq!(signs_after(Verdict::Sound, before), prepare(value));
 }
@@ -97,15 +89,7 @@ fn proposals_that_are_not_kept_displace_no_checkpoint() {
     let certificates = Certificates::open(network.clone(), verifier, &disk).expect("an empty disk");
     let mut ctx = fixture::event_context(&network, 0, &disk);
     let (now, electorate) = (ctx.now, Rc::clone(certificates.electorate()));
-    let mut open = OpenInstance::new(
-        &network,
-        (chain.adopted(), chain.sealed()),
-        electorate,
-        None,
-        None,
-        now,
-        &ctx.db,
-    );
+    let mut open = OpenInstance::new(&chain, electorate, None, None, now, &ctx.db);
     let ledger = LedgerFollower::new(Rc::new(chain.network().clone()));
     let (chain, ledger, peers, certificates) = (&chain, &ledger, &peers, &certificates);
     let inputs = VoterInputs {
@@ -120,7 +104,7 @@ fn proposals_that_are_not_kept_displace_no_checkpoint() {
     let mut outcomes = Vec::new();
     open.input(now, Input::Start, &mut outcomes);
     for byte in 0..=u8::MAX {
-        open.know(fixture::checkpoint(1, byte));
+        open.remember_checkpoint(fixture::checkpoint(1, byte));
     }
 
     let proposer = open.proposer(&network, 0);
@@ -134,9 +118,9 @@ fn proposals_that_are_not_kept_displace_no_checkpoint() {
         let vote =
             Vote::sign(position, Some(checkpoint.id()), &key, &network, &Verifier::default());
         let proposal = Proposal { vote, checkpoint, prepared: None };
-        open.take_proposal(&mut ctx, &inputs, PeerId(1), proposal, &mut outcomes);
+        open.handle_proposal(&mut ctx, &inputs, PeerId(1), proposal, &mut outcomes);
     }
-    open.advance(&mut ctx, &inputs, &network, &mut outcomes);
+    open.advance(&mut ctx, &inputs, &mut outcomes);
     assert_eq!(open.checkpoints.len(), CHECKPOINTS_MAX);
     // Two proposals of a view are kept, and take the places of the two oldest.
     let is_known = |byte| open.checkpoint(&fixture::checkpoint(1, byte).id()).is_some();

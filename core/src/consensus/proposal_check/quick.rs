@@ -1,16 +1,16 @@
-//! Quick seals, and the one step of late views (`docs/protocol/19-rules-2.md`).
+//! Candidates and verdicts for quick seals and late views (`docs/protocol/19-rules-2.md`).
 //!
-//! In early views a voter prepares only what is on its best chain, so a seal needs the forks to come together. In late views it
-//! prepares any valid *step*, whatever its chain. Then one honest proposer and one fetched block are enough.
+//! In early views a voter prepares only what is on its best chain, so a seal needs the forks to
+//! converge. In late views it prepares any valid *step*, whatever its chain: a seal of one more
+//! block, or of the final block's round. Then one honest proposer and one fetched block are enough.
 
 #[cfg(test)]
 mod tests;
 
-use super::{Basis, Candidate, ProposalCheck};
+use super::{CacheKey, Candidate, CheckInputs, ProposalCheck};
 use crate::blocks::chain::Chain;
 use crate::consensus::proposals::Verdict;
 use crate::contract::tables::Reader;
-use crate::membership::ledger::LedgerFollower;
 use crate::rules::validity::FUTURE_MS;
 use crate::types::checkpoint::Checkpoint;
 use crate::types::clock::{Now, Timestamp};
@@ -18,48 +18,46 @@ use crate::types::point::Point;
 
 impl ProposalCheck {
     /// What we propose in a late view: the next block, or else the end of the final block's round.
-    pub(super) fn step(
+    pub(super) fn late_view_candidate(
         &mut self,
-        basis: &Basis,
-        (chain, ledger): (&Chain, &LedgerFollower),
-        db: &dyn Reader,
+        cache_key: &CacheKey,
+        inputs: CheckInputs,
     ) -> Option<Candidate> {
+        let CheckInputs { chain, db, .. } = inputs;
         let quick = chain.first_open(db).and_then(|next| chain.quick_seal(&next.point, None, db));
         let quick = quick.map(|present| Candidate { present, renewed: None });
-        quick.or_else(|| self.closing_step(basis, (chain, ledger), db))
+        quick.or_else(|| self.round_end_candidate(cache_key, inputs))
     }
 
     /// The round seal of the final block, if it has only a quick seal and its round is finished.
-    pub(super) fn closing_step(
+    pub(super) fn round_end_candidate(
         &mut self,
-        basis: &Basis,
-        (chain, ledger): (&Chain, &LedgerFollower),
-        db: &dyn Reader,
+        cache_key: &CacheKey,
+        inputs: CheckInputs,
     ) -> Option<Candidate> {
-        let last =
-            Some(chain.adopted()).filter(|it| it.is_quick() && Some(it.round) <= basis.finished)?;
-        self.round_seal((last.round, last.point()), (chain, ledger), db)
+        let last = Some(inputs.chain.adopted())
+            .filter(|it| it.is_quick() && Some(it.round) <= cache_key.finished)?;
+        self.round_seal_candidate(last.round, last.point(), inputs)
     }
 
     /// What we think of a quick seal whose block is here. We prepare it only if we have computed every field ourselves.
     pub(super) fn quick_verdict(
         &mut self,
         seal: &Checkpoint,
-        basis: &Basis,
-        now: Now,
-        chain: &Chain,
-        db: &dyn Reader,
+        cache_key: &CacheKey,
+        inputs: CheckInputs,
     ) -> Verdict {
+        let CheckInputs { now, chain, db, .. } = inputs;
         let point = seal.point();
         let Some(forged) = chain.timestamp_of(&point, db) else { return Verdict::Unknown };
         let slot_ms = chain.network().clock.slot_ms;
         if forged > now.wall.plus(FUTURE_MS + slot_ms) {
             return Verdict::Unknown;
         }
-        let is_vouched = seal.vouched_time().is_some() && !basis.is_late;
+        let is_vouched = seal.vouched_time().is_some() && !cache_key.is_late;
         let time = Some(forged).filter(|it| is_vouched && is_within(slot_ms, *it, now));
         let is_right = chain.quick_seal(&point, time, db) == Some(*seal);
-        let is_ours = match basis.is_late {
+        let is_ours = match cache_key.is_late {
             true => {
                 is_right
                     && point.height == chain.adopted().height.next()
@@ -77,20 +75,17 @@ impl ProposalCheck {
     }
 
     fn is_valid(&mut self, child: Point, chain: &Chain, db: &dyn Reader) -> bool {
-        let known = self.checked.filter(|(of, _)| *of == child);
-        self.checked = known.or_else(|| Some((child, chain.is_valid_child(&child, db)?)));
-        self.checked.is_some_and(|(_, is_valid)| is_valid)
+        let known = self.last_validated.filter(|(of, _)| *of == child);
+        self.last_validated = known.or_else(|| Some((child, chain.is_valid_child(&child, db)?)));
+        self.last_validated.is_some_and(|(_, is_valid)| is_valid)
     }
 }
 
-/// The quick seal that we would propose in an early view. It has no time if the voters might not vouch for that any more.
-pub(super) fn candidate(
-    basis: &Basis,
-    now: Now,
-    chain: &Chain,
-    db: &dyn Reader,
-) -> Option<Candidate> {
-    let point = chain.is_paced().then(|| chain.quick_block(basis.record_waits, db))??;
+/// The quick seal that we would propose in an early view. It omits the block's time if that is more
+/// than half a slot from now, because the voters might refuse to vouch for it.
+pub(super) fn candidate(cache_key: &CacheKey, inputs: CheckInputs) -> Option<Candidate> {
+    let CheckInputs { now, chain, db, .. } = inputs;
+    let point = chain.is_paced().then(|| chain.quick_block(cache_key.record_waits, db))??;
     let is_fresh = |it: &Timestamp| is_within(chain.network().clock.slot_ms / 2, *it, now);
     let present = chain.quick_seal(&point, chain.timestamp_of(&point, db).filter(is_fresh), db)?;
     Some(Candidate { present, renewed: None })

@@ -142,7 +142,7 @@ fn vote_of_a_past_view_is_verified_only_if_it_can_change_something() {
         test.tick();
         waits
     };
-    for (founder, view, step, byte, of_use) in [
+    for (founder, view, step, byte, is_useful) in [
         (2, 5, Step::Prepare, 1, false),
         (2, 4, Step::Prepare, 1, false),
         (2, 4, Step::Commit, 0, false),
@@ -158,7 +158,7 @@ fn vote_of_a_past_view_is_verified_only_if_it_can_change_something() {
         (4, 5, Step::Propose, 1, false),
     ] {
         let vote = test.vote(founder, view, step, byte);
-        assert_eq!(push(&mut test, vote), of_use, "{founder} {view} {step:?} {byte}");
+        assert_eq!(push(&mut test, vote), is_useful, "{founder} {view} {step:?} {byte}");
     }
 }
 
@@ -234,8 +234,8 @@ fn proposal_whose_quorum_was_removed_does_not_replace_the_whole_one() {
     let proposer = electorate.proposer(&test.network, &beacon, 1, view);
     let by = |founder: &u8| proposer == electorate.position(&fixture::key(*founder).public());
     let Some(founder) = (2..=4).find(by) else { panic!("the view is ours: take another") };
-    let robbed = test.proposal(founder, view, 1);
-    let value = Some(robbed.checkpoint.id());
+    let stripped = test.proposal(founder, view, 1);
+    let value = Some(stripped.checkpoint.id());
     let prepare = |founder: u8| {
         let key = fixture::key(founder);
         let vote = Vote::sign((1, 0, Step::Prepare), value, &key, &test.network, &test.theirs);
@@ -244,10 +244,12 @@ fn proposal_whose_quorum_was_removed_does_not_replace_the_whole_one() {
     let mut signed: Vec<_> = (1..=4).map(prepare).collect();
     signed.sort_by_key(|(position, _)| *position);
     let signatures = signed.into_iter().map(|(_, signature)| signature).collect();
-    let quorum = Quorum { checkpoint: robbed.checkpoint, view: 0, voters: vec![15], signatures };
-    let whole = Proposal { prepared: Some(quorum.clone()), ..robbed.clone() };
+    let quorum = Quorum { checkpoint: stripped.checkpoint, view: 0, voters: vec![15], signatures };
+    let whole = Proposal { prepared: Some(quorum.clone()), ..stripped.clone() };
     // If the proposal without its quorum comes first, the whole one is still taken. The other way round nothing is new.
-    for (proposal, waits) in [(&robbed, 1), (&robbed, 0), (&whole, 1), (&whole, 0), (&robbed, 0)] {
+    for (proposal, waits) in
+        [(&stripped, 1), (&stripped, 0), (&whole, 1), (&whole, 0), (&stripped, 0)]
+    {
         assert_eq!(test.propose(proposal), waits, "{proposal:?}");
         assert!(test.tick().is_empty());
     }

@@ -7,7 +7,7 @@ use crate::rules::quorum::Electorate;
 use crate::types::checkpoint::Voter;
 use crate::types::hash::hash;
 
-/// The proposers of these views, among so many voters.
+/// The proposers of these views, among this many voters.
 fn proposers(count: u8, views: impl Iterator<Item = u32>) -> Vec<Option<u16>> {
     let voter = |number| Voter { public_key: fixture::key(number).public(), weight: 1 };
     let electorate = Electorate::new(&(1..=count).map(voter).collect::<Vec<_>>());

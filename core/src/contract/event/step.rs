@@ -18,11 +18,11 @@ use crate::types::key::PublicKey;
 /// How long a ticket is good after [`Output::OpenRelay`].
 pub const TICKET_MS: u64 = 10_000;
 
-/// What happened.
+/// Something that has happened, which the driver passes to `Node::step`.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Input {
-    /// Something that release 0.2.0 knows, too.
+    /// An input of a kind that release 0.2.0 already had.
     Event(Event),
     /// A peer has sent an extension; `bytes` is the length of its frame.
     #[serde(skip)]
@@ -30,7 +30,7 @@ pub enum Input {
     /// [`Output::DialRelay`] has led to an encrypted connection with the other holder of the ticket. `channel` is the hash of its
     /// handshake. From now on it is a connection like any other.
     Relayed { peer: PeerId, ticket: Ticket, channel: Hash },
-    /// The driver is about to end this node in order. A node that ends without this takes it for a power cut at its next start.
+    /// The driver is shutting the node down cleanly. Otherwise the next start assumes a power cut.
     Stopping,
     /// The free space on the disk has passed a limit. A node that was just opened assumes [`DiskReserve::Untouched`].
     DiskReserve(DiskReserve),
@@ -48,7 +48,7 @@ pub enum DiskReserve {
     HalfUsed,
 }
 
-/// What the driver is to do.
+/// An action that `Node::step` asks the driver to carry out.
 #[derive(Debug, Clone)]
 #[non_exhaustive]
 #[allow(
@@ -56,7 +56,7 @@ pub enum DiskReserve {
     reason = "nearly all outputs are effects, and a box would cost each an allocation"
 )]
 pub enum Output {
-    /// Something that release 0.2.0 knows, too.
+    /// An output of a kind that release 0.2.0 already had.
     Effect(Effect),
     /// Queue an extension for these peers.
     Send { peers: Vec<PeerId>, message: Rc<Extension> },

@@ -5,15 +5,15 @@ use serde::{Deserialize, Serialize};
 use crate::types::clock::{Height, Round};
 use crate::types::hash::Hash;
 
-/// A file that stands for all records of a topic below a height.
+/// Describes a file with a program's state, which replaces a topic's records below a height.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Snapshot {
     pub topic: String,
     pub height: Height,
-    /// How many such records there are.
+    /// The number of records that the snapshot replaces.
     pub records: u64,
-    /// The length and the hash of the file.
+    /// The length of the snapshot's file. `root` is its hash.
     pub bytes: u64,
     pub root: Hash,
 }

@@ -24,7 +24,7 @@ impl Proof {
             is_alone = false;
         }
         let (title_line, _) = words.next().ok_or(ProofError::Missing)?;
-        // For each line of the clean text, the line on which it begins here.
+        // For each line of the cleaned text, its line number in the input, for error messages.
         let mut sources = vec![title_line];
         let (mut clean, mut ends) = (TITLE.to_owned(), [0; STRAY_WORDS_MAX + 1]);
         let is_hex = |word: &str| word.bytes().all(|byte| byte.is_ascii_hexdigit());

@@ -16,7 +16,7 @@ pub(crate) const NAMED_MAX: usize = 16;
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum JoinMessage {
-    /// The sender wants a report on the key of its hello, and a new one whenever that changes.
+    /// The sender subscribes to reports on the admission of its own key.
     Ask,
     /// A member answers `Ask`.
     Report(JoinReport),
@@ -29,7 +29,7 @@ pub enum JoinMessage {
 #[non_exhaustive]
 pub struct JoinReport {
     pub stage: JoinStage,
-    /// The name that the key is to get.
+    /// The name under which the applicant is to be admitted.
     pub name: Option<Name>,
     /// The voters who are for the admission.
     pub yes: Vec<Address>,
@@ -41,7 +41,7 @@ pub struct JoinReport {
     pub needed: u16,
     /// Whether the member who had invited has revoked the invitation.
     pub is_revoked: bool,
-    /// When the seal that admits the key is expected. Nothing while votes are missing, or no seal can come.
+    /// When the seal that admits the key is expected. `None` while votes are missing, or no seal can come.
     pub expected: Option<Timestamp>,
 }
 
@@ -79,7 +79,6 @@ impl JoinMessage {
 }
 
 impl JoinReport {
-    /// A report that says nothing but the stage.
     pub(crate) fn at(stage: JoinStage) -> JoinReport {
         JoinReport {
             stage,

@@ -9,7 +9,7 @@ use crate::types::address::Address;
 use crate::types::clock::Timestamp;
 use crate::types::hash::Hash;
 
-/// The most entries of a log. The longest log then takes 24 KiB.
+/// The most entries in an outage log. The longest log then takes 24 KiB.
 pub(crate) const ENTRIES_MAX: usize = 200;
 /// The most members that [`Fact::Alone`] names.
 pub(crate) const LINKS_MAX: usize = 4;
@@ -22,24 +22,24 @@ pub enum OutageMessage {
     Offer(Hash),
     /// Asks for the log that was offered.
     Want,
-    /// The sender's log.
+    /// The sender's outage log, in answer to `Want`.
     Log(Log),
 }
 
-/// What one member knows at first hand. Where no entry says otherwise, it ran, reached some member, and missed nobody.
+/// The outages that one member has seen itself. Outside the entries, it ran and missed nobody.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Log {
     /// The log says nothing about the time before this.
     pub(crate) since: Timestamp,
-    /// Sorted, so that equal logs have equal digests.
+    /// The entries are sorted, so that equal logs have equal digests.
     pub(crate) entries: Vec<Entry>,
 }
 
-/// A span of time in which something was not as usual.
+/// A span of time in an outage log, and what happened in it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Entry {
     pub from: Timestamp,
-    /// Nothing while it lasts.
+    /// The end of the span, or `None` while it lasts.
     pub to: Option<Timestamp>,
     pub fact: Fact,
 }
@@ -50,7 +50,7 @@ pub(crate) enum Fact {
     /// The writer has started at the end of the span, without a clean stop before. The span begins at the last time at which its
     /// database shows it running, which may be long before it went off.
     Off,
-    /// The writer was stopped in order.
+    /// The log's writer was shut down cleanly.
     Stopped,
     /// The writer ran and was connected with no member. `links` are the members whose direct connections it had just lost.
     Alone { links: Vec<Address> },
@@ -59,7 +59,7 @@ pub(crate) enum Fact {
     /// The writer missed a member. `was_heard` says that the span begins when the member was last heard, and not merely when the
     /// writer began to look for it.
     Missed { member: Address, was_heard: bool, said_goodbye: bool },
-    /// The writer does not know whether this member was there.
+    /// The log's writer does not know whether this member was online.
     Unsure { member: Address },
 }
 
@@ -74,7 +74,7 @@ impl OutageMessage {
 }
 
 impl Fact {
-    /// The member that this is about. Nothing if it is about the writer.
+    /// The member that this is about. `None` if it is about the writer.
     pub(crate) fn subject(&self) -> Option<Address> {
         match self {
             Fact::Missed { member, .. } | Fact::Unsure { member } => Some(*member),

@@ -5,6 +5,9 @@
 
 use std::fmt;
 
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
 use super::past::{BASE_SEALS_MAX, OLD_BLOCKS_MAX, PastAnswer};
 use super::{
     BLOCK_IDS_MAX, BODIES_MAX, HEADERS_MAX, IDS_MAX, LOCATOR_MAX, Message, QUORUM_BYTES_MAX,
@@ -16,9 +19,9 @@ use crate::types::member_test::{BANDWIDTH_BYTES, TestAnswer, TestMessage};
 use crate::types::seal::{Quorum, Seal};
 use crate::types::watch::{WATCHERS_MAX, WatchMessage};
 
-/// Bytes before the body of a frame.
+/// The length of a frame's head in bytes: one for the kind and four for the body's length.
 pub const FRAME_HEAD: usize = 5;
-/// From this kind on, one that is unknown is skipped instead of refused.
+/// Unknown frames of this kind or a higher one are skipped. Unknown lower kinds are an error.
 pub const KIND_LATER: u8 = 64;
 
 /// The longest body of most kinds. Only answers, proposals and prepare quorums may be longer.
@@ -29,9 +32,9 @@ pub const BODIES_BYTES_MAX: usize = 2 * 1024 * 1024;
 /// Why a frame is refused; the connection ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FrameError {
-    /// Its kind is below 64 and does not exist.
+    /// The frame's kind is unknown, and too low to be skipped.
     Kind(u8),
-    /// It is longer than its kind allows.
+    /// The frame is longer than its kind allows.
     TooLong { kind: u8, length: u32 },
     /// The body is not the canonical form of its kind, or a list is too long.
     Body { kind: u8, error: CodecError },
@@ -65,7 +68,7 @@ pub fn body_max(kind: u8) -> Result<usize, FrameError> {
     }
 }
 
-/// Kind and body length from the head of a frame, within the limits.
+/// Reads the kind and the body's length from a frame's head, and checks them against the limits.
 pub fn parse_head(head: [u8; FRAME_HEAD]) -> Result<(u8, usize), FrameError> {
     let kind = head[0];
     let length = u32::from_be_bytes([head[1], head[2], head[3], head[4]]);
@@ -76,183 +79,150 @@ pub fn parse_head(head: [u8; FRAME_HEAD]) -> Result<(u8, usize), FrameError> {
 }
 
 impl Message {
+    /// The number that stands for this kind of message in a frame.
+    pub fn kind(&self) -> u8 {
+        self.encode(EncodeMode::KindOnly).0
+    }
+
     /// Whether frames of this kind are skipped unread.
     pub fn is_skipped(kind: u8) -> bool {
         kind >= KIND_LATER && !matches!(kind, 96..=103)
     }
 
-    /// The whole frame.
+    /// Encodes the message as a frame: its kind, its length and its body.
     pub fn to_frame(&self) -> Vec<u8> {
-        // The length in the head is filled in afterwards.
-        let head = [self.kind(), 0, 0, 0, 0];
-        let mut frame = match self {
-            Message::Hello(hello) => codec::encode_after(&head, hello),
-            Message::Ping { nonce } => codec::encode_after(&head, nonce),
-            Message::Pong { nonce, clock } => codec::encode_after(&head, &(nonce, clock)),
-            Message::Tip(tip) => codec::encode_after(&head, tip),
-            Message::Have(ids) | Message::Want(ids) => codec::encode_after(&head, ids),
-            Message::Messages(list) => codec::encode_after(&head, list),
-            Message::NewBlock { header, ids } => codec::encode_after(&head, &(header, ids)),
-            Message::WantBodies { request, points } => {
-                codec::encode_after(&head, &(request, points))
-            }
-            Message::Bodies { request, bodies } => codec::encode_after(&head, &(request, bodies)),
-            Message::Find { request, locator } => codec::encode_after(&head, &(request, locator)),
-            Message::Intersect { request, point } => codec::encode_after(&head, &(request, point)),
-            Message::WantHeaders { request, above } => {
-                codec::encode_after(&head, &(request, above))
-            }
-            Message::WantAncestors { request, of } => codec::encode_after(&head, &(request, of)),
-            Message::Headers { request, headers } => {
-                codec::encode_after(&head, &(request, headers))
-            }
-            Message::Gone { request } => codec::encode_after(&head, request),
-            Message::Bye(reason) => codec::encode_after(&head, reason),
-            Message::Proposal(proposal) => codec::encode_after(&head, proposal),
-            Message::Vote(vote) => codec::encode_after(&head, vote),
-            Message::WantVotes { index, view, prepares, commits } => {
-                codec::encode_after(&head, &(index, view, prepares, commits))
-            }
-            Message::Votes(votes) => codec::encode_after(&head, votes),
-            Message::Prepared(quorum) => codec::encode_after(&head, quorum),
-            Message::WantSeals { request, after } => codec::encode_after(&head, &(request, after)),
-            Message::Seals { request, seals } => codec::encode_after(&head, &(request, seals)),
-            Message::WantState { request, index, part } => {
-                codec::encode_after(&head, &(request, index, part))
-            }
-            Message::State { request, bytes_total, bytes } => {
-                codec::encode_after(&head, &(request, bytes_total, bytes))
-            }
-            Message::Addresses(message) => codec::encode_after(&head, message),
-            Message::Join(request) => codec::encode_after(&head, request),
-            Message::Joined { verdict, definition } => {
-                codec::encode_after(&head, &(verdict, definition))
-            }
-            Message::Watch(message) => codec::encode_after(&head, message),
-            Message::Test(message) => codec::encode_after(&head, message),
-            Message::Sending(sending) => codec::encode_after(&head, sending),
-            Message::Revoked(list) => codec::encode_after(&head, list),
-            Message::Recoveries(text) => codec::encode_after(&head, text),
-            Message::Floor(height) => codec::encode_after(&head, height),
-            Message::WantPast { request, question } => {
-                codec::encode_after(&head, &(request, question))
-            }
-            Message::Past { request, answer } => codec::encode_after(&head, &(request, answer)),
-            Message::Cold(message) => codec::encode_after(&head, message),
-            Message::Space(message) => codec::encode_after(&head, message),
-        };
-        let length = u32::try_from(frame.len() - FRAME_HEAD).expect("limits are far below 4 GiB");
-        frame[1..FRAME_HEAD].copy_from_slice(&length.to_be_bytes());
-        frame
+        self.encode(EncodeMode::Frame).1
     }
 
     /// Decodes a message. None if its kind belongs to a later version.
     pub fn from_body(kind: u8, body: &[u8]) -> Result<Option<Message>, FrameError> {
-        let max = body_max(kind)?;
+        let body = FrameBody { bytes: body, max: body_max(kind)? };
         let message =
-            Message::decode(kind, body, max).map_err(|error| FrameError::Body { kind, error })?;
+            Message::decode(kind, &body).map_err(|error| FrameError::Body { kind, error })?;
         match message {
-            Some(message) if !message.lists_fit() => {
+            Some(message) if !message.is_within_limits() => {
                 Err(FrameError::Body { kind, error: CodecError::TooLong })
             }
             message => Ok(message),
         }
     }
 
-    fn decode(kind: u8, body: &[u8], max: usize) -> Result<Option<Message>, CodecError> {
+    /// Returns the message's kind and, if `mode` asks for it, its frame. `decode` is the inverse.
+    fn encode(&self, mode: EncodeMode) -> (u8, Vec<u8>) {
+        match self {
+            Message::Hello(hello) => mode.encode(1, hello),
+            Message::Ping { nonce } => mode.encode(2, nonce),
+            Message::Pong { nonce, clock } => mode.encode(3, &(nonce, clock)),
+            Message::Tip(tip) => mode.encode(4, tip),
+            Message::Have(ids) => mode.encode(5, ids),
+            Message::Want(ids) => mode.encode(6, ids),
+            Message::Messages(list) => mode.encode(7, list),
+            Message::NewBlock { header, ids } => mode.encode(8, &(header, ids)),
+            Message::WantBodies { request, points } => mode.encode(9, &(request, points)),
+            Message::Bodies { request, bodies } => mode.encode(10, &(request, bodies)),
+            Message::Find { request, locator } => mode.encode(11, &(request, locator)),
+            Message::Intersect { request, point } => mode.encode(12, &(request, point)),
+            Message::WantHeaders { request, above } => mode.encode(13, &(request, above)),
+            Message::Headers { request, headers } => mode.encode(14, &(request, headers)),
+            Message::Gone { request } => mode.encode(15, request),
+            Message::Bye(reason) => mode.encode(16, reason),
+            Message::Proposal(proposal) => mode.encode(17, proposal),
+            Message::Vote(vote) => mode.encode(18, vote),
+            Message::WantVotes { index, view, prepares, commits } => {
+                mode.encode(19, &(index, view, prepares, commits))
+            }
+            Message::Votes(votes) => mode.encode(20, votes),
+            Message::Prepared(quorum) => mode.encode(21, quorum),
+            Message::WantSeals { request, after } => mode.encode(22, &(request, after)),
+            Message::Seals { request, seals } => mode.encode(23, &(request, seals)),
+            Message::WantState { request, index, part } => mode.encode(24, &(request, index, part)),
+            Message::State { request, bytes_total, bytes } => {
+                mode.encode(25, &(request, bytes_total, bytes))
+            }
+            Message::Addresses(message) => mode.encode(26, message),
+            Message::Join(request) => mode.encode(27, request),
+            Message::Joined { verdict, definition } => mode.encode(28, &(verdict, definition)),
+            Message::Watch(message) => mode.encode(29, message),
+            Message::Test(message) => mode.encode(30, message),
+            Message::WantAncestors { request, of } => mode.encode(31, &(request, of)),
+            Message::Sending(sending) => mode.encode(96, sending),
+            Message::Revoked(list) => mode.encode(97, list),
+            Message::Recoveries(text) => mode.encode(98, text),
+            Message::Floor(height) => mode.encode(99, height),
+            Message::WantPast { request, question } => mode.encode(100, &(request, question)),
+            Message::Past { request, answer } => mode.encode(101, &(request, answer)),
+            Message::Space(message) => mode.encode(102, message),
+            Message::Cold(message) => mode.encode(103, message),
+        }
+    }
+
+    fn decode(kind: u8, body: &FrameBody) -> Result<Option<Message>, CodecError> {
         Ok(Some(match kind {
-            1 => Message::Hello(codec::decode(body, max)?),
-            2 => Message::Ping { nonce: codec::decode(body, max)? },
-            3 => {
-                let (nonce, clock) = codec::decode(body, max)?;
-                Message::Pong { nonce, clock }
-            }
-            4 => Message::Tip(codec::decode(body, max)?),
-            5 => Message::Have(codec::decode(body, max)?),
-            6 => Message::Want(codec::decode(body, max)?),
-            7 => Message::Messages(codec::decode(body, max)?),
-            8 => {
-                let (header, ids) = codec::decode(body, max)?;
-                Message::NewBlock { header, ids }
-            }
-            9 => {
-                let (request, points) = codec::decode(body, max)?;
-                Message::WantBodies { request, points }
-            }
+            1 => Message::Hello(body.decode()?),
+            2 => Message::Ping { nonce: body.decode()? },
+            3 => body.decode().map(|(nonce, clock)| Message::Pong { nonce, clock })?,
+            4 => Message::Tip(body.decode()?),
+            5 => Message::Have(body.decode()?),
+            6 => Message::Want(body.decode()?),
+            7 => Message::Messages(body.decode()?),
+            8 => body.decode().map(|(header, ids)| Message::NewBlock { header, ids })?,
+            9 => body.decode().map(|(request, points)| Message::WantBodies { request, points })?,
             10 => {
-                // An empty body takes one byte in a frame and 24 in memory. A frame of 2 MiB could so fill 50 MiB, so the bodies
-                // are counted before they are decoded.
-                count(body, BODIES_MAX)?;
-                let (request, bodies) = codec::decode(body, max)?;
+                let (request, bodies) = body.decode_list(BODIES_MAX)?;
                 Message::Bodies { request, bodies }
             }
-            11 => codec::decode(body, max)
-                .map(|(request, locator)| Message::Find { request, locator })?,
-            12 => codec::decode(body, max)
-                .map(|(request, point)| Message::Intersect { request, point })?,
-            13 => codec::decode(body, max)
-                .map(|(request, above)| Message::WantHeaders { request, above })?,
-            14 => codec::decode(body, max)
-                .map(|(request, headers)| Message::Headers { request, headers })?,
-            15 => Message::Gone { request: codec::decode(body, max)? },
-            16 => Message::Bye(codec::decode(body, max)?),
-            17 => Message::Proposal(codec::decode(body, max)?),
-            18 => Message::Vote(codec::decode(body, max)?),
+            11 => body.decode().map(|(request, locator)| Message::Find { request, locator })?,
+            12 => body.decode().map(|(request, point)| Message::Intersect { request, point })?,
+            13 => body.decode().map(|(request, above)| Message::WantHeaders { request, above })?,
+            14 => body.decode().map(|(request, headers)| Message::Headers { request, headers })?,
+            15 => Message::Gone { request: body.decode()? },
+            16 => Message::Bye(body.decode()?),
+            17 => Message::Proposal(body.decode()?),
+            18 => Message::Vote(body.decode()?),
             19 => {
-                let (index, view, prepares, commits) = codec::decode(body, max)?;
+                let (index, view, prepares, commits) = body.decode()?;
                 Message::WantVotes { index, view, prepares, commits }
             }
-            20 => Message::Votes(codec::decode(body, max)?),
-            21 => Message::Prepared(codec::decode(body, max)?),
-            22 => {
-                let (request, after) = codec::decode(body, max)?;
-                Message::WantSeals { request, after }
-            }
+            20 => Message::Votes(body.decode()?),
+            21 => Message::Prepared(body.decode()?),
+            22 => body.decode().map(|(request, after)| Message::WantSeals { request, after })?,
             23 => {
-                // Seals take more memory than bytes in the frame, so they are counted first, too. Other lists need no such care.
-                count(body, SEALS_MAX)?;
-                let (request, seals) = codec::decode(body, max)?;
+                let (request, seals) = body.decode_list(SEALS_MAX)?;
                 Message::Seals { request, seals }
             }
             24 => {
-                let (request, index, part) = codec::decode(body, max)?;
+                let (request, index, part) = body.decode()?;
                 Message::WantState { request, index, part }
             }
             25 => {
-                let (request, bytes_total, bytes) = codec::decode(body, max)?;
+                let (request, bytes_total, bytes) = body.decode()?;
                 Message::State { request, bytes_total, bytes }
             }
-            26 => Message::Addresses(codec::decode(body, max)?),
-            27 => Message::Join(codec::decode(body, max)?),
-            28 => codec::decode(body, max)
-                .map(|(verdict, definition)| Message::Joined { verdict, definition })?,
-            29 => Message::Watch(codec::decode(body, max)?),
-            30 => Message::Test(codec::decode(body, max)?),
-            31 => codec::decode(body, max)
-                .map(|(request, of)| Message::WantAncestors { request, of })?,
-            _ => return Message::decode_optional(kind, body, max),
-        }))
-    }
-
-    /// Decodes a kind that older versions skip.
-    fn decode_optional(kind: u8, body: &[u8], max: usize) -> Result<Option<Message>, CodecError> {
-        Ok(Some(match kind {
-            96 => Message::Sending(codec::decode(body, max)?),
-            97 => Message::Revoked(codec::decode(body, max)?),
-            98 => Message::Recoveries(codec::decode(body, max)?),
-            99 => Message::Floor(codec::decode(body, max)?),
-            100 => codec::decode(body, max)
-                .map(|(request, question)| Message::WantPast { request, question })?,
-            101 => codec::decode(body, max)
-                .map(|(request, answer)| Message::Past { request, answer })?,
-            102 => Message::Space(codec::decode(body, max)?),
-            103 => Message::Cold(codec::decode(body, max)?),
+            26 => Message::Addresses(body.decode()?),
+            27 => Message::Join(body.decode()?),
+            28 => {
+                let (verdict, definition) = body.decode()?;
+                Message::Joined { verdict, definition }
+            }
+            29 => Message::Watch(body.decode()?),
+            30 => Message::Test(body.decode()?),
+            31 => body.decode().map(|(request, of)| Message::WantAncestors { request, of })?,
+            96 => Message::Sending(body.decode()?),
+            97 => Message::Revoked(body.decode()?),
+            98 => Message::Recoveries(body.decode()?),
+            99 => Message::Floor(body.decode()?),
+            100 => {
+                body.decode().map(|(request, question)| Message::WantPast { request, question })?
+            }
+            101 => body.decode().map(|(request, answer)| Message::Past { request, answer })?,
+            102 => Message::Space(body.decode()?),
+            103 => Message::Cold(body.decode()?),
             _ => return Ok(None),
         }))
     }
 
     /// Whether no list in the message is longer than it may be.
-    fn lists_fit(&self) -> bool {
+    fn is_within_limits(&self) -> bool {
         match self {
             Message::Have(ids) | Message::Want(ids) => (1..=IDS_MAX).contains(&ids.len()),
             Message::Messages(list) => list.len() <= IDS_MAX,
@@ -265,8 +235,8 @@ impl Message {
                 prepares.len() <= REGISTRY_MAX / 8 && commits.len() <= REGISTRY_MAX / 8
             }
             Message::Votes(votes) => votes.len() <= VOTES_MAX,
-            Message::Proposal(proposal) => proposal.prepared.as_ref().is_none_or(fits),
-            Message::Prepared(quorum) => fits(quorum),
+            Message::Proposal(proposal) => proposal.prepared.as_ref().is_none_or(quorum_fits),
+            Message::Prepared(quorum) => quorum_fits(quorum),
             Message::Seals { seals, .. } => seals.len() <= SEALS_MAX && seals.iter().all(seal_fits),
             Message::State { bytes, .. } => bytes.len() <= STATE_PART_BYTES,
             Message::Addresses(message) => message.is_within_limits(),
@@ -283,10 +253,11 @@ impl Message {
             Message::Revoked(list) => list.len() <= REVOCATIONS_MAX,
             Message::Past { answer, .. } => match &**answer {
                 PastAnswer::Link { certificate, voters, .. } => {
-                    fits(certificate) && voters.len() <= REGISTRY_MAX
+                    quorum_fits(certificate) && voters.len() <= REGISTRY_MAX
                 }
                 PastAnswer::Base(base) => {
-                    base.certificates.len() <= BASE_SEALS_MAX && base.certificates.iter().all(fits)
+                    base.certificates.len() <= BASE_SEALS_MAX
+                        && base.certificates.iter().all(quorum_fits)
                 }
                 PastAnswer::Blocks { blocks, .. } => blocks.len() <= OLD_BLOCKS_MAX,
             },
@@ -314,19 +285,56 @@ impl Message {
     }
 }
 
-/// Refuses a body whose list has more than `max` entries, before the list is decoded. The list must come after the request
-/// number.
-fn count(body: &[u8], max: usize) -> Result<(), CodecError> {
-    let (_, count): (u32, usize) = codec::decode_start(body)?;
-    if count > max { Err(CodecError::TooLong) } else { Ok(()) }
+/// Builds a frame of this kind around the canonical bytes of `body`.
+pub(crate) fn encode_frame(kind: u8, body: &impl Serialize) -> Vec<u8> {
+    let mut frame = codec::encode_after(&[kind, 0, 0, 0, 0], body);
+    let length = u32::try_from(frame.len() - FRAME_HEAD).expect("limits are far below 4 GiB");
+    frame[1..FRAME_HEAD].copy_from_slice(&length.to_be_bytes());
+    frame
 }
 
-fn fits(quorum: &Quorum) -> bool {
+/// Whether `Message::encode` builds the frame, or only looks up its kind.
+#[derive(Clone, Copy)]
+enum EncodeMode {
+    KindOnly,
+    Frame,
+}
+
+impl EncodeMode {
+    fn encode(self, kind: u8, body: &impl Serialize) -> (u8, Vec<u8>) {
+        match self {
+            EncodeMode::KindOnly => (kind, Vec::new()),
+            EncodeMode::Frame => (kind, encode_frame(kind, body)),
+        }
+    }
+}
+
+/// The body of a received frame, and the most bytes that its kind allows.
+struct FrameBody<'a> {
+    bytes: &'a [u8],
+    max: usize,
+}
+
+impl FrameBody<'_> {
+    fn decode<T: Serialize + DeserializeOwned>(&self) -> Result<T, CodecError> {
+        codec::decode(self.bytes, self.max)
+    }
+
+    /// Decodes a request number and a list, but first checks that it has at most `max` entries.
+    /// This matters where entries are much larger in memory than on the wire: an empty block body
+    /// takes one byte in a frame and 24 in memory, so a frame of 2 MiB could fill 50 MiB.
+    fn decode_list<T: Serialize + DeserializeOwned>(&self, max: usize) -> Result<T, CodecError> {
+        let (_, count): (u32, usize) = codec::decode_start(self.bytes)?;
+        if count > max { Err(CodecError::TooLong) } else { self.decode() }
+    }
+}
+
+fn quorum_fits(quorum: &Quorum) -> bool {
     quorum.voters.len() <= REGISTRY_MAX / 8 && quorum.signatures.len() <= REGISTRY_MAX
 }
 
 fn seal_fits(seal: &Seal) -> bool {
-    fits(&seal.certificate)
+    quorum_fits(&seal.certificate)
         && seal.registry.as_ref().is_none_or(|registry| registry.len() <= REGISTRY_MAX)
         && seal.voters.as_ref().is_none_or(|voters| voters.len() <= REGISTRY_MAX)
 }

@@ -15,12 +15,12 @@ pub(crate) const BASE_SEALS_MAX: usize = 12;
 /// The most blocks in one answer.
 pub(crate) const OLD_BLOCKS_MAX: usize = 256;
 
-/// A question about the sealed past.
+/// A request for old seals or blocks, or for a recent seal to start from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum PastQuestion {
-    /// The first seal from this index on that the peer can show with its voters. Its newest adopted one at most.
+    /// Asks for the peer's first seal with voters from this index on, at most its newest adopted.
     Link { from: u64 },
-    /// What it takes to start at the peer's newest adopted seal.
+    /// Asks for the data that is needed to start at the peer's newest adopted seal.
     Base,
     /// Blocks from `from` to `until`: all, or those with records. Their paths lead to the root over the first `size` blocks.
     Blocks { from: Height, until: Height, size: u64, all: bool },
@@ -36,25 +36,25 @@ pub enum PastAnswer {
         weight: Option<u64>,
     },
     Base(Base),
-    /// Ascending. The next question goes on at `next`.
+    /// Blocks in ascending order. The next request should start at the height `next`.
     Blocks {
         blocks: Vec<OldBlock>,
         next: Height,
     },
 }
 
-/// All that a node needs to go on from a seal, but for the states.
+/// What a node needs to start at a seal without earlier blocks, except for the sealed states.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Base {
-    /// The anchor of the sealed round.
+    /// The seal from whose state the jurors of the sealed round were drawn.
     pub(crate) anchor: Checkpoint,
-    /// Those of all later seals. The last one is the seal itself.
+    /// The certificates of the seals after `anchor`, ending with the seal to start at.
     pub(crate) certificates: Vec<Quorum>,
-    /// From the last block before the sealed round, which names the anchor, to the sealed block.
+    /// The headers from the last block before the sealed round up to the sealed block.
     pub(crate) headers: Vec<SignedHeader>,
-    /// Those of the sealed block.
+    /// The messages of the sealed block.
     pub(crate) messages: Vec<Tx>,
-    /// Of the chain at the sealed block. No seal proves it.
+    /// The weight of the chain at the sealed block. No seal proves it.
     pub(crate) weight: u64,
 }
 
@@ -66,7 +66,7 @@ pub struct OldBlock {
     /// The weight of the chain here, and the anchor of the round. Nothing proves them, and they are only shown.
     pub(crate) weight: u64,
     pub(crate) anchor: SealRef,
-    /// Its path in the tree over all blocks. Nothing if its child follows and proves it.
+    /// The block's Merkle path in the history. `None` if its child follows and proves it.
     pub(crate) path: Option<Vec<Hash>>,
     /// The seal that it names, and the registry there. Each is left out if an earlier block has brought it.
     pub(crate) named: Option<Checkpoint>,

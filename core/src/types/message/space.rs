@@ -7,10 +7,10 @@ use crate::types::clock::Height;
 /// The bytes of a snapshot in one answer. It must fit into a frame of the usual limit.
 pub const PART_BYTES: usize = 60 * 1024;
 
-/// A question, or its answer.
+/// A request or answer between members, for a fresh read or for part of a program's snapshot.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum SpaceMessage {
-    /// Asks for the highest index in which the peer may have committed.
+    /// Asks for the highest seal index for which the peer may have signed a commit.
     WantIndex {
         request: u32,
     },
@@ -22,14 +22,14 @@ pub enum SpaceMessage {
         request: u32,
         part: SnapshotPart,
     },
-    /// Nothing if the peer does not have the snapshot.
+    /// Answers `WantPart`. `bytes` is `None` if the peer does not have the snapshot.
     Part {
         request: u32,
         bytes: Option<Vec<u8>>,
     },
 }
 
-/// The bytes of a snapshot from `number` × [`PART_BYTES`] on.
+/// Identifies the part of a snapshot's file that starts at `number` × [`PART_BYTES`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SnapshotPart {
     pub topic: String,
@@ -38,7 +38,7 @@ pub struct SnapshotPart {
 }
 
 impl SpaceMessage {
-    /// Whether it belongs to a fresh read. Those are short, and take next to no work.
+    /// Whether this message belongs to a fresh read. Such messages are short and cheap to handle.
     pub(crate) fn is_of_read(&self) -> bool {
         matches!(self, SpaceMessage::WantIndex { .. } | SpaceMessage::Index { .. })
     }

@@ -7,32 +7,31 @@ use super::parameter::RECORD_BYTES_MAX;
 const VOTING_ROUNDS_MAX: u32 = 10_000;
 
 /// The result of a check: if a value is out of its bounds, its key and the reason.
-pub type Bound = Result<(), (&'static str, String)>;
+pub type BoundsResult = Result<(), (&'static str, String)>;
 
-/// The result if a value is out of its bounds.
-pub fn wrong(key: &'static str, why: impl Into<String>) -> Bound {
+pub fn invalid(key: &'static str, why: impl Into<String>) -> BoundsResult {
     Err((key, why.into()))
 }
 
 /// Checks the parameters that a network begins with, or that a listed checkpoint brings.
-pub fn check_parameters(parameters: &Parameters) -> Bound {
+pub fn check_parameters(parameters: &Parameters) -> BoundsResult {
     if !(1..=1000).contains(&parameters.messages_max) {
-        return wrong("parameters.messages_max", "expected 1 to 1000");
+        return invalid("parameters.messages_max", "expected 1 to 1000");
     }
     if parameters.activity_rounds == 0 {
-        return wrong("parameters.activity_rounds", "expected at least 1 round");
+        return invalid("parameters.activity_rounds", "expected at least 1 round");
     }
     if !(parameters.activity_rounds..=VOTING_ROUNDS_MAX).contains(&parameters.voting_rounds) {
-        return wrong("parameters.voting_rounds", "expected activity_rounds to 10000");
+        return invalid("parameters.voting_rounds", "expected activity_rounds to 10000");
     }
     if parameters.tests_per_slot > 100 {
-        return wrong("parameters.tests_per_slot", "at most 100 are possible");
+        return invalid("parameters.tests_per_slot", "at most 100 are possible");
     }
     if !(1..=64).contains(&parameters.dial_count) {
-        return wrong("parameters.dial_count", "expected 1 to 64");
+        return invalid("parameters.dial_count", "expected 1 to 64");
     }
     if parameters.record_bytes > RECORD_BYTES_MAX {
-        return wrong(
+        return invalid(
             "parameters.record_bytes",
             format!("at most {RECORD_BYTES_MAX} are possible"),
         );

@@ -3,9 +3,12 @@
 use std::collections::BTreeSet;
 use std::fmt;
 
-use serde::{Deserialize, Serialize};
+use serde::de::Error;
+use serde::{Deserialize, Deserializer, Serialize};
+use toml::Value;
+use toml::value::{Date, Datetime, Offset};
 
-use super::bounds::{Bound, check_parameters, wrong};
+use super::bounds::{BoundsResult, check_parameters, invalid};
 use super::listed::{self, LISTED_MAX, Listed};
 use super::{
     Constants, Founder, LEDGER_SPAN_MAX, LedgerRules, Network, Parameters, Profile, SLOTS_MAX,
@@ -14,15 +17,11 @@ use super::{
 use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::{Clock, Round, Timestamp};
 use crate::types::codec;
-use crate::types::hash::hash;
+use crate::types::hash::{Hash, hash};
 use crate::types::host_port::{HostPort, PEERS_MAX};
 use crate::types::key::PublicKey;
 use crate::types::name::Name;
 use crate::types::pow::AddressForms;
-use ledger_table::{DefinedSource, LedgerTable, implies_all_addresses};
-
-mod ledger_table;
-mod typed;
 
 /// The longest definition of a network, in bytes: 4,096 founders of 55 bytes, and 1 KiB for the rest.
 pub const DEFINITION_BYTES_MAX: usize = REGISTRY_MAX * 55 + 1024;
@@ -37,7 +36,7 @@ const ORIGIN_MAX: u64 = 253_402_300_800;
 struct NetworkFile {
     name: String,
     /// When round 0 begins, in Unix seconds.
-    #[serde(deserialize_with = "typed::origin")]
+    #[serde(deserialize_with = "deserialize_origin")]
     origin: u64,
     slot_seconds: u64,
     slots: u32,
@@ -46,13 +45,13 @@ struct NetworkFile {
     first_round: Round,
     source: Source,
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
-    #[serde(deserialize_with = "typed::peers")]
+    #[serde(deserialize_with = "deserialize_peers")]
     peers: Vec<HostPort>,
     #[serde(default)]
     constants: Constants,
     #[serde(default)]
     parameters: Parameters,
-    /// Only where a PoW ledger says who is registered.
+    /// The table `[ledger]`, which a valid file has exactly if `source` is the PoW ledger.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     ledger: Option<LedgerTable>,
     #[serde(default)]
@@ -72,7 +71,7 @@ struct Definition {
     first_round: Round,
     source: DefinedSource,
     constants: Constants,
-    /// Those that the network begins with. The first block follows them, so nodes that differ in one of them would never agree.
+    /// The parameters at genesis. Nodes that differed in one would disagree on the first block.
     parameters: Parameters,
     ledger: Option<LedgerRules>,
     founders: Vec<(PublicKey, Option<Name>, u8)>,
@@ -102,62 +101,69 @@ impl fmt::Display for NetworkError {
 
 impl std::error::Error for NetworkError {}
 
-/// A network from the text of its file.
-pub(super) fn parse(text: &str) -> Result<Network, NetworkError> {
-    let file: NetworkFile = toml::from_str(text).map_err(|error| syntax(text, &error))?;
-    let profile = Profile::of_file(text).map_err(|why| value(None, ("Rules 2 for", why)))?;
-    Ok(Network { profile, ..checked(file)? })
+impl Network {
+    /// Reads a network from the text of its file, and checks every bound.
+    pub fn parse(text: &str) -> Result<Network, NetworkError> {
+        let file: NetworkFile = toml::from_str(text).map_err(|error| syntax_error(text, &error))?;
+        let profile =
+            Profile::from_file_text(text).map_err(|why| value_error(None, ("Rules 2 for", why)))?;
+        Ok(Network { profile, ..validate(file)? })
+    }
+
+    /// The text that `parse` reads back as this network.
+    pub fn to_toml(&self) -> String {
+        let text = toml::to_string(&to_file(self)).expect("a network is plain data");
+        self.profile.map(Profile::line).unwrap_or_default() + &text
+    }
+
+    /// A network from its definition: the bytes of which its id is the hash.
+    pub fn from_definition(bytes: &[u8]) -> Result<Network, NetworkError> {
+        let definition: Definition = codec::decode(bytes, DEFINITION_BYTES_MAX)
+            .map_err(|error| NetworkError::Syntax { line: None, why: error.to_string() })?;
+        let founder =
+            |(public_key, name, weight)| Founder { public_key, name, weight, endpoint: None };
+        let (source, addresses) = definition.source.parts();
+        validate(NetworkFile {
+            name: definition.name,
+            origin: definition.origin,
+            slot_seconds: definition.slot_seconds,
+            slots: definition.slots,
+            seal_slots: definition.seal_slots,
+            first_round: definition.first_round,
+            source,
+            constants: definition.constants,
+            parameters: definition.parameters,
+            ledger: definition.ledger.map(|rules| LedgerTable::new(rules, addresses)),
+            founders: definition.founders.into_iter().map(founder).collect(),
+            peers: Vec::new(),
+            checkpoint: Vec::new(),
+        })
+    }
+
+    /// Encodes all that the network's nodes must share. Endpoints and checkpoints are left out.
+    pub fn definition(&self) -> Vec<u8> {
+        let says_all = self.address_forms == AddressForms::All && !has_implied_address_forms(self);
+        let source = match (self.source, says_all) {
+            (Source::Members, _) => DefinedSource::Members,
+            (Source::Ledger, false) => DefinedSource::Ledger,
+            (Source::Ledger, true) => DefinedSource::LedgerWithAllAddresses,
+        };
+        encode_definition(self, source)
+    }
 }
 
-/// The text that `parse` reads back as this network.
-pub(super) fn write(network: &Network) -> String {
-    let text = toml::to_string(&file_of(network)).expect("a network is plain data");
-    network.profile.map(Profile::line).unwrap_or_default() + &text
-}
-
-/// A network from its definition.
-pub(super) fn from_definition(bytes: &[u8]) -> Result<Network, NetworkError> {
-    let definition: Definition = codec::decode(bytes, DEFINITION_BYTES_MAX)
-        .map_err(|error| NetworkError::Syntax { line: None, why: error.to_string() })?;
-    let founder = |(public_key, name, weight)| Founder { public_key, name, weight, endpoint: None };
-    let (source, addresses) = definition.source.parts();
-    checked(NetworkFile {
-        name: definition.name,
-        origin: definition.origin,
-        slot_seconds: definition.slot_seconds,
-        slots: definition.slots,
-        seal_slots: definition.seal_slots,
-        first_round: definition.first_round,
-        source,
-        constants: definition.constants,
-        parameters: definition.parameters,
-        ledger: definition.ledger.map(|rules| LedgerTable::new(rules, addresses)),
-        founders: definition.founders.into_iter().map(founder).collect(),
-        peers: Vec::new(),
-        checkpoint: Vec::new(),
-    })
-}
-
-/// The canonical bytes of a network's definition.
-pub(super) fn definition(network: &Network) -> Vec<u8> {
-    let says_all = network.address_forms == AddressForms::All && !is_implied(network);
-    let source = match (network.source, says_all) {
-        (Source::Members, _) => DefinedSource::Members,
-        (Source::Ledger, false) => DefinedSource::Ledger,
-        (Source::Ledger, true) => DefinedSource::LedgerWithAllAddresses,
-    };
-    encode(network, source)
-}
-
-/// Whether a network takes all addresses without a word of that in its definition.
-fn is_implied(network: &Network) -> bool {
+/// Whether a network accepts `Bis1` addresses although its definition does not say so.
+fn has_implied_address_forms(network: &Network) -> bool {
     network.source == Source::Ledger
         && network.founders.is_empty()
-        && implies_all_addresses(hash("network", &[&encode(network, DefinedSource::Ledger)]))
+        && implies_all_addresses(hash(
+            "network",
+            &[&encode_definition(network, DefinedSource::Ledger)],
+        ))
 }
 
-fn encode(network: &Network, source: DefinedSource) -> Vec<u8> {
-    let file = file_of(network);
+fn encode_definition(network: &Network, source: DefinedSource) -> Vec<u8> {
+    let file = to_file(network);
     let founder = |it: &Founder| (it.public_key, it.name, it.weight);
     codec::encode(&Definition {
         name: file.name,
@@ -174,7 +180,7 @@ fn encode(network: &Network, source: DefinedSource) -> Vec<u8> {
     })
 }
 
-fn file_of(network: &Network) -> NetworkFile {
+fn to_file(network: &Network) -> NetworkFile {
     NetworkFile {
         name: network.name.clone(),
         origin: network.clock.origin.0 / 1000,
@@ -193,12 +199,12 @@ fn file_of(network: &Network) -> NetworkFile {
     }
 }
 
-/// The network, if every value is within its bounds.
-fn checked(file: NetworkFile) -> Result<Network, NetworkError> {
-    check_identity(&file).map_err(|bound| value(None, bound))?;
-    check_parameters(&file.parameters).map_err(|bound| value(None, bound))?;
-    check_constants(&file.constants, &file.parameters).map_err(|bound| value(None, bound))?;
-    check_ledger(&file).map_err(|bound| value(None, bound))?;
+/// Checks every value of a file against its bounds, and builds the network.
+fn validate(file: NetworkFile) -> Result<Network, NetworkError> {
+    check_identity(&file).map_err(|bound| value_error(None, bound))?;
+    check_parameters(&file.parameters).map_err(|bound| value_error(None, bound))?;
+    check_constants(&file.constants, &file.parameters).map_err(|bound| value_error(None, bound))?;
+    check_ledger(&file).map_err(|bound| value_error(None, bound))?;
     check_founders(&file.founders)?;
     check_listed(&file)?;
     if file.peers.len() > PEERS_MAX {
@@ -227,20 +233,20 @@ fn checked(file: NetworkFile) -> Result<Network, NetworkError> {
         parameters_known: SWITCH_HEIGHT + 1,
         profile: None,
     };
-    if is_implied(&network) {
+    if has_implied_address_forms(&network) {
         network.address_forms = AddressForms::All;
     }
-    network.id = hash("network", &[&definition(&network)]);
+    network.id = hash("network", &[&network.definition()]);
     Ok(network)
 }
 
-fn syntax(text: &str, error: &toml::de::Error) -> NetworkError {
+fn syntax_error(text: &str, error: &toml::de::Error) -> NetworkError {
     let before = error.span().and_then(|span| text.get(..span.start));
     let line = before.map(|before| before.matches('\n').count() + 1);
     NetworkError::Syntax { line, why: error.message().trim_end().to_owned() }
 }
 
-fn value(item: Option<usize>, (key, why): (&'static str, String)) -> NetworkError {
+fn value_error(item: Option<usize>, (key, why): (&'static str, String)) -> NetworkError {
     NetworkError::Value { key, item, why }
 }
 
@@ -250,24 +256,24 @@ pub fn is_name(name: &str) -> bool {
     is_plain && (1..=NAME_MAX).contains(&name.len())
 }
 
-fn check_identity(file: &NetworkFile) -> Bound {
+fn check_identity(file: &NetworkFile) -> BoundsResult {
     if !is_name(&file.name) {
-        return wrong("name", format!("expected 1 to {NAME_MAX} letters, digits or dashes"));
+        return invalid("name", format!("expected 1 to {NAME_MAX} letters, digits or dashes"));
     }
     if file.origin > ORIGIN_MAX {
-        return wrong("origin", "later than the year 9999");
+        return invalid("origin", "later than the year 9999");
     }
     if !(1..=86_400).contains(&file.slot_seconds) {
-        return wrong("slot_seconds", "expected 1 to 86400");
+        return invalid("slot_seconds", "expected 1 to 86400");
     }
     if !(1..=SLOTS_MAX).contains(&file.slots) {
-        return wrong("slots", format!("expected 1 to {SLOTS_MAX}"));
+        return invalid("slots", format!("expected 1 to {SLOTS_MAX}"));
     }
     if !(1..=SLOTS_MAX).contains(&file.seal_slots) {
-        return wrong("seal_slots", format!("expected 1 to {SLOTS_MAX}"));
+        return invalid("seal_slots", format!("expected 1 to {SLOTS_MAX}"));
     }
     if file.founders.len() > REGISTRY_MAX {
-        return wrong("founders", format!("at most {REGISTRY_MAX} are possible"));
+        return invalid("founders", format!("at most {REGISTRY_MAX} are possible"));
     }
     Ok(())
 }
@@ -278,19 +284,19 @@ fn check_founders(founders: &[Founder]) -> Result<(), NetworkError> {
     let mut names = BTreeSet::new();
     for (item, founder) in founders.iter().enumerate() {
         let bound = if !(1..=3).contains(&founder.weight) {
-            wrong("founders.weight", format!("{} is not 1, 2 or 3", founder.weight))
+            invalid("founders.weight", format!("{} is not 1, 2 or 3", founder.weight))
         } else if founder.endpoint.is_some_and(|endpoint| endpoint.port == 0) {
-            wrong("founders.endpoint", "0 is no port")
+            invalid("founders.endpoint", "0 is no port")
         } else if !keys.insert(founder.public_key) {
-            wrong("founders.public_key", format!("{} is there twice", founder.public_key))
+            invalid("founders.public_key", format!("{} is there twice", founder.public_key))
         } else if let Some(name) = founder.name.filter(|name| !names.insert(*name)) {
-            wrong("founders.name", format!("{name} is there twice"))
+            invalid("founders.name", format!("{name} is there twice"))
         } else if let Some(endpoint) = founder.endpoint.filter(|it| !endpoints.insert(*it)) {
-            wrong("founders.endpoint", format!("{endpoint} is there twice"))
+            invalid("founders.endpoint", format!("{endpoint} is there twice"))
         } else {
             Ok(())
         };
-        bound.map_err(|bound| value(Some(item), bound))?;
+        bound.map_err(|bound| value_error(Some(item), bound))?;
     }
     Ok(())
 }
@@ -298,74 +304,176 @@ fn check_founders(founders: &[Founder]) -> Result<(), NetworkError> {
 fn check_listed(file: &NetworkFile) -> Result<(), NetworkError> {
     if file.checkpoint.len() > LISTED_MAX {
         let why = format!("at most {LISTED_MAX} are possible");
-        return Err(value(None, ("checkpoint", why)));
+        return Err(value_error(None, ("checkpoint", why)));
     }
-    let of_network = (file.first_round, file.constants.prefix);
     let mut before = None;
     for (item, entry) in file.checkpoint.iter().enumerate() {
-        let bound = listed::check(entry, before, of_network);
-        let bound = bound.and_then(|()| match entry.parameters() {
+        let bound = listed::check(entry, before, file.first_round, file.constants.prefix);
+        let bound = bound.and_then(|()| match &entry.parameters {
             Some(parameters) => check_constants(&file.constants, parameters),
             None => Ok(()),
         });
-        bound.map_err(|bound| value(Some(item), bound))?;
+        bound.map_err(|bound| value_error(Some(item), bound))?;
         before = Some(entry);
     }
     Ok(())
 }
 
 /// Whether no constant asks for more than a parameter allows.
-fn check_constants(constants: &Constants, parameters: &Parameters) -> Bound {
+fn check_constants(constants: &Constants, parameters: &Parameters) -> BoundsResult {
     if constants.messages_min > parameters.messages_max {
-        return wrong("constants.messages_min", "more than messages_max");
+        return invalid("constants.messages_min", "more than messages_max");
     }
     if constants.senders_min > parameters.messages_max {
-        return wrong("constants.senders_min", "more than messages_max");
+        return invalid("constants.senders_min", "more than messages_max");
     }
     if !(1..=16).contains(&constants.test_kinds.len()) {
-        return wrong("constants.test_kinds", "expected 1 to 16 kinds");
+        return invalid("constants.test_kinds", "expected 1 to 16 kinds");
     }
     if constants.forge_peers_min > parameters.dial_count {
-        return wrong("constants.forge_peers_min", "more than dial_count");
+        return invalid("constants.forge_peers_min", "more than dial_count");
     }
     Ok(())
 }
 
-fn check_ledger(file: &NetworkFile) -> Bound {
+fn check_ledger(file: &NetworkFile) -> BoundsResult {
     let ledger = match (&file.ledger, file.source) {
         (None, Source::Members) => return Ok(()),
-        (Some(_), Source::Members) => return wrong("ledger", "only for source = \"ledger\""),
-        (None, Source::Ledger) => return wrong("source", "needs a table [ledger]"),
+        (Some(_), Source::Members) => return invalid("ledger", "only for source = \"ledger\""),
+        (None, Source::Ledger) => return invalid("source", "needs a table [ledger]"),
         (Some(ledger), Source::Ledger) => ledger,
     };
     let controller = &ledger.controller;
     let hex = controller.bytes().all(|byte| matches!(byte, b'0'..=b'9' | b'a'..=b'f'));
     if controller.len() != 56 || !hex {
-        return wrong("ledger.controller", "expected 56 lower-case hex digits");
+        return invalid("ledger.controller", "expected 56 lower-case hex digits");
     }
     if ledger.step == 0 {
-        return wrong("ledger.step", "expected at least 1");
+        return invalid("ledger.step", "expected at least 1");
     }
     if ledger.depth.saturating_add(ledger.step) > LEDGER_SPAN_MAX as u64 {
-        return wrong("ledger.depth", "with the step more than 4096 blocks");
+        return invalid("ledger.depth", "with the step more than 4096 blocks");
     }
     if ledger.first_height == 0 {
-        return wrong("ledger.first_height", "heights start at 1");
+        return invalid("ledger.first_height", "heights start at 1");
     }
     Ok(())
+}
+
+/// The ids of `main` and `test` without founders. They take all addresses, although their definitions do not say so: nodes
+/// have stored these ids, and as nothing is sealed without founders, no seal can contradict the rule.
+const IDS_WITHOUT_FOUNDERS: [&str; 2] = [
+    "0a3179ffbe7fad3623c96671879e967558fe1ea393134791cd247e89d4f45cb0",
+    "43e610d0ec38ca0d2855c88f5aca9fa8c2265498d05d6b626fc24512e4101d2c",
+];
+
+/// The table `[ledger]` of a network file, before its values are checked.
+#[derive(Debug, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct LedgerTable {
+    pub depth: u64,
+    pub step: u64,
+    pub first_height: u64,
+    pub controller: String,
+    #[serde(default, skip_serializing_if = "is_hex")]
+    pub addresses: AddressForms,
+}
+
+/// A network's `Source` and `AddressForms` as one value, so that definitions keep their encoding.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum DefinedSource {
+    Members,
+    Ledger,
+    LedgerWithAllAddresses,
+}
+
+impl LedgerTable {
+    fn new(rules: LedgerRules, addresses: AddressForms) -> LedgerTable {
+        let LedgerRules { depth, step, first_height, controller } = rules;
+        LedgerTable { depth, step, first_height, controller, addresses }
+    }
+
+    fn rules(self) -> LedgerRules {
+        let LedgerTable { depth, step, first_height, controller, addresses: _ } = self;
+        LedgerRules { depth, step, first_height, controller }
+    }
+}
+
+impl DefinedSource {
+    /// Splits this into the values of the keys `source` and `addresses` in a network file.
+    fn parts(self) -> (Source, AddressForms) {
+        match self {
+            DefinedSource::Members => (Source::Members, AddressForms::Hex),
+            DefinedSource::Ledger => (Source::Ledger, AddressForms::Hex),
+            DefinedSource::LedgerWithAllAddresses => (Source::Ledger, AddressForms::All),
+        }
+    }
+}
+
+/// Whether the network with this id accepts `Bis1` addresses without saying so.
+fn implies_all_addresses(id: Hash) -> bool {
+    IDS_WITHOUT_FOUNDERS.contains(&id.to_string().as_str())
+}
+
+#[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+fn is_hex(forms: &AddressForms) -> bool {
+    *forms == AddressForms::Hex
+}
+
+const EXPECTED_ORIGIN: &str =
+    "origin: expected Unix seconds, or a date with time and zone, such as 2027-01-01T18:00:00Z";
+
+/// Reads Unix seconds or a date. A date needs a time zone, so that all members read it alike.
+fn deserialize_origin<'de, D: Deserializer<'de>>(deserializer: D) -> Result<u64, D::Error> {
+    let seconds = match Value::deserialize(deserializer)? {
+        Value::Integer(seconds) => Some(seconds),
+        Value::Datetime(moment) => unix_seconds(moment),
+        Value::String(text) => text.parse().ok().or_else(|| unix_seconds(text.parse().ok()?)),
+        Value::Float(_) | Value::Boolean(_) | Value::Array(_) | Value::Table(_) => None,
+    };
+    seconds.and_then(|it| u64::try_from(it).ok()).ok_or_else(|| Error::custom(EXPECTED_ORIGIN))
+}
+
+/// Reads a list of hosts, or one string with commas between them.
+fn deserialize_peers<'de, D: Deserializer<'de>>(
+    deserializer: D,
+) -> Result<Vec<HostPort>, D::Error> {
+    let value = Value::deserialize(deserializer)?;
+    let texts: Option<Vec<&str>> = match &value {
+        Value::Array(list) => list.iter().map(Value::as_str).collect(),
+        one => one.as_str().map(|text| vec![text]),
+    };
+    let texts = texts.ok_or_else(|| Error::custom("peers: expected hosts in quotes"))?;
+    HostPort::typed_list(&texts.join(",")).map_err(|why| Error::custom(format!("peers: {why}")))
+}
+
+fn unix_seconds(moment: Datetime) -> Option<i64> {
+    let (time, days) = (moment.time?, days_since_1970(moment.date?));
+    let offset = match moment.offset? {
+        Offset::Z => 0,
+        Offset::Custom { minutes } => i64::from(minutes),
+    };
+    let minutes = (days * 24 + i64::from(time.hour)) * 60 + i64::from(time.minute) - offset;
+    Some(minutes * 60 + i64::from(time.second.unwrap_or(0)))
+}
+
+/// Years are counted from March here, so that a leap day is the last of its year.
+fn days_since_1970(Date { year, month, day }: Date) -> i64 {
+    let (year, month) = (i64::from(year) - i64::from(month <= 2), (i64::from(month) + 9) % 12);
+    let days_of_years = year * 365 + year / 4 - year / 100 + year / 400;
+    days_of_years + (153 * month + 2) / 5 + i64::from(day) - 719_469
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
     use crate::types::checkpoint::{Voter, voters_digest};
-    use crate::types::hash::Hash;
 
     /// The main network's file with one text replaced.
     fn edited(from: &str, to: &str) -> Result<Network, NetworkError> {
         let text = Network::main().to_toml();
         assert!(text.contains(from), "{from} is in the file");
-        parse(&text.replacen(from, to, 1))
+        Network::parse(&text.replacen(from, to, 1))
     }
 
     fn check(from: &str, to: &str, expected: &str) {
@@ -376,7 +484,7 @@ mod tests {
     #[test]
     fn compiled_in_files_are_valid_and_round_trip() {
         for network in [Network::main(), Network::test()] {
-            assert_eq!(parse(&network.to_toml()), Ok(network));
+            assert_eq!(Network::parse(&network.to_toml()), Ok(network));
         }
     }
 
@@ -419,16 +527,17 @@ mod tests {
         );
         let base = Network::main().to_toml();
         let text = |parts: &[String]| base.clone() + &parts.concat();
-        let good = parse(&text(&[listed(1, digest, ""), listed(7, digest, &brought)]));
+        let good = Network::parse(&text(&[listed(1, digest, ""), listed(7, digest, &brought)]));
         let good = good.expect("both are fine");
         assert_eq!(good.id(), Network::main().id());
         assert_eq!(good.checkpoints[1].voters, Some(vec![voter]));
         assert_eq!(good.checkpoints[0].voters, None);
         let appended =
             base.clone() + &good.checkpoints.iter().map(Listed::to_toml).collect::<String>();
-        assert_eq!(parse(&appended), Ok(good.clone()), "as an operator adds them");
-        assert_eq!(parse(&good.to_toml()), Ok(good));
-        let error = |parts: &[String]| parse(&text(parts)).expect_err("it is wrong").to_string();
+        assert_eq!(Network::parse(&appended), Ok(good.clone()), "as an operator adds them");
+        assert_eq!(Network::parse(&good.to_toml()), Ok(good));
+        let error =
+            |parts: &[String]| Network::parse(&text(parts)).expect_err("it is wrong").to_string();
         let twice = error(&[listed(7, digest, ""), listed(7, digest, "")]);
         assert!(twice.starts_with("checkpoint.index, number 2: "), "{twice}");
         let other = error(&[listed(7, Hash([1; 32]), &brought)]);
@@ -444,7 +553,7 @@ mod tests {
         let founder = |endpoint: &str| {
             let key = "00".repeat(32);
             let text = main.to_toml().replacen("founders = []\n", "", 1);
-            parse(&format!("{text}[[founders]]\npublic_key = \"{key}\"\n{endpoint}"))
+            Network::parse(&format!("{text}[[founders]]\npublic_key = \"{key}\"\n{endpoint}"))
         };
         let here = founder("endpoint = \"192.0.2.1:6969\"\n").expect("it is valid");
         let nowhere = founder("").expect("it is valid");
@@ -461,7 +570,28 @@ mod tests {
         };
         let text = Network::main().to_toml() + &founder(1) + &founder(2);
         let text = text.replacen("founders = []\n", "", 1);
-        let error = parse(&text).expect_err("the key is there twice").to_string();
+        let error = Network::parse(&text).expect_err("the key is there twice").to_string();
         assert!(error.starts_with("founders.public_key, number 2: "), "{error}");
+    }
+
+    #[test]
+    fn networks_with_one_id_have_one_rule_for_addresses() {
+        let key = "addresses = \"all\"\n";
+        for network in [Network::main(), Network::test()] {
+            let with = network.to_toml();
+            assert!(with.contains(key) && implies_all_addresses(network.id()));
+            assert_eq!(Network::parse(&with.replace(key, "")), Ok(network.clone()));
+            assert_eq!(Network::from_definition(&network.definition()), Ok(network));
+
+            let with = with.replace("depth = 30", "depth = 31");
+            let [new, old] = [with.clone(), with.replace(key, "")]
+                .map(|text| Network::parse(&text).expect("it is valid"));
+            assert_eq!(new.address_forms(), AddressForms::All);
+            assert_eq!(old.address_forms(), AddressForms::Hex);
+            assert_ne!(new.id(), old.id());
+            for network in [new, old] {
+                assert_eq!(Network::from_definition(&network.definition()), Ok(network));
+            }
+        }
     }
 }

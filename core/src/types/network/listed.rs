@@ -10,7 +10,7 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::bounds::{Bound, check_parameters, wrong};
+use super::bounds::{BoundsResult, check_parameters, invalid};
 use super::{Parameters, Round};
 use crate::types::address::Address;
 use crate::types::checkpoint::{Checkpoint, REGISTRY_MAX, Voter, voters_digest};
@@ -27,7 +27,7 @@ pub struct Listed {
     /// New voters in place of those that follow from the chain, sorted by address. They are also the only active members at
     /// first.
     pub voters: Option<Vec<Voter>>,
-    /// Parameters in place of those that the members have decided, if it brings voters: the way out when one of them does harm.
+    /// Parameters that replace the decided ones, to recover from a harmful value. Needs `voters`.
     pub parameters: Option<Parameters>,
 }
 
@@ -49,7 +49,7 @@ pub struct Entry {
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     electorate: Vec<Voter>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
-    parameters: Option<Parameters>,
+    pub parameters: Option<Parameters>,
 }
 
 impl From<Entry> for Listed {
@@ -83,13 +83,6 @@ impl From<&Listed> for Entry {
     }
 }
 
-impl Entry {
-    /// The parameters that the checkpoint brings, if any.
-    pub fn parameters(&self) -> Option<&Parameters> {
-        self.parameters.as_ref()
-    }
-}
-
 /// The part of a network file that holds one checkpoint.
 #[derive(Serialize)]
 struct Part {
@@ -97,7 +90,7 @@ struct Part {
 }
 
 impl Listed {
-    /// A checkpoint that brings nothing.
+    /// A listed checkpoint that replaces neither the voters nor the parameters.
     pub fn new(checkpoint: Checkpoint) -> Listed {
         Listed { checkpoint, voters: None, parameters: None }
     }
@@ -109,21 +102,21 @@ impl Listed {
 }
 
 /// Checks an entry. `before` is the one before it in the file, `first` the first round of the network.
-pub fn check(entry: &Entry, before: Option<&Entry>, (first, prefix): (Round, u8)) -> Bound {
+pub fn check(entry: &Entry, before: Option<&Entry>, first: Round, prefix: u8) -> BoundsResult {
     if entry.index == 0 || before.is_some_and(|before| before.index >= entry.index) {
-        return wrong("checkpoint.index", "from 1, ascending");
+        return invalid("checkpoint.index", "from 1, ascending");
     }
     if entry.round < first || before.is_some_and(|before| before.round >= entry.round) {
-        return wrong("checkpoint.round", "from first_round, ascending");
+        return invalid("checkpoint.round", "from first_round, ascending");
     }
     // A block has at most two seals, a quick one and that of its round.
     let is_low = entry.height.0 < entry.index.div_ceil(2);
     if is_low || before.is_some_and(|before| before.height >= entry.height) {
-        return wrong("checkpoint.height", "from half the index up, ascending");
+        return invalid("checkpoint.height", "from half the index up, ascending");
     }
     if let Some(parameters) = &entry.parameters {
         if entry.electorate.is_empty() {
-            return wrong("checkpoint.parameters", "they need an electorate");
+            return invalid("checkpoint.parameters", "they need an electorate");
         }
         check_parameters(parameters)?;
     }
@@ -131,20 +124,20 @@ pub fn check(entry: &Entry, before: Option<&Entry>, (first, prefix): (Round, u8)
         return Ok(());
     }
     if entry.electorate.len() > REGISTRY_MAX {
-        return wrong("checkpoint.electorate", format!("at most {REGISTRY_MAX} are possible"));
+        return invalid("checkpoint.electorate", format!("at most {REGISTRY_MAX} are possible"));
     }
     if let Some(voter) = entry.electorate.iter().find(|it| !(1..=3).contains(&it.weight)) {
-        return wrong("checkpoint.electorate", format!("{} is not 1, 2 or 3", voter.weight));
+        return invalid("checkpoint.electorate", format!("{} is not 1, 2 or 3", voter.weight));
     }
     let addresses: Vec<Address> =
         entry.electorate.iter().map(|it| Address::of(&it.public_key, prefix)).collect();
     let distinct: BTreeSet<_> = addresses.iter().collect();
     if distinct.len() < addresses.len() || !addresses.is_sorted() {
-        return wrong("checkpoint.electorate", "each key once, in the order of their addresses");
+        return invalid("checkpoint.electorate", "each key once, in the order of their addresses");
     }
     if voters_digest(&entry.electorate) != entry.voters {
         let digest = voters_digest(&entry.electorate);
-        return wrong("checkpoint.voters", format!("the digest of its electorate is {digest}"));
+        return invalid("checkpoint.voters", format!("the digest of its electorate is {digest}"));
     }
     Ok(())
 }

@@ -15,25 +15,27 @@ use super::{Constants, Parameters};
 
 /// The most parameters of later versions that a sealed state holds.
 pub const LATER_PARAMETERS_MAX: usize = 64;
-/// The number of `beat_rounds`. Rules 2 hold where it is present (§19).
+/// Identifies the parameter `beat_rounds`. Rules 2 are in force once it is set (§19).
 pub const BEAT_ROUNDS: u16 = 6;
-/// The number of `pace_ms`.
+/// Identifies the parameter `pace_ms`, the shortest time between two blocks of one slot.
 pub const PACE_MS: u16 = 7;
-/// The number of `private`.
+/// Identifies the parameter `private`, with which records are served only to members.
 pub const PRIVATE: u16 = 8;
-/// The number of `switch`. The rules of release 0.3.0 hold where it is present (§22).
+/// Identifies the parameter `switch`. The rules of release 0.3.0 apply once it is set (§22).
 pub const SWITCH: u16 = 9;
-/// The number of `switch_height`. Nobody votes on it: the round seal after the switch sets it.
+/// Identifies the parameter `switch_height`. The round seal after the switch sets it without a
+/// vote.
 pub(crate) const SWITCH_HEIGHT: u16 = 10;
-/// The fewest messages that a block must have room for, however few members there are. Others may join.
+/// The lowest `messages_max` that members can decide on. It leaves room for others to join.
 const MESSAGES_FLOOR: u32 = 100;
 const MESSAGES_CEILING: u32 = 1_000;
-/// With one or two connections for each member, the network could fall apart when some are away.
+/// The lowest `dial_count` that members can decide on. With less, the network could fall apart.
 const DIAL_FLOOR: u32 = 3;
-/// Three members of the greatest weight fill with these bytes a third of the blocks of a usual round.
+/// The highest `record_bytes` under rules 1. Three members of weight 3 could then fill a third of
+/// the blocks of a usual round.
 pub(crate) const RECORD_BYTES_MAX: u32 = 1024 * 1024;
 
-/// A parameter of [`Parameters`].
+/// Names one field of [`Parameters`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Parameter {
     MessagesMax,
@@ -71,7 +73,7 @@ pub(crate) fn has_rules_2(later: &[Setting]) -> bool {
 }
 
 impl Parameter {
-    /// Each of them, in the order of their numbers. A number keeps its meaning for ever.
+    /// All parameters in the order of their numbers. A number never changes its meaning.
     pub const ALL: [Parameter; 6] = [
         Parameter::MessagesMax,
         Parameter::ActivityRounds,
@@ -91,12 +93,12 @@ impl Parameter {
         Parameter::ALL.into_iter().find(|parameter| parameter.name() == name)
     }
 
-    /// Its number in ballots and in the sealed state.
+    /// The number that identifies this parameter in ballots and in the sealed state.
     pub fn number(self) -> u16 {
         self as u16
     }
 
-    /// Its name in network files and for people.
+    /// The name of this parameter in network files and in output.
     pub fn name(self) -> &'static str {
         match self {
             Parameter::MessagesMax => "messages_max",
@@ -108,7 +110,7 @@ impl Parameter {
         }
     }
 
-    /// The values that can be decided on a network with so many members, whose parameters are these at present.
+    /// The values that can be decided on a network with this many members, whose parameters are these at present.
     pub fn range(
         self,
         present: &Parameters,
@@ -146,7 +148,7 @@ impl Parameters {
         }
     }
 
-    /// Changes one of them.
+    /// Sets the value of a parameter, without checking its bounds.
     pub fn set(&mut self, parameter: Parameter, value: u32) {
         *match parameter {
             Parameter::MessagesMax => &mut self.messages_max,

@@ -6,25 +6,26 @@ use crate::types::clock::Clock;
 
 /// Begins the line of a network file that names the profile. It is a comment, since release 0.1.0 refuses unknown keys, and
 /// checks proofs with this file.
-const LINE: &str = "# Rules 2 for:";
-/// From one beat to the next on a quiet network.
-const QUIET_MS: u64 = 30 * 60_000;
+const LINE_PREFIX: &str = "# Rules 2 for:";
+/// The time from one beat to the next on an idle network of friends or programs.
+const BEAT_INTERVAL_MS: u64 = 30 * 60_000;
 
 /// A set of values for the parameters of rules 2.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Profile {
-    /// Boards in different homes: quiet, private, and a block a second at most.
+    /// For nodes in different homes: private, quiet when idle, and at most one block a second.
     Friends,
-    /// Machines in one room, with SSDs: the same, as fast as they can.
+    /// For machines with SSDs in one room: private, quiet when idle, and blocks as fast as
+    /// possible.
     Programs,
-    /// Quick seals, and blocks in every round to look at.
+    /// For development: records are sealed at once, and every round has blocks to look at.
     Devnet,
-    /// Only the bound and late views. Rewards go by rounds, and anybody may follow the chain.
+    /// For a PoW ledger: public, with blocks in every round, and records final at the round's end.
     Ledger,
 }
 
 impl Profile {
-    /// Its name in files and commands.
+    /// The name of this profile in files and commands.
     pub fn name(self) -> &'static str {
         match self {
             Profile::Friends => "friends",
@@ -34,15 +35,15 @@ impl Profile {
         }
     }
 
-    /// The line that names it in a network file.
+    /// The comment line that selects this profile in a network file.
     pub fn line(self) -> String {
-        format!("{LINE} {}\n", self.name())
+        format!("{LINE_PREFIX} {}\n", self.name())
     }
 
-    /// The one that the text of a network file names, in any case and spacing.
-    pub(super) fn of_file(text: &str) -> Result<Option<Profile>, String> {
+    /// Finds the profile that the text of a network file names, ignoring case and spaces.
+    pub(super) fn from_file_text(text: &str) -> Result<Option<Profile>, String> {
         let plain = |line: &str| line.to_ascii_lowercase().replace(char::is_whitespace, "");
-        let start = plain(LINE);
+        let start = plain(LINE_PREFIX);
         let name = text.lines().find_map(|line| Some(plain(line).strip_prefix(&start)?.to_owned()));
         let Some(name) = name else { return Ok(None) };
         let all = [Profile::Friends, Profile::Programs, Profile::Devnet, Profile::Ledger];
@@ -50,16 +51,16 @@ impl Profile {
         found.map(Some).ok_or_else(|| format!("{name:?} is neither friends nor programs"))
     }
 
-    /// The setting that switches the rules.
+    /// The `beat_rounds` setting of this profile. Deciding on it turns rules 2 on.
     pub(crate) fn switch(self, clock: &Clock) -> Setting {
         let value = match self {
-            Profile::Friends | Profile::Programs => (QUIET_MS / clock.round_ms()).max(1),
+            Profile::Friends | Profile::Programs => (BEAT_INTERVAL_MS / clock.round_ms()).max(1),
             Profile::Devnet | Profile::Ledger => 1,
         };
         Setting { parameter: BEAT_ROUNDS, value }
     }
 
-    /// The settings that follow the switch, the pace last.
+    /// The settings to vote for once rules 2 are in force. `pace_ms` comes last.
     pub(crate) fn settings(self) -> Vec<Setting> {
         let share = Parameter::RecordBytes.number();
         let values: &[(u16, u64)] = match self {

@@ -9,10 +9,10 @@ use super::PowAddress;
 use crate::types::hash::hash;
 use crate::types::hex;
 
-/// The first bytes of each digest. A hex address is a hash, so none that has a key begins with them.
-const MARK: [u8; 8] = *b"Bis1\0\0\0\0";
-/// How a digest begins where its text is not known. No wallet takes that for an address, so nobody pays to it.
-const SHOWN: &str = "Bis1?";
+/// The prefix that marks the digest of a `Bis1` address. No real hex address begins with it.
+const DIGEST_PREFIX: [u8; 8] = *b"Bis1\0\0\0\0";
+/// The prefix with which a digest is displayed. No wallet accepts it, so nobody pays to it.
+const DISPLAY_PREFIX: &str = "Bis1?";
 
 /// Which addresses can own a masternode or get its rewards.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -22,7 +22,7 @@ pub enum AddressForms {
     /// 56 lower-case hex digits, the address of an RSA key.
     #[default]
     Hex,
-    /// These, and the `Bis1` addresses of ECDSA and Ed25519 keys.
+    /// Hex addresses, and also the `Bis1` addresses of ECDSA and Ed25519 keys.
     All,
 }
 
@@ -40,21 +40,23 @@ impl AddressForms {
 }
 
 impl PowAddress {
-    /// Whether it stands for a `Bis1` address.
+    /// Whether these bytes are the digest of a `Bis1` address, and not a hex address.
     pub fn is_digest(&self) -> bool {
-        self.0.starts_with(&MARK)
+        self.0.starts_with(&DIGEST_PREFIX)
     }
 
     /// Reads what `Display` writes.
     pub fn from_shown(text: &str) -> Option<PowAddress> {
-        match text.strip_prefix(SHOWN) {
-            Some(digits) => PowAddress::parse(&(hex::encode(&MARK) + digits)),
+        match text.strip_prefix(DISPLAY_PREFIX) {
+            Some(digits) => PowAddress::parse(&(hex::encode(&DIGEST_PREFIX) + digits)),
             None => PowAddress::parse(text),
         }
     }
 
     pub(super) fn digest_text(&self) -> Option<String> {
-        self.0.strip_prefix(&MARK).map(|rest| format!("{SHOWN}{}", hex::encode(rest)))
+        self.0
+            .strip_prefix(&DIGEST_PREFIX)
+            .map(|rest| format!("{DISPLAY_PREFIX}{}", hex::encode(rest)))
     }
 }
 
@@ -66,7 +68,7 @@ fn digest(text: &str) -> Option<PowAddress> {
         && text.strip_prefix("Bis1").is_some_and(|rest| rest.bytes().all(is_base58));
     is_address.then(|| {
         let digest = hash("pow-address", &[text.as_bytes()]);
-        let mut bytes = MARK.into_iter().chain(digest.0);
+        let mut bytes = DIGEST_PREFIX.into_iter().chain(digest.0);
         PowAddress(std::array::from_fn(|_| bytes.next().expect("40 bytes are enough for 28")))
     })
 }

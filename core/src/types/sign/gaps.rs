@@ -14,30 +14,29 @@ use serde::{Deserialize, Serialize};
 
 use crate::types::clock::{Round, Slot};
 
-/// So many gaps are remembered. We forget the gap of the present only if the clock jumps ahead more often than this, further each
+/// This many gaps are remembered. We forget the gap of the present only if the clock jumps ahead more often than this, further each
 /// time.
 const GAPS_MAX: usize = 8;
-/// Later than every slot.
+/// A sentinel that is later than every real slot.
 const END: RoundSlot = (Round(u64::MAX), Slot(u32::MAX));
 
-/// A slot, with its round.
 type RoundSlot = (Round, Slot);
 
 /// The unsigned slots between two others, which do not belong to the gap themselves.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Gap {
-    /// `None` when the gap goes back to the first slot of all.
+    /// The slot just before the gap, or `None` if the gap reaches back to the very first slot.
     pub after: Option<RoundSlot>,
     pub before: RoundSlot,
 }
 
-/// The newest gaps, in the order of their slots.
+/// The newest ranges of slots for which a key is known to have signed nothing.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 pub struct Gaps {
     /// All slots up to this one count as signed, because the key may have been used elsewhere until then.
     since: Option<RoundSlot>,
-    /// Unused entries are empty gaps, and come last.
+    /// The gaps in ascending order, without overlaps. Unused entries are empty gaps, and come last.
     list: [Gap; GAPS_MAX],
 }
 
@@ -53,14 +52,14 @@ impl Gap {
 
     /// Whether it is as long as a round, wherever that begins. Shorter gaps arise all the time between the slots of a juror, and
     /// would push out those that matter.
-    fn is_long(&self) -> bool {
+    fn spans_a_round(&self) -> bool {
         let (round, slot) = self.after.unwrap_or_default();
         (round.next(), slot) <= self.before
     }
 }
 
 impl Gaps {
-    /// Takes gaps from an exported document. Returns nothing when no sign state can have held them: they must be in order,
+    /// Takes gaps from an exported document. Returns `None` when no sign state can have held them: they must be in order,
     /// not empty, and below the newest signed slot.
     pub fn read(since: Option<RoundSlot>, gaps: &[Gap], newest: Option<RoundSlot>) -> Option<Gaps> {
         let mut end = since;
@@ -70,7 +69,7 @@ impl Gaps {
             }
             end = Some(gap.before);
         }
-        (gaps.len() <= GAPS_MAX).then(|| Gaps::of(since, gaps))
+        (gaps.len() <= GAPS_MAX).then(|| Gaps::from_sorted(since, gaps))
     }
 
     /// The slot up to which all count as signed, because nothing is known of them.
@@ -86,22 +85,23 @@ impl Gaps {
     /// Whether a slot is known to be unsigned, `newest` being the newest signed one.
     pub fn is_free(&self, newest: Option<RoundSlot>, slot: RoundSlot) -> bool {
         // This is asked at every event. Nearly always the slot is later than all signed ones, so look at that first.
-        self.since.max(newest) < Some(slot) || self.free(newest).any(|gap| gap.contains(slot))
+        self.since.max(newest) < Some(slot)
+            || self.free_ranges(newest).any(|gap| gap.contains(slot))
     }
 
     /// The gaps that remain after a signature for a free slot.
     pub fn signed(&self, newest: Option<RoundSlot>, slot: RoundSlot) -> Gaps {
         let mut left = Vec::new();
-        for gap in self.free(newest) {
+        for gap in self.free_ranges(newest) {
             if !gap.contains(slot) {
                 left.push(gap);
                 continue;
             }
             let below = Gap { before: slot, ..gap };
-            left.extend(Some(below).filter(Gap::is_long));
+            left.extend(Some(below).filter(Gap::spans_a_round));
             left.push(Gap { after: Some(slot), ..gap });
         }
-        Gaps::of(self.since, &left)
+        Gaps::from_sorted(self.since, &left)
     }
 
     /// The gaps of slots that are free in both states.
@@ -112,31 +112,31 @@ impl Gaps {
         newest_of_other: Option<RoundSlot>,
     ) -> Gaps {
         let mut left = Vec::new();
-        for one in self.free(newest) {
-            for two in other.free(newest_of_other) {
+        for one in self.free_ranges(newest) {
+            for two in other.free_ranges(newest_of_other) {
                 let (after, before) = (one.after.max(two.after), one.before.min(two.before));
                 left.push(Gap { after, before });
             }
         }
-        Gaps::of(self.since.max(other.since), &left)
+        Gaps::from_sorted(self.since.max(other.since), &left)
     }
 
     /// The gaps that remain when all slots up to this one count as signed.
     pub fn closed(&self, until: RoundSlot) -> Gaps {
         let since = self.since.max(Some(until));
         let later = |gap: &Gap| Gap { after: gap.after.max(since), ..*gap };
-        Gaps::of(since, &self.list.iter().map(later).collect::<Vec<Gap>>())
+        Gaps::from_sorted(since, &self.list.iter().map(later).collect::<Vec<Gap>>())
     }
 
     /// All free slots: the gaps, and what comes after the newest signature.
-    fn free(&self, newest: Option<RoundSlot>) -> impl Iterator<Item = Gap> {
+    fn free_ranges(&self, newest: Option<RoundSlot>) -> impl Iterator<Item = Gap> {
         let rest = Gap { after: self.since.max(newest), before: END };
         self.iter().copied().chain([rest])
     }
 
     /// Keeps the newest of these gaps, which are in order. The one without an end is left out: it follows from the newest
     /// signature.
-    fn of(since: Option<RoundSlot>, gaps: &[Gap]) -> Gaps {
+    fn from_sorted(since: Option<RoundSlot>, gaps: &[Gap]) -> Gaps {
         let real = |gap: &&Gap| !gap.is_empty() && gap.before != END;
         let gaps: Vec<Gap> = gaps.iter().filter(real).copied().collect();
         let newest = &gaps[gaps.len().saturating_sub(GAPS_MAX)..];

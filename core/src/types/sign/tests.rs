@@ -1,4 +1,4 @@
-//! What is admitted, and how two sign states come together.
+//! Tests which signatures a sign state admits, and how two sign states are merged.
 
 use std::collections::BTreeSet;
 
@@ -126,7 +126,7 @@ fn block_signed_hours_ahead_leaves_present_slots_free() {
     for (round, slot) in [(99, 4), (100, 2), (100, 3), (108, 5), (108, 6), (108, 9)] {
         assert!(!state.is_free(Round(round), Slot(slot)), "round {round} slot {slot}");
     }
-    // Each a little less than a round after the one before.
+    // Sign slots that are a little less than a round apart.
     for (round, slot) in (100..108).zip((1..=8).rev()) {
         state = state.admit(signed_at(round, slot)).expect("nothing was signed there");
         let (round, slot) = (Round(round), Slot(slot));

@@ -7,6 +7,7 @@ use crate::blocks::chain::{ChainTip, HeaderVerdict};
 use crate::contract::event_context::SignatureBudget;
 use crate::contract::tables::Overlay;
 use crate::fixture::{self, ChainBuilder, Disk};
+use crate::membership::ledger::LedgerFollower;
 use crate::rules::refusal::Refusal;
 use crate::types::block::Block;
 use crate::types::clock::{Monotonic, Round, Slot};
@@ -39,7 +40,7 @@ impl Voter {
     }
 
     /// A block with the record of this number.
-    fn block(&self, parent: &ChainTip, (slot, after_ms): (u32, u64), number: u64) -> Block {
+    fn block(&self, parent: &ChainTip, slot: u32, after_ms: u64, number: u64) -> Block {
         let ChainBuilder { network, verifier, .. } = &self.builder;
         let body =
             Body::Record(Record { number, topic: String::new(), content: format!("{slot}") });
@@ -54,7 +55,7 @@ impl Voter {
         self.builder.with_messages(empty, vec![record])
     }
 
-    fn take(&mut self, block: &Block) -> HeaderVerdict {
+    fn receive(&mut self, block: &Block) -> HeaderVerdict {
         let before = self.disk.clone();
         let mut db = Overlay::new(&before);
         let verdict = self.chain.add_header(self.now, Rc::new(block.header.clone()), false, &db);
@@ -65,8 +66,8 @@ impl Voter {
     }
 
     fn add(&mut self, parent: &ChainTip, slot: u32, number: u64) -> ChainTip {
-        let block = self.block(parent, (slot, 1), number);
-        assert_eq!(self.take(&block), HeaderVerdict::Added);
+        let block = self.block(parent, slot, 1, number);
+        assert_eq!(self.receive(&block), HeaderVerdict::Added);
         fixture::end_of(&block)
     }
 
@@ -77,9 +78,9 @@ impl Voter {
 
     fn accepts(&self, seal: &Checkpoint, view: u32) -> bool {
         let (chain, ledger) = (&self.chain, &LedgerFollower::new(self.builder.network.clone()));
-        let basis = Basis::new(self.now, chain.network(), chain, ledger).in_view(Some(view), chain);
-        ProposalCheck::default().verdict(seal, &basis, self.now, (chain, ledger), &self.disk)
-            == Verdict::Acceptable
+        let cache_key = CacheKey::new(self.now, chain, ledger).in_view(Some(view), chain);
+        let inputs = CheckInputs { now: self.now, chain, ledger, db: &self.disk };
+        ProposalCheck::default().verdict(seal, &cache_key, inputs) == Verdict::Acceptable
     }
 }
 
@@ -89,7 +90,7 @@ fn early_views_take_the_best_chain_and_late_ones_one_valid_child() {
     let genesis = voter.genesis;
     let first = voter.add(&genesis, 0, 1);
     let second = voter.add(&first, 1, 2);
-    // By the state at our tip it is the other way round.
+    // Each child is checked against its parent. The state at our tip would give the opposite.
     let (valid, invalid) = (voter.add(&genesis, 2, 1), voter.add(&genesis, 3, 3));
     assert_eq!(voter.chain.tip().point, second.point);
     let accepted = |view| {
@@ -125,19 +126,17 @@ fn voters_vouch_only_for_a_time_within_a_slot() {
     let fresh = voter.add(&old, 3, 2);
     assert!(!voter.accepts(&voter.seal(&old, true), 0));
     assert!(voter.accepts(&voter.seal(&fresh, true), 0));
-    let network = &voter.builder.network;
-    let basis = Basis::new(voter.now, network, &voter.chain, &LedgerFollower::new(network.clone()));
-    assert_eq!(
-        candidate(&basis, voter.now, &voter.chain, &voter.disk).map(|it| it.present),
-        Some(voter.seal(&fresh, true))
-    );
+    let ledger = &LedgerFollower::new(voter.builder.network.clone());
+    let cache_key = CacheKey::new(voter.now, &voter.chain, ledger);
+    let inputs = CheckInputs { now: voter.now, chain: &voter.chain, ledger, db: &voter.disk };
+    assert_eq!(candidate(&cache_key, inputs).map(|it| it.present), Some(voter.seal(&fresh, true)));
 }
 
 #[test]
 fn further_block_keeps_the_pace_and_waits_for_the_seal_of_its_parent() {
     let mut voter = Voter::new();
     let first = voter.add(&voter.genesis.clone(), 3, 1);
-    let [hasty, further] = [PACE_MS, PACE_MS + 1].map(|ms| voter.block(&first, (3, ms), 2));
-    assert_eq!(voter.take(&hasty), HeaderVerdict::Refused(Refusal::Timestamp));
-    assert_eq!(voter.take(&further), HeaderVerdict::Orphan);
+    let [hasty, further] = [PACE_MS, PACE_MS + 1].map(|ms| voter.block(&first, 3, ms, 2));
+    assert_eq!(voter.receive(&hasty), HeaderVerdict::Refused(Refusal::Timestamp));
+    assert_eq!(voter.receive(&further), HeaderVerdict::Orphan);
 }
