@@ -206,7 +206,7 @@ impl Consensus {
     /// proposer, who has the block.
     pub fn wanted_block(&self, chain: &Chain) -> Option<(Point, Option<PublicKey>)> {
         let open = self.open.as_ref()?;
-        let late = open.proposal().filter(|it| it.vote.view >= LATE_VIEW && chain.has_rules_2());
+        let late = open.proposal().filter(|it| it.vote.view >= LATE_VIEW && chain.rule_set().has_late_views());
         let step = late.filter(|it| it.checkpoint.height == chain.adopted().height.next());
         let step = step.map(|it| (it.checkpoint.point(), Some(it.vote.voter)));
         step.or(open.prepared().map(|quorum| (quorum.checkpoint.point(), None)))
@@ -296,7 +296,7 @@ impl Consensus {
             open: self
                 .open
                 .as_ref()
-                .and_then(|open| open.status(now.mono, names, chain.has_rules_2())),
+                .and_then(|open| open.status(now.mono, names, chain.rule_set())),
             quick: Some(chain.adopted()).filter(|it| it.index > certified.index).map(|it| {
                 QuickSealStatus { index: it.index, height: it.height, time: it.vouched_time() }
             }),

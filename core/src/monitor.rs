@@ -1,5 +1,5 @@
-//! How members watch over each other. It owns who is online, who tells an owner that a node is
-//! away, the record of outages, the tests between members, and the health of this node.
+//! How members monitor each other: who is online, who notifies an owner whose node is offline, the
+//! record of outages, the tests between members, and the health of this node.
 //!
 //! May import: `types`, `rules`, `contract`, `p2p`, `blocks`, `membership`.
 

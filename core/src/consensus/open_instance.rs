@@ -20,6 +20,7 @@ use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::rc::Rc;
 
+use crate::types::network::RuleSet;
 use super::gossip::Gossip;
 use super::instance::{Input, Instance, Output, timeout_ms};
 use super::outgoing_votes::{OutgoingVotes, UnsignedVote};
@@ -496,7 +497,7 @@ impl OpenInstance {
     /// nil, so that a dead proposer costs writers little (§19). Time-outs never affect safety, and
     /// late views keep their full length, so liveness does not depend on this either.
     pub fn expire_useless_timers(&mut self, now: Monotonic, inputs: &VoterInputs) {
-        let view = self.instance.view().filter(|it| *it < LATE_VIEW && inputs.chain.has_rules_2());
+        let view = self.instance.view().filter(|it| *it < LATE_VIEW && inputs.chain.rule_set().has_late_views());
         let Some(view) = view else { return };
         let proposer = self.proposer(inputs.chain.network(), view);
         let proposer = proposer.and_then(|at| self.electorate.voter(at));
@@ -510,7 +511,7 @@ impl OpenInstance {
     }
 
     /// Reports how far the voting is, and who has not voted.
-    pub fn status(&self, now: Monotonic, names: Names<'_>, has_rules_2: bool) -> Option<OpenSeal> {
+    pub fn status(&self, now: Monotonic, names: Names<'_>, rules: RuleSet) -> Option<OpenSeal> {
         let view = self.instance.view()?;
         let open_ms = now.since(self.started?);
         // While the voting goes on, some votes are always on their way, so we name only voters that have been silent for a whole
@@ -522,7 +523,7 @@ impl OpenInstance {
         let missing = turnout.missing.iter().filter_map(voter).take(MISSING_MAX);
         let (missing, missing_names) = missing.map(|voter| names.of(&voter.public_key)).unzip();
         // Under rules 2 the first views end at once if their proposer is away, which delays nobody.
-        let late_view = if has_rules_2 { LATE_VIEW } else { 1 };
+        let late_view = if rules.has_late_views() { LATE_VIEW } else { 1 };
         Some(OpenSeal {
             index: self.index,
             view,

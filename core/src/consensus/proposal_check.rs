@@ -121,7 +121,7 @@ impl CacheKey {
 
     /// Returns a copy that takes into account whether `view` is a late view.
     pub fn in_view(self, view: Option<u32>, chain: &Chain) -> CacheKey {
-        CacheKey { is_late: view >= Some(LATE_VIEW) && chain.has_rules_2(), ..self }
+        CacheKey { is_late: view >= Some(LATE_VIEW) && chain.rule_set().has_late_views(), ..self }
     }
 }
 
@@ -239,7 +239,7 @@ impl ProposalCheck {
     ) -> Verdict {
         let CheckInputs { now, chain, ledger, db } = inputs;
         let is_quick = checkpoint.is_quick();
-        if !chain.adopted().may_precede(checkpoint) || is_quick && !chain.has_rules_2() {
+        if !chain.adopted().may_precede(checkpoint) || is_quick && !chain.rule_set().has_quick_seals() {
             return Verdict::Wrong;
         }
         if !is_quick && cache_key.finished.is_none_or(|finished| checkpoint.round > finished) {

@@ -505,6 +505,13 @@ pub enum Standing {
     Former,
 }
 
+impl Standing {
+    /// Whether a node has been dropped from a private network, given whether its peers refuse to send it blocks.
+    pub(crate) fn is_shut_out(self, is_refused: bool) -> bool {
+        is_refused && self == Standing::Former
+    }
+}
+
 /// Who would alert the owner of this node when something is wrong.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlertStatus {

@@ -282,7 +282,7 @@ impl Sync {
         // After a jump our weights are unverified, so a tip that seems lighter may be better.
         let is_unsealed = tip.point.height > inputs.chain.adopted().height;
         // Under rules 2 the weight of proven headers can be wrong, too.
-        let is_off = || inputs.chain.has_rules_2() || Floor::of(&ctx.db).is_weight_borrowed;
+        let is_off = || inputs.chain.rule_set().has_idle_rounds() || Floor::of(&ctx.db).is_weight_borrowed;
         let may_be_better = !is_lighter || is_unsealed && is_off();
         if !may_be_better || inputs.chain.knows(&tip.point, &ctx.db) {
             self.unknown_since.remove(&peer);

@@ -4,43 +4,42 @@
 //! the ballots that are on their way. It finds the round by letting `rules::decisions` make the next seals in advance, since each
 //! seal admits only one member.
 
-mod words;
-
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::join_requests::{Ending, JoinRequests};
 use crate::rules::decisions::{self, Ballots, Decided};
 use crate::rules::quorum::is_two_thirds;
 use crate::rules::sealed::SealedState;
 use crate::types::address::Address;
 use crate::types::checkpoint::Voter;
-use crate::types::clock::{Round, Timestamp};
+use crate::types::clock::{DAY_MS, Round, Timestamp, words};
 use crate::types::decision::{BALLOT_MAX, Decision};
 use crate::types::extension::join::{JoinReport, JoinStage, NAMED_MAX};
 use crate::types::key::PublicKey;
 use crate::types::name::Name;
 use crate::types::network::Network;
 
-pub(crate) use words::list;
+use super::join_requests::{Ending, JoinRequests};
 
-/// How many seals are made in advance. Each voter supports only a ballot full of decisions, so no queue is longer.
+/// How many future seals a forecast simulates. A ballot holds a limited number of decisions, so no
+/// admission waits longer.
 const SEALS_AHEAD: u64 = 2 * BALLOT_MAX as u64;
+const MINUTE_MS: u64 = 60_000;
 
-/// Where an admission stands, with the members as people call them.
+/// How far the admission of a newcomer has come, with members given by their display names.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub struct Admission {
     /// The key of the newcomer.
     pub public_key: PublicKey,
     pub stage: JoinStage,
-    /// The name that it is to get.
+    /// The name that the newcomer will have as a member.
     pub name: Option<Name>,
-    /// The voters who are for it. Each list names 16 members at most.
+    /// The voters who are for the admission. Each list names 16 members at most.
     pub yes: Vec<String>,
-    /// The voters who have declined it. After a revocation it is the member who had invited.
+    /// The voters who have declined the request. After a revocation this is the inviter.
     pub no: Vec<String>,
     /// The voters who have said nothing, while their votes are needed.
     pub waits_for: Vec<String>,
@@ -50,19 +49,20 @@ pub struct Admission {
     pub revoked: bool,
     /// When the seal that admits the newcomer is expected. Null while votes are missing, or no seal can come.
     pub expected_at: Option<Timestamp>,
-    /// The member who says all this. Null if this node has found it out by itself, or knows nothing.
+    /// The member that this report comes from. Null if this node has worked it out itself, or knows
+    /// nothing.
     pub told_by: Option<String>,
 }
 
 /// A ballot that no seal shows yet.
 pub(crate) struct ComingBallot {
-    /// The first round whose seal will count it.
+    /// The first round whose seal will count the ballot.
     pub round: Round,
     pub member: PublicKey,
     pub decisions: Vec<Decision>,
 }
 
-/// The votes as they will be when all coming ballots are in blocks.
+/// Predicts admissions from the sealed ballots and those that are not sealed yet.
 pub(crate) struct Forecast<'a> {
     network: &'a Network,
     state: &'a SealedState,
@@ -74,7 +74,7 @@ pub(crate) struct Forecast<'a> {
 }
 
 impl Admission {
-    /// Says what a report says. `title` gives the name of a member.
+    /// Converts a report for display. `title` gives the name of a member.
     pub(crate) fn new(
         public_key: PublicKey,
         report: &JoinReport,
@@ -98,6 +98,35 @@ impl Admission {
             told_by: None,
         }
     }
+
+    /// Who has said yes and no, and whose votes are missing, as in "anna said yes; waiting for 2 more of ben, cleo and dora".
+    pub fn votes_in_words(&self) -> String {
+        let said =
+            |who: &[String], what| (!who.is_empty()).then(|| format!("{} said {what}", list(who)));
+        let (needed, silent) = (usize::from(self.needed), list(&self.waits_for));
+        let more = if self.yes.is_empty() { "" } else { " more" };
+        let missing = match needed {
+            0 => None,
+            _ if needed == self.waits_for.len() => Some(format!("waiting for {silent}")),
+            _ => Some(format!("waiting for {needed}{more} of {silent}")),
+        };
+        let parts = [said(&self.yes, "yes"), said(&self.no, "no"), missing];
+        parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
+    }
+
+    /// When the newcomer will be admitted, as in "at about 14:05 UTC, in 40 s". `None` while no
+    /// seal is expected.
+    pub fn time_in_words(&self, now: Timestamp) -> Option<String> {
+        let at = self.expected_at?;
+        let minutes = at.plus(MINUTE_MS / 2).0 % DAY_MS / MINUTE_MS;
+        let wait = match at.since(now) {
+            ..1_000 => "any moment now".to_owned(),
+            ms @ ..120_000 => format!("in {}", words(ms)),
+            // Longer times are given in whole minutes.
+            ms => format!("in {}", words(ms.saturating_add(MINUTE_MS / 2))),
+        };
+        Some(format!("at about {:02}:{:02} UTC, {wait}", minutes / 60, minutes % 60))
+    }
 }
 
 impl<'a> Forecast<'a> {
@@ -116,7 +145,7 @@ impl<'a> Forecast<'a> {
         }
         let decided = Decided::from(state);
         let mut forecast = Forecast { network, state, decided, ballots, accepted: BTreeMap::new() };
-        forecast.seal_ahead(sealed, next, coming);
+        forecast.simulate_seals(sealed, next, coming);
         forecast
     }
 
@@ -124,7 +153,8 @@ impl<'a> Forecast<'a> {
     pub fn report(
         &self,
         applicant: &PublicKey,
-        (requests, own): (&JoinRequests, &PublicKey),
+        requests: &JoinRequests,
+        own: &PublicKey,
         sealed_at: impl Fn(Round) -> Option<Timestamp>,
     ) -> JoinReport {
         let address = self.network.address_of(applicant);
@@ -134,8 +164,8 @@ impl<'a> Forecast<'a> {
         let accepted = self.accepted.get(&address);
         let ballots = accepted.map_or(&self.ballots, |(_, ballots)| ballots);
         let (admission, request) =
-            (self.admission_of(&address, ballots), requests.undecided(applicant));
-        let mut report = self.count(admission, ballots, &requests.decliners(applicant, own));
+            (self.leading_admission(&address, ballots), requests.undecided(applicant));
+        let mut report = self.tally_voters(admission, ballots, &requests.decliners(applicant, own));
         report.name = match admission {
             Some(Decision::Admit { name, .. }) => Some(name),
             _ => request.map(|it| it.name),
@@ -156,13 +186,14 @@ impl<'a> Forecast<'a> {
         }
     }
 
-    /// Fills `accepted`, beginning with the `ballots` of the sealed state.
-    fn seal_ahead(&mut self, mut ballots: Ballots, next: Round, coming: &[ComingBallot]) {
+    /// Simulates the next seals, from the sealed `ballots` on, to find the round in which each
+    /// newcomer is admitted.
+    fn simulate_seals(&mut self, mut ballots: Ballots, next: Round, coming: &[ComingBallot]) {
         let (mut decided, voters) = (self.decided.clone(), &self.state.voters);
         let sealed = ballots.values().flatten().map(|choice| &choice.decision);
         let all = sealed.chain(coming.iter().flat_map(|it| &it.decisions));
         let mut newcomers: BTreeSet<Address> =
-            all.filter_map(admitted_by).filter(|it| !decided.is_registered(it)).collect();
+            all.filter_map(admitted_member).filter(|it| !decided.is_registered(it)).collect();
         for round in (next.0..next.0.saturating_add(SEALS_AHEAD)).map(Round) {
             if newcomers.is_empty() {
                 return;
@@ -179,14 +210,14 @@ impl<'a> Forecast<'a> {
     }
 
     /// The admission of an address that has most votes. Voters may differ on its name or weight, and those votes do not add up.
-    fn admission_of(&self, address: &Address, ballots: &Ballots) -> Option<Decision> {
+    fn leading_admission(&self, address: &Address, ballots: &Ballots) -> Option<Decision> {
         let all = decisions::tally(ballots, &self.state.voters, &self.decided, self.network);
-        let all = all.into_iter().filter(|it| admitted_by(&it.decision) == Some(*address));
+        let all = all.into_iter().filter(|it| admitted_member(&it.decision) == Some(*address));
         all.max_by_key(|it| it.weight).map(|it| it.decision)
     }
 
-    /// Sorts the voters by what they have said.
-    fn count(
+    /// Groups the voters into yes, no and silent, and works out how many more votes are needed.
+    fn tally_voters(
         &self,
         admission: Option<Decision>,
         ballots: &Ballots,
@@ -223,7 +254,15 @@ impl<'a> Forecast<'a> {
 }
 
 /// Whom a decision admits, if it is an admission.
-fn admitted_by(decision: &Decision) -> Option<Address> {
+fn admitted_member(decision: &Decision) -> Option<Address> {
     let Decision::Admit { member, .. } = decision else { return None };
     Some(*member)
+}
+
+/// Joins names for a sentence, as in "anna, ben and cleo".
+pub(crate) fn list(names: &[String]) -> String {
+    match names {
+        [others @ .., last] if !others.is_empty() => format!("{} and {last}", others.join(", ")),
+        _ => names.concat(),
+    }
 }

@@ -22,9 +22,10 @@ use crate::types::key::PublicKey;
 use crate::types::network::{BEAT_ROUNDS, SWITCH, Setting};
 use crate::types::network::{Network, Source};
 
-/// The only key of the table.
+/// The key of our ballot, which is the only row of `Table::Ballot`.
 const KEY: &[u8] = b"own";
-/// For so many seals a new network puts its profile first, which takes two.
+/// During this many first seals, the founders' votes for the network's profile go before other
+/// decisions. Adopting the profile takes two seals.
 pub(crate) const FOUNDING_SEALS: u64 = 4;
 
 /// Our ballot as the database keeps it.
@@ -48,23 +49,23 @@ pub struct OwnVote {
 /// Keeps our ballot and says when to send it.
 pub struct BallotKeeper {
     own: PublicKey,
-    /// Nothing until we have voted, or seen a seal.
+    /// Our stored ballot. `None` until we have voted, or found our votes in a seal.
     ballot: Option<OwnBallot>,
     /// The round of our last ballot since the start. Blocks take only one for a round.
     sent_in: Option<Round>,
     /// Index of the seal with which the votes were compared last.
-    compared: Option<u64>,
+    compared_seal: Option<u64>,
     pub(crate) upgrade: Upgrade,
     /// The admissions that cold keys ask for, each with the member that it replaces.
     pub(crate) replacements: Vec<(Address, Decision)>,
 }
 
 impl BallotKeeper {
-    /// The ballot as it was before a restart.
+    /// Reads our ballot from the database.
     pub fn open(own: PublicKey, db: &dyn Reader) -> BallotKeeper {
         let ballot = db.get(Table::Ballot, KEY).and_then(|bytes| tables::parse(&bytes));
         let (upgrade, replacements) = (Upgrade::open(db), Vec::new());
-        BallotKeeper { own, ballot, sent_in: None, compared: None, upgrade, replacements }
+        BallotKeeper { own, ballot, sent_in: None, compared_seal: None, upgrade, replacements }
     }
 
     /// The decisions that our operator is for.
@@ -72,20 +73,23 @@ impl BallotKeeper {
         self.votes().iter().map(|vote| vote.decision).collect()
     }
 
-    /// Our whole ballot: these decisions, and those for cold keys and for rules 2 as far as there is room.
+    /// All decisions that we vote for: the operator's, and as far as there is room, those for cold
+    /// keys and for rules 2.
     pub(crate) fn whole(&self, sealed: &Anchor, round: Round, network: &Network) -> Vec<Decision> {
         let upgrade = self.upgrade.decisions(&sealed.state, round, network);
         let switch = self.upgrade.switch_vote(&sealed.state, round);
-        // Those who are admitted do not have the founders' wish, and would soon outnumber them.
+        // The profile goes first: newcomers do not vote for it, and would soon outnumber the
+        // founders.
         if network.profile.is_some() && sealed.seal.index < FOUNDING_SEALS && !upgrade.is_empty() {
             // Under rules 2, the seal that carries out the rest of the profile has room for one decision on members. Seals take
             // the lowest first.
             let on_members = self.decisions().into_iter().filter(|it| it.member().is_some());
-            let beside = on_members.min().filter(|_| sealed.state.has_rules_2());
+            let beside = on_members.min().filter(|_| sealed.state.rule_set().decides_settings_together());
             return upgrade.into_iter().chain(beside).chain(switch).take(BALLOT_MAX).collect();
         }
         let mut whole = self.decisions();
-        // Otherwise a member could escape being dropped by changing its key.
+        // Do not vote for the new key of a member that our operator has a vote about. Otherwise it
+        // could escape being dropped by changing its key.
         let is_free = |old: &Address| {
             sealed.state.registered(old).is_some()
                 && whole.iter().all(|it| it.member() != Some(old))
@@ -125,10 +129,10 @@ impl BallotKeeper {
 
     /// The keys that our votes are about, and that this seal has taken out of the registry. Empty once `follow` has seen the seal.
     pub(crate) fn departed(&self, sealed: &Anchor) -> Vec<Address> {
-        if self.compared == Some(sealed.seal.index) {
+        if self.compared_seal == Some(sealed.seal.index) {
             return Vec::new();
         }
-        let shown = self.shown(&sealed.state);
+        let shown = self.sealed_choices(&sealed.state);
         let about = |vote: &OwnVote| match vote.decision {
             Decision::Drop { member } => Some(member),
             // An admission that is still open is meant for that very key.
@@ -167,21 +171,21 @@ impl BallotKeeper {
         round: Round,
         network: &Network,
     ) {
-        if self.compared == Some(sealed.seal.index) {
+        if self.compared_seal == Some(sealed.seal.index) {
             return;
         }
-        self.compared = Some(sealed.seal.index);
+        self.compared_seal = Some(sealed.seal.index);
         let state = &sealed.state;
-        let shown = self.shown(state);
+        let shown = self.sealed_choices(state);
         // With a new database we do not know what our operator is for, but the others do.
         let mut votes = match &self.ballot {
             Some(ballot) => ballot.votes.clone(),
-            None => shown.iter().map(counted).collect(),
+            None => shown.iter().map(counted_vote).collect(),
         };
         votes.retain(|it| !matches!(it.decision, Decision::Set(Setting { parameter: SWITCH, .. })));
         if let Some(at) = votes
             .iter()
-            .position(is_switch)
+            .position(is_for_rules_2)
             .filter(|_| self.ballot.is_none() && !state.has_rules_2())
         {
             self.upgrade.vote(&mut ctx.db, true, votes.remove(at).since, network);
@@ -211,7 +215,8 @@ impl BallotKeeper {
         self.due_as(ctx, state, round, self.decisions())
     }
 
-    /// The same for a ballot with these decisions.
+    /// Returns `decisions` if they must be sent as our ballot now, and records them as sent. See
+    /// [`BallotKeeper::due`].
     pub(crate) fn due_as(
         &mut self,
         ctx: &mut EventContext,
@@ -219,7 +224,8 @@ impl BallotKeeper {
         round: Round,
         decisions: Vec<Decision>,
     ) -> Option<Vec<Decision>> {
-        let is_shown = self.shown(state).iter().map(|choice| &choice.decision).eq(&decisions);
+        let is_shown =
+            self.sealed_choices(state).iter().map(|choice| &choice.decision).eq(&decisions);
         let is_sent = self.ballot.as_ref().map_or(decisions.is_empty(), |it| it.sent == decisions);
         if self.sent_in == Some(round) || is_shown && is_sent {
             return None;
@@ -232,7 +238,7 @@ impl BallotKeeper {
     }
 
     /// Our own ballot in a sealed state.
-    fn shown<'a>(&self, state: &'a SealedState) -> &'a [Choice] {
+    fn sealed_choices<'a>(&self, state: &'a SealedState) -> &'a [Choice] {
         let at = state.ballots.binary_search_by(|ballot| ballot.member.cmp(&self.own));
         at.map_or(&[], |at| &state.ballots[at].choices)
     }
@@ -245,11 +251,11 @@ impl BallotKeeper {
     }
 }
 
-fn is_switch(vote: &OwnVote) -> bool {
+fn is_for_rules_2(vote: &OwnVote) -> bool {
     matches!(vote.decision, Decision::Set(Setting { parameter: BEAT_ROUNDS, .. }))
 }
 
-fn counted(choice: &Choice) -> OwnVote {
+fn counted_vote(choice: &Choice) -> OwnVote {
     OwnVote { decision: choice.decision, since: choice.since, is_counted: true }
 }
 

@@ -14,30 +14,33 @@ use crate::types::decision::Decision;
 use crate::types::key::{PublicKey, Verifier};
 use crate::types::network::Network;
 
-/// The cold keys that orders have named.
+/// The cold key of each member, which can replace the key of the member's node.
 #[derive(Default)]
 pub(crate) struct ColdKeys {
     seats: Vec<Seat>,
-    /// The seat of each key that is or was a cold key or a board's key. No key is used twice.
+    /// The index in `seats` for each key that is or was a cold key or a node's key. No key is used
+    /// twice.
     seat_of: BTreeMap<PublicKey, usize>,
 }
 
-/// A member's place, through its changes of keys.
+/// One membership, followed through its changes of keys.
 struct Seat {
     cold: PublicKey,
+    /// The number of the last order that was applied. Orders count up from 1 without gaps.
     number: u64,
-    /// The oldest first.
-    boards: Vec<PublicKey>,
-    /// The round in which the last of them was named.
+    /// The keys that the member's node has been given, oldest first. Never empty.
+    node_keys: Vec<PublicKey>,
+    /// The round in which the newest node key was named.
     since: Round,
 }
 
 impl ColdKeys {
-    /// Takes in an order that this sender has written in this round.
+    /// Applies a cold key's order that `sender` has written in `round`. An invalid one is ignored.
     pub fn apply(
         &mut self,
         order: &ColdOrder,
-        (sender, round): (PublicKey, Round),
+        sender: PublicKey,
+        round: Round,
         network: &Network,
         verifier: &Verifier,
     ) {
@@ -49,7 +52,7 @@ impl ColdKeys {
         let at = if is_first { Ok(self.seats.len()) } else { self.check(order) };
         let Some(at) = at.ok().filter(|_| order.is_signed(&network.id(), verifier)) else { return };
         if is_first {
-            self.seats.push(Seat { cold, number, boards: Vec::new(), since: round });
+            self.seats.push(Seat { cold, number, node_keys: Vec::new(), since: round });
         }
         self.seat_of.extend([(cold, at), (named, at)]);
         let seat = &mut self.seats[at];
@@ -57,10 +60,11 @@ impl ColdKeys {
         match role {
             Role::Cold => seat.cold = named,
             Role::Board => {
-                seat.boards.push(named);
+                seat.node_keys.push(named);
                 seat.since = round;
             }
         }
+        debug_assert!(!seat.node_keys.is_empty());
     }
 
     /// Whether an order is the next one of its seat, and which seat that is. The signatures are not checked.
@@ -69,7 +73,7 @@ impl ColdKeys {
         let at = at.filter(|at| self.seats[*at].cold == order.cold).ok_or(ColdRefusal::Unknown)?;
         let seat = &self.seats[at];
         // Votes last a week, so the newest key may be named again.
-        let is_repeated = order.role == Role::Board && seat.boards.last() == Some(&order.named);
+        let is_repeated = order.role == Role::Board && seat.node_keys.last() == Some(&order.named);
         if seat.number >= ORDERS_MAX {
             Err(ColdRefusal::TooMany)
         } else if order.number != seat.number + 1 {
@@ -89,10 +93,11 @@ impl ColdKeys {
         network: &Network,
     ) -> Option<Address> {
         let addresses = |seat: &Seat| -> Vec<Address> {
-            seat.boards.iter().map(|key| network.address_of(key)).collect()
+            seat.node_keys.iter().map(|key| network.address_of(key)).collect()
         };
-        let boards = self.seats.iter().map(addresses).find(|boards| boards.contains(former))?;
-        let present = boards.into_iter().rfind(|it| state.registered(it).is_some());
+        let node_keys =
+            self.seats.iter().map(addresses).find(|node_keys| node_keys.contains(former))?;
+        let present = node_keys.into_iter().rfind(|it| state.registered(it).is_some());
         present.filter(|_| state.registered(former).is_none())
     }
 
@@ -104,17 +109,17 @@ impl ColdKeys {
     ) -> impl Iterator<Item = (ColdKey, &'a Registered)> {
         let registered = |key: &PublicKey| state.registered(&network.address_of(key));
         self.seats.iter().filter_map(move |seat| {
-            let mut boards = seat.boards.iter().rev();
-            let (board, member) = boards.find_map(|key| Some((*key, registered(key)?)))?;
+            let mut node_keys = seat.node_keys.iter().rev();
+            let (board, member) = node_keys.find_map(|key| Some((*key, registered(key)?)))?;
             let is_open =
                 |last: &PublicKey| *last != board && is_fresh(seat.since, state.round, network);
-            let (key, wanted) = (seat.cold, seat.boards.last().copied().filter(is_open));
+            let (key, wanted) = (seat.cold, seat.node_keys.last().copied().filter(is_open));
             Some((ColdKey { key, number: seat.number, name: member.name, board, wanted }, member))
         })
     }
 }
 
-/// The decision that a cold key asks for.
+/// The decision that admits the new node key which a member's cold key has named, if there is one.
 pub(crate) fn admission(
     cold: &ColdKey,
     member: &Registered,
@@ -131,11 +136,11 @@ mod tests {
     use crate::rules::decisions::end_of_vote;
     use crate::rules::sealed::Anchor;
 
-    /// Keys 1 and 2 are founders.
+    /// A network whose founders are keys 1 and 2.
     struct Founders(ColdKeys, std::rc::Rc<Network>, SealedState);
 
     impl Founders {
-        /// With key 10 as the cold key of key 1.
+        /// Starts with key 10 as the cold key of key 1.
         fn new() -> Founders {
             let network = fixture::network(2, &[]);
             let state = Anchor::genesis(&network).state;
@@ -154,7 +159,7 @@ mod tests {
 
         fn apply(&mut self, sender: u8, order: &ColdOrder) {
             let order = ColdOrder::parse(&order.to_text()).unwrap();
-            self.0.apply(&order, (key(sender).public(), Round(0)), &self.1, &Verifier::default());
+            self.0.apply(&order, key(sender).public(), Round(0), &self.1, &Verifier::default());
         }
 
         /// Cold key, registered key and wanted key of each member.

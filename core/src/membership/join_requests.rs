@@ -7,6 +7,11 @@
 //! - **A member** can make as many invitations as it likes, and fill the list with requests of its own. So when the list is full, we
 //!   delete a request of the member that has invited most people, but only if it has at least two more than the inviter of the new
 //!   request. With a difference of one, two members could displace each other's requests for ever.
+//!
+//! The member who has made an invitation can *revoke* it, and every member then refuses it. Any other member can only *decline* a request,
+//! which hides it on its own node and counts as its no: or a single one could keep all newcomers from being seen.
+//!
+//! A revocation is stored as if the inviter had used the invitation up. So a node that goes back to an older version still refuses it.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,27 +19,34 @@ use serde::{Deserialize, Serialize};
 
 use crate::contract::event_context::EventContext;
 use crate::contract::note::Note;
-use crate::contract::tables::{self, Overlay, Reader, Table};
+use crate::contract::pruned;
+use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
 use crate::p2p::peers::{Peer, Peers};
 use crate::rules::sealed::SealedState;
 use crate::types::clock::Timestamp;
 use crate::types::hash::Hash;
-use crate::types::invitation::{INVITATION_MS, JoinRequest, JoinVerdict};
+use crate::types::invitation::{
+    INVITATION_MS, JoinRequest, JoinVerdict, OpenInvitation, Revocation,
+};
 use crate::types::key::{PublicKey, Verifier};
 use crate::types::message::{Message, REVOCATIONS_MAX};
 use crate::types::name::Name;
 use crate::types::network::Network;
 
+use endings::Endings;
+
 mod endings;
-mod revocations;
 
 pub(crate) use endings::Ending;
-use endings::Endings;
 
 /// The most requests that are kept.
 pub const REQUESTS_MAX: usize = 32;
+/// The most revocations of one member that are kept. Each stays for two weeks at most.
+const REVOCATIONS_PER_MEMBER_MAX: usize = 64;
+/// The most invitations of our own that are remembered.
+const OWN_INVITATIONS_MAX: usize = 64;
 
-/// The requests, by the one-time keys of their invitations.
+/// The requests to join the network, by the one-time keys of their invitations.
 pub struct JoinRequests {
     requests: BTreeMap<PublicKey, Invited>,
     /// The other voters who have declined each of these requests. They tell us again after a restart.
@@ -53,16 +65,12 @@ pub struct Invited {
 }
 
 impl JoinRequests {
-    /// The requests that the database has.
+    /// Reads the requests from the database.
     pub fn open(db: &dyn Reader) -> JoinRequests {
-        let (mut requests, mut from) = (BTreeMap::new(), Vec::new());
-        while let Some((key, value)) = db.next(Table::JoinRequests, &from) {
-            if let Some(invited) = tables::parse::<Invited>(&value) {
-                requests.insert(invited.request.invitation, invited);
-            }
-            from = key;
-            from.push(0);
-        }
+        let requests = tables::entries(db, Table::JoinRequests, Vec::new())
+            .filter_map(|(_, value)| tables::parse::<Invited>(&value))
+            .map(|invited| (invited.request.invitation, invited))
+            .collect();
         JoinRequests { requests, declines: BTreeMap::new(), endings: Endings::open(db) }
     }
 
@@ -82,7 +90,7 @@ impl JoinRequests {
 
     /// How the last request of an applicant has ended, unless it was granted.
     pub(crate) fn ending(&self, applicant: &PublicKey) -> Option<Ending> {
-        self.endings.of(applicant)
+        self.endings.get(applicant)
     }
 
     /// Sends a member all open requests, and the revocations.
@@ -96,8 +104,8 @@ impl JoinRequests {
         }
     }
 
-    /// Judges a request, and keeps it if it is a good one. A new one goes on to all connected members but `from`, who have
-    /// it already. `keys` are those that we know of members.
+    /// Checks a request to join, and keeps it if it is valid. A new one is forwarded to all
+    /// connected members except `from`. `keys` are the members' keys that we know.
     pub fn received(
         &mut self,
         ctx: &mut EventContext,
@@ -108,13 +116,13 @@ impl JoinRequests {
         (peers, network, verifier): (&Peers, &Network, &Verifier),
     ) -> JoinVerdict {
         let is_member = state.registered(&network.address_of(&request.applicant)).is_some();
-        // Only who has made an invitation can revoke it.
+        // A revocation counts only if it is from the member that made the invitation.
         let counts =
             |it: &&Invited| it.revocation().is_none() || request.voucher.may_be_of(&it.inviter);
         if let Some(held) = self.requests.get(&request.invitation).filter(counts) {
             return match held.request.applicant == request.applicant {
                 true if is_member => JoinVerdict::Member,
-                true if !held.is_admitted => stands(held.request.name, state),
+                true if !held.is_admitted => pending_verdict(held.request.name, state),
                 true | false => JoinVerdict::Used,
             };
         }
@@ -124,11 +132,13 @@ impl JoinRequests {
         if ctx.now.wall >= until.plus(grace) {
             return JoinVerdict::Expired;
         }
-        let is_far = is_far(until, ctx.now.wall);
+        let expires_too_late = expires_too_late(until, ctx.now.wall);
         let is_registered = |key: &PublicKey| state.registered(&network.address_of(key)).is_some();
         let members = keys.filter(|key| request.voucher.may_be_of(key) && is_registered(key));
-        let inviter = inviter(ctx, request, members, &network.id(), verifier);
-        let Some(inviter) = inviter.filter(|_| !is_far) else { return JoinVerdict::NotInvited };
+        let inviter = find_inviter(ctx, request, members, &network.id(), verifier);
+        let Some(inviter) = inviter.filter(|_| !expires_too_late) else {
+            return JoinVerdict::NotInvited;
+        };
         if is_member {
             return JoinVerdict::Member;
         }
@@ -137,21 +147,21 @@ impl JoinRequests {
         }
         self.store(&mut ctx.db, Invited { request: *request, inviter, is_admitted: false });
         self.endings.remove(&mut ctx.db, &request.applicant);
-        let members = peers.ready().filter(|peer| peer.masternode && peer.id != from.id);
+        let members = peers.masternodes().filter(|peer| peer.id != from.id);
         ctx.out.broadcast(members.map(|peer| peer.id).collect(), Message::Join(Box::new(*request)));
         ctx.out.note(Note::JoinRequested { name: request.name, inviter });
-        stands(request.name, state)
+        pending_verdict(request.name, state)
     }
 
-    /// Deletes requests that are over: who invited the sender is no member any more, or a week has passed since the invitation
-    /// expired. If the sender is a member now, it only becomes a note that the invitation is used up.
+    /// Deletes a request if its inviter is no longer a member, or its invitation expired a week
+    /// ago. If the applicant has become a member, the invitation is only marked as used.
     pub fn retain(&mut self, ctx: &mut EventContext, state: &SealedState, network: &Network) {
         let is_member = |key: &PublicKey| state.registered(&network.address_of(key)).is_some();
         let now = ctx.now.wall;
         for invited in self.requests.values().copied().collect::<Vec<_>>() {
             let until: Timestamp = invited.request.voucher.until().plus(INVITATION_MS);
             if !is_member(&invited.inviter) || now >= until {
-                self.end(&mut ctx.db, &invited, Ending::Expired);
+                self.record_ending(&mut ctx.db, &invited, Ending::Expired);
                 self.remove(&mut ctx.db, &invited.request.invitation);
             } else if !invited.is_admitted && is_member(&invited.request.applicant) {
                 self.store(&mut ctx.db, Invited { is_admitted: true, ..invited });
@@ -165,14 +175,15 @@ impl JoinRequests {
     }
 
     /// Records why a request ends, unless it is over already.
-    fn end(&mut self, db: &mut Overlay, invited: &Invited, ending: Ending) {
+    fn record_ending(&mut self, db: &mut Overlay, invited: &Invited, ending: Ending) {
         let JoinRequest { invitation, applicant, voucher, .. } = invited.request;
         if self.undecided(&applicant).is_some_and(|it| it.invitation == invitation) {
             self.endings.add(db, applicant, ending, voucher.until());
         }
     }
 
-    /// Whether there is room for one more request of people whom this member has invited.
+    /// Makes room for one more request under this inviter, by evicting one of an inviter that has
+    /// more. Returns false if the list stays full.
     fn make_room(&mut self, db: &mut Overlay, inviter: &PublicKey) -> bool {
         if self.list().count() < REQUESTS_MAX {
             return true;
@@ -199,10 +210,110 @@ impl JoinRequests {
         self.declines.remove(invitation);
         db.delete(Table::JoinRequests, invitation.0.to_vec());
     }
+
+    fn revocations(&self) -> impl Iterator<Item = Revocation> {
+        self.requests.values().filter_map(Invited::revocation)
+    }
+
+    /// Whether a revocation would change something, if this member has signed it.
+    pub(crate) fn takes(
+        &self,
+        revocation: &Revocation,
+        inviter: &PublicKey,
+        now: Timestamp,
+    ) -> bool {
+        let until = revocation.voucher.until();
+        let held = self.requests.get(&revocation.invitation);
+        let is_open = held.is_none_or(|it| it.inviter == *inviter && it.revocation().is_none());
+        let others = self.requests.values().filter(|it| it.request.applicant == *inviter);
+        is_open
+            && now < until.plus(INVITATION_MS)
+            && !expires_too_late(until, now)
+            && others.count() < REVOCATIONS_PER_MEMBER_MAX
+    }
+
+    /// Keeps a revocation that this member has signed.
+    pub(crate) fn revoke(&mut self, db: &mut Overlay, revocation: Revocation, inviter: PublicKey) {
+        let Revocation { invitation, voucher } = revocation;
+        if let Some(held) = self.requests.get(&invitation).copied() {
+            self.record_ending(db, &held, Ending::Revoked { by: inviter });
+        }
+        let name = Name::parse("revoked").expect("it is a name");
+        let signature = voucher.signature;
+        let request = JoinRequest { invitation, voucher, applicant: inviter, name, signature };
+        self.store(db, Invited { request, inviter, is_admitted: true });
+    }
+
+    pub(crate) fn is_revoked(&self, invitation: &PublicKey) -> bool {
+        self.requests.get(invitation).is_some_and(|it| it.revocation().is_some())
+    }
+
+    /// Who has asked to join with an invitation.
+    pub(crate) fn applicant(&self, invitation: &PublicKey) -> Option<PublicKey> {
+        let held = self.requests.get(invitation).filter(|it| it.revocation().is_none());
+        held.map(|it| it.request.applicant)
+    }
+
+    /// Hides the request that was made with an invitation.
+    pub(crate) fn decline(&mut self, db: &mut Overlay, invitation: &PublicKey) {
+        if let Some(invited) = self.requests.get(invitation).copied() {
+            self.record_ending(db, &invited, Ending::Declined);
+            self.store(db, Invited { is_admitted: true, ..invited });
+        }
+    }
+
+    /// Whether our operator has declined the request that was made with an invitation.
+    pub(crate) fn is_declined(&self, invitation: &PublicKey) -> bool {
+        self.requests.get(invitation).is_some_and(|it| it.is_admitted && self.is_undecided(it))
+    }
+
+    /// Records that another voter has declined the request that was made with an invitation.
+    pub(crate) fn declined_by(&mut self, invitation: &PublicKey, voter: PublicKey) {
+        if self.requests.get(invitation).is_some_and(|it| self.is_undecided(it)) {
+            self.declines.entry(*invitation).or_default().insert(voter);
+        }
+    }
+
+    /// Who has declined the request of an applicant. `own` is our key.
+    pub(crate) fn decliners(&self, applicant: &PublicKey, own: &PublicKey) -> BTreeSet<PublicKey> {
+        let Some(request) = self.undecided(applicant) else { return BTreeSet::new() };
+        let others = self.declines.get(&request.invitation).into_iter().flatten();
+        others.chain(self.is_declined(&request.invitation).then_some(own)).copied().collect()
+    }
+
+    /// Remembers an invitation of ours, and forgets those that have expired or are too many.
+    pub(crate) fn remember(ctx: &mut EventContext, invitation: OpenInvitation) {
+        let mut known = own_invitations(&ctx.db);
+        known.sort_by_key(|it| std::cmp::Reverse(it.until_hour));
+        for (at, old) in known.iter().enumerate() {
+            if at + 1 >= OWN_INVITATIONS_MAX || old.until() <= ctx.now.wall {
+                ctx.db.delete(Table::OwnRecords, Extra::Invitation.key(&old.key.0));
+            }
+        }
+        let key = Extra::Invitation.key(&invitation.key.0);
+        ctx.db.put(Table::OwnRecords, key, &u64::from(invitation.until_hour));
+    }
+
+    /// Our own invitations that are unused and have not expired, and those whose requests are open.
+    pub(crate) fn open_of(
+        &self,
+        own: &PublicKey,
+        db: &dyn Reader,
+        now: Timestamp,
+    ) -> Vec<OpenInvitation> {
+        let mut open = own_invitations(db);
+        open.retain(|it| now < it.until() && !self.requests.contains_key(&it.key));
+        let requests = self.list().filter(|it| it.inviter == *own).map(|it| &it.request);
+        open.extend(
+            requests
+                .map(|it| OpenInvitation { key: it.invitation, until_hour: it.voucher.until_hour }),
+        );
+        open
+    }
 }
 
 /// Which of these members has invited the sender of a request, if its signatures are right.
-fn inviter(
+fn find_inviter(
     ctx: &mut EventContext,
     request: &JoinRequest,
     mut members: impl Iterator<Item = PublicKey>,
@@ -217,13 +328,29 @@ fn inviter(
     request.is_signed(network_id, verifier).then_some(inviter)
 }
 
-/// Nobody can invite for longer than a week, or his requests would stay for ever. The hour is for clocks that differ.
-fn is_far(until: Timestamp, now: Timestamp) -> bool {
+/// Whether an invitation is valid for more than the allowed week, plus a margin for clocks.
+/// Requests under such an invitation could stay for ever.
+fn expires_too_late(until: Timestamp, now: Timestamp) -> bool {
     until > now.plus(INVITATION_MS + 2 * 60 * 60 * 1000)
 }
 
-fn stands(name: Name, state: &SealedState) -> JoinVerdict {
+fn pending_verdict(name: Name, state: &SealedState) -> JoinVerdict {
     JoinVerdict::Stands { name, is_taken: state.registry.iter().any(|hn| hn.name == Some(name)) }
+}
+
+impl Invited {
+    /// The revocation that this entry stands for, if it is one.
+    fn revocation(&self) -> Option<Revocation> {
+        let JoinRequest { invitation, voucher, applicant, .. } = self.request;
+        (applicant == self.inviter).then_some(Revocation { invitation, voucher })
+    }
+}
+
+fn own_invitations(db: &dyn Reader) -> Vec<OpenInvitation> {
+    let read = |(key, until_hour): (Vec<u8>, _)| {
+        Some(OpenInvitation { key: PublicKey(key.try_into().ok()?), until_hour })
+    };
+    pruned::rows(db, Extra::Invitation, &[]).map_while(read).collect()
 }
 
 #[cfg(test)]

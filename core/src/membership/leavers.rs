@@ -3,10 +3,9 @@
 //! The seal at which a member leaves has no figures of it. The reading before that seal has all but its last rounds, and those
 //! are counted from the blocks.
 
-mod by_days;
-
 use std::collections::{BTreeMap, BTreeSet};
 
+use crate::contract::pruned::{self, Floor};
 use crate::contract::tables::{self, Reader};
 use crate::rules::figures::{Figures, MemberFigures};
 use crate::rules::sealed::genesis_state;
@@ -17,31 +16,32 @@ use crate::types::network::Network;
 use crate::types::point::Point;
 use crate::types::tx::Tx;
 
-pub use by_days::of_pruned_period;
-
-/// The members of a period.
+/// Who was a member in a period of rounds, and what each did in it.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Period {
-    /// The last entry in the registry of each that is a member at its end. A voter stays one for a while after it has left the registry.
+    /// The last registry entry of each member at the end of the period. That includes voters that
+    /// have left the registry and still vote.
     pub entries: BTreeMap<Address, Registered>,
-    /// What these have done in it, under their last reward address.
+    /// What the remaining members did in the period, under their last reward addresses.
     pub figures: Figures,
-    /// Who left in it, or was registered anew with another reward address. One that did so twice is there twice.
+    /// The members that left in the period or changed their reward address, once for each time.
     pub leavers: Vec<Leaver>,
 }
 
 /// A member that has left.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Leaver {
-    /// Its last entry in the registry.
+    /// The member's last entry in the registry.
     pub entry: Registered,
-    /// What it did in the period. Missed slots and tests in the rounds of its last seal are not counted.
+    /// What the member did in the period. Missed slots and tests in the rounds of its last seal are
+    /// not counted.
     pub figures: MemberFigures,
-    /// The last round in which it was a member.
+    /// The last round of the membership.
     pub until: Round,
 }
 
-/// The members of the rounds from `from` to the seal of `to`, given the reading before them. Nothing if a seal or a block is missing.
+/// The members of the rounds from `from` to the seal of `to`. `before` holds the counters at the
+/// start. `None` if a seal or a block is missing.
 pub fn of_period(
     db: &dyn Reader,
     network: &Network,
@@ -49,30 +49,35 @@ pub fn of_period(
     before: &Figures,
 ) -> Option<Period> {
     let seals = Seals { db, network };
-    let start = if from <= network.first_round { 0 } else { index_of(db, from.previous())? };
-    let mut end = index_of(db, to)?;
-    let mut after = seals.reading(end)?;
+    let start = if from <= network.first_round { 0 } else { seal_index_of(db, from.previous())? };
+    let mut end = seal_index_of(db, to)?;
+    let mut after = seals.counters_at(end)?;
     let members = after.members.iter().map(|member| member.address).collect();
     let (entries, figures) = (seals.entries(end, members)?, after.since(before));
     let mut period = Period { entries, figures, leavers: Vec::new() };
-    // Members come only with a new registry. So each is in the reading of such a seal, or in the first one.
+    // Members join only when the registry changes. So the counters at those seals and at the start
+    // name every member of the period.
     while end > start {
         let begin = seals.registry_index(end - 1)?.max(start);
-        let earlier = seals.reading(begin)?;
-        for member in earlier.members.iter().filter(|member| !has(&after, member, begin)) {
+        let earlier = seals.counters_at(begin)?;
+        for member in
+            earlier.members.iter().filter(|member| !continues_counters(&after, member, begin))
+        {
             let gone = first_index(begin + 1, end, |index| {
-                Some(!has(&seals.reading(index)?, member, begin))
+                Some(!continues_counters(&seals.counters_at(index)?, member, begin))
             })?;
             period.leavers.push(seals.leaver(member.address, gone, before)?);
         }
-        period.leavers.extend(seals.handovers(end, (&after, before))?);
+        period.leavers.extend(seals.reward_changes(end, &after, before)?);
         (end, after) = (begin, earlier);
     }
-    Some(period.in_parts())
+    Some(period.split_figures())
 }
 
 impl Period {
-    fn in_parts(mut self) -> Period {
+    /// Gives each entry of a member that appears several times only the figures of its own part of
+    /// the period.
+    fn split_figures(mut self) -> Period {
         self.leavers.sort_by_key(|leaver| leaver.until);
         // Counters go on when the reward address changes. So each part is what was added since the part before.
         let mut paid: BTreeMap<(Address, Round), MemberFigures> = BTreeMap::new();
@@ -88,8 +93,9 @@ impl Period {
     }
 }
 
-/// Whether a reading goes on with the figures that a member had at an earlier seal. Who has left and come back has new ones.
-fn has(reading: &Figures, member: &MemberFigures, earlier: u64) -> bool {
+/// Whether `reading` continues the counters that a member had at the seal `earlier`. A member that
+/// has left and come back has new counters.
+fn continues_counters(reading: &Figures, member: &MemberFigures, earlier: u64) -> bool {
     reading.of(&member.address).is_some_and(|it| earlier == 0 || it.since == member.since)
 }
 
@@ -100,15 +106,16 @@ struct Seals<'a> {
 }
 
 impl Seals<'_> {
-    /// The member of which the seal `gone` is the first to have no figures.
+    /// Works out the final figures of a member that has left. `gone` is the first seal without it.
     fn leaver(&self, address: Address, gone: u64, before: &Figures) -> Option<Leaver> {
         let entry = self.entries(gone - 1, BTreeSet::from([address]))?.remove(&address)?;
-        let mut figures = *self.reading(gone - 1)?.since(before).of(&address)?;
+        let mut figures = *self.counters_at(gone - 1)?.since(before).of(&address)?;
         let above = if gone == 1 { Height(0) } else { checkpoint(self.db, gone - 1)?.height };
         let seal = checkpoint(self.db, gone)?;
         let mut rounds = BTreeSet::new();
-        // Only beats count.
-        let beats = self.reading(gone)?.rounds.saturating_sub(self.reading(gone - 1)?.rounds);
+        // Only beats, the rounds in which every member must be heard, count for the figures.
+        let beats =
+            self.counters_at(gone)?.rounds.saturating_sub(self.counters_at(gone - 1)?.rounds);
         for height in (above.0 + 1..=seal.height.0).map(Height).take_while(|_| beats > 0) {
             let point = Point { height, hash: tables::main_hash(self.db, height)? };
             let header = tables::header(self.db, &point)?.header.header;
@@ -130,16 +137,18 @@ impl Seals<'_> {
 
     /// The members to whom a seal has given another reward address, with their old entries. Anybody can register a node that was
     /// unregistered, and must not get what it has earned before.
-    fn handovers(
+    fn reward_changes(
         &self,
         index: u64,
-        (reading, before): (&Figures, &Figures),
+        reading: &Figures,
+        before: &Figures,
     ) -> Option<Vec<Leaver>> {
         if self.registry_index(index)? != index {
             return Some(Vec::new());
         }
-        let earlier = self.reading(index - 1)?;
-        let staying = earlier.members.iter().filter(|it| has(reading, it, index - 1));
+        let earlier = self.counters_at(index - 1)?;
+        let staying =
+            earlier.members.iter().filter(|it| continues_counters(reading, it, index - 1));
         let staying: BTreeSet<Address> = staying.map(|it| it.address).collect();
         let (old, new) = (self.entries(index - 1, staying.clone())?, self.entries(index, staying)?);
         let changed = old
@@ -151,7 +160,8 @@ impl Seals<'_> {
             .collect()
     }
 
-    fn reading(&self, index: u64) -> Option<Figures> {
+    /// The counters of all members at a seal.
+    fn counters_at(&self, index: u64) -> Option<Figures> {
         if tables::round_seal_up_to(self.db, index) > 0 {
             return Some(tables::figures_from(self.db, checkpoint(self.db, index)?.round)?.1);
         }
@@ -188,8 +198,8 @@ impl Seals<'_> {
     }
 }
 
-/// The index of the first round seal of this round or a later one. Nothing if that may be pruned.
-fn index_of(db: &dyn Reader, round: Round) -> Option<u64> {
+/// The index of the first round seal of this round or a later one. `None` if that may be pruned.
+fn seal_index_of(db: &dyn Reader, round: Round) -> Option<u64> {
     let from = |index: u64| tables::seal_from(db, index).map(|stored| *stored.checkpoint());
     let last = tables::last_seal(db).ok()??.checkpoint().index;
     let first = first_index(1, last, |index| Some(from(index)?.round >= round))?;
@@ -197,7 +207,7 @@ fn index_of(db: &dyn Reader, round: Round) -> Option<u64> {
     tables::round_seals(db, found.index).next().map(|stored| stored.checkpoint().index)
 }
 
-/// The first index from which on something holds that holds at `high`.
+/// Binary search for the first index at which `holds` is true. It must be true at `high`.
 fn first_index(mut low: u64, mut high: u64, holds: impl Fn(u64) -> Option<bool>) -> Option<u64> {
     while low < high {
         let middle = low.midpoint(high);
@@ -213,4 +223,72 @@ fn first_index(mut low: u64, mut high: u64, holds: impl Fn(u64) -> Option<bool>)
 /// The last round seal up to an index. Quick seals change no figures.
 fn checkpoint(db: &dyn Reader, index: u64) -> Option<Checkpoint> {
     tables::seal(db, tables::round_seal_up_to(db, index)).map(|stored| *stored.checkpoint())
+}
+
+/// Like [`of_period`], for a period whose seals are pruned. Only one reading per day is left, so a
+/// member that has left loses up to a day. `None` if some days are missing.
+pub fn of_pruned_period(
+    db: &dyn Reader,
+    network: &Network,
+    (from, to): (Round, Round),
+    before: &Figures,
+) -> Option<Period> {
+    let (start, is_first, floor) = (from.previous(), from <= network.first_round, Floor::of(db));
+    let stops = sample_rounds(db, start, to);
+    (stops.contains_key(&to) && (is_first || stops.contains_key(&start))).then_some(())?;
+    let by_address = |registry: Vec<Registered>| registry.into_iter().map(|hn| (hn.address, hn));
+    let (mut period, mut last) = (Period::default(), (start, Figures::default()));
+    if is_first {
+        period.entries.extend(by_address(genesis_state(network).registry));
+        last.1 = Seals { db, network }.counters_at(0)?;
+    }
+    for (round, seal) in stops {
+        let (until, earlier) = last;
+        if seal.is_none_or(|it| it <= floor.seal) && pruned::are_days_apart(network, until, round) {
+            return None;
+        }
+        let reading = tables::figures_from(db, round)?.1;
+        let registry = match seal {
+            Some(index) => pruned::registry_after(db, network, index)?.1,
+            None => pruned::registry_of_day(db, round)?,
+        };
+        let entries: BTreeMap<_, _> = by_address(registry).collect();
+        let (done_earlier, done) = (earlier.since(before), reading.since(before));
+        for member in &earlier.members {
+            let (old, new) = (period.entries.get(&member.address), entries.get(&member.address));
+            let is_handed_over = old.zip(new).is_some_and(|(old, new)| old.reward != new.reward);
+            // Only genesis has a reading without rounds.
+            let (figures, until) = match continues_counters(&reading, member, earlier.rounds) {
+                false => (&done_earlier, until),
+                true if is_handed_over => (&done, round),
+                true => continue,
+            };
+            let leaver = old.zip(figures.of(&member.address));
+            period.leavers.extend(leaver.map(|(entry, it)| Leaver {
+                entry: *entry,
+                figures: *it,
+                until,
+            }));
+        }
+        period.entries.extend(entries);
+        period.entries.retain(|address, _| reading.of(address).is_some());
+        (period.figures, last) = (done, (round, reading));
+    }
+    Some(period.split_figures())
+}
+
+/// The rounds whose counters are compared, with the seal's index if it is still stored: one per day
+/// in the pruned part, and after that the seals around each change of the registry.
+fn sample_rounds(db: &dyn Reader, start: Round, to: Round) -> BTreeMap<Round, Option<u64>> {
+    let days = pruned::days_from(db, start).take_while(|round| *round <= to);
+    let mut stops: BTreeMap<_, _> = days.map(|round| (round, None)).collect();
+    let lowest = Floor::of(db).seal.max(seal_index_of(db, start).unwrap_or(1));
+    let mut next = seal_index_of(db, to).filter(|end| *end >= lowest);
+    while let Some((index, stored)) = next.and_then(|it| Some((it, tables::seal(db, it)?))) {
+        let first = stored.registry_at.max(lowest);
+        let stop = |index: u64| Some((checkpoint(db, index)?.round, Some(index)));
+        stops.extend([first, index].into_iter().filter_map(stop));
+        next = (first > lowest).then(|| first - 1);
+    }
+    stops
 }

@@ -24,6 +24,7 @@ use std::rc::Rc;
 use serde::{Deserialize, Serialize};
 
 use crate::contract::ledger_news::{LedgerFault, LedgerNews};
+use crate::contract::status::{LedgerState, LedgerStatus, RegistryMismatch};
 use crate::rules::registry::{Applied, Change, Registry, Scope, Undo, sealable};
 use crate::rules::registry_cutoff::RegistryCutoff;
 use crate::types::checkpoint::Registered;
@@ -31,10 +32,9 @@ use crate::types::clock::{Round, Timestamp};
 use crate::types::codec;
 use crate::types::hash::{Hash, hash};
 use crate::types::network::{LEDGER_SPAN_MAX, Network, Source};
-pub use crate::types::pow::PowBlockRef;
 use crate::types::pow::{AddressForms, PowAddress, PowBlock};
 
-mod status;
+pub use crate::types::pow::PowBlockRef;
 
 /// How many blocks can be taken back. The cut-off lies up to `LEDGER_SPAN_MAX` blocks below the last one in time; there is
 /// as much room again for the blocks after that one.
@@ -63,25 +63,27 @@ struct JournalEntry {
 /// texts follow it.
 #[derive(Serialize, Deserialize)]
 struct Summary {
-    /// Digest of the parameters that decide who is registered. With others the summary is worth nothing.
+    /// Digest of the parameters that decide who is registered. The summary is ignored if they have
+    /// changed.
     rules: Hash,
-    /// The block after which this was the state.
+    /// The newest block that the summary includes.
     block: PowBlockRef,
     balances: Vec<(PowAddress, i128)>,
     registered: Vec<Registered>,
 }
 
-/// The follower of one ledger.
+/// Follows the PoW ledger block by block, and says which masternodes are registered for a round.
 #[derive(Debug, Clone)]
 pub struct LedgerFollower {
     network: Rc<Network>,
     /// The registry after the newest block.
     registry: Registry,
-    /// The newest block below the journal. None while the journal reaches down to the start of the ledger.
+    /// The newest block below the journal. `None` while the journal reaches down to the start of the ledger.
     base: Option<PowBlockRef>,
-    /// The newest blocks, oldest first.
+    /// The newest blocks in ascending height, at most [`JOURNAL_MAX`].
     journal: VecDeque<JournalEntry>,
-    /// The height of a block with an amount that is no number, and what it says. Nothing from there on is taken in.
+    /// The height of a block with an unreadable amount, and a description of the damage. No block
+    /// from there on is applied.
     damage: Option<(u64, String)>,
     /// Why the ledger cannot be read at present.
     fault: Option<LedgerFault>,
@@ -130,7 +132,7 @@ impl LedgerFollower {
         self.revision += 1;
     }
 
-    /// The summary to save for the next start. None while the journal reaches down to the start of the ledger.
+    /// The summary to save for the next start. `None` while the journal reaches down to the start of the ledger.
     pub fn summary(&self) -> Option<Vec<u8>> {
         let block = self.base?;
         let mut registry = self.registry.clone();
@@ -147,13 +149,13 @@ impl LedgerFollower {
         })
     }
 
-    /// The newest block taken in. The reader goes on after it.
+    /// The newest block that was applied. The ledger's reader continues after it.
     pub fn tip(&self) -> Option<PowBlockRef> {
         self.journal.back().map(|entry| entry.block).or(self.base)
     }
 
-    /// Takes in news from the reader. News about another block than our newest one are late, and ignored. Returns what the
-    /// blocks did.
+    /// Handles news from the ledger's reader, and returns the effects of the new blocks. News that
+    /// do not follow our newest block are stale, and are ignored.
     pub fn receive(&mut self, news: &LedgerNews) -> Vec<Applied> {
         match news {
             LedgerNews::Blocks { after, blocks, end } => {
@@ -161,37 +163,33 @@ impl LedgerFollower {
                     return Vec::new();
                 }
                 self.revision += u64::from(self.fault.take().is_some());
-                let applied = self.extend(blocks);
+                let applied = self.apply_blocks(blocks);
                 if *end && !self.is_current {
                     self.is_current = true;
                     self.revision += 1;
                 }
-                applied
+                return applied;
             }
             LedgerNews::Gone { id } => {
                 if self.tip().is_some_and(|block| block.id == *id) {
-                    self.take_back();
+                    self.roll_back_tip();
                 }
-                Vec::new()
             }
-            LedgerNews::Anew => {
-                self.begin_anew();
-                Vec::new()
-            }
+            LedgerNews::Anew => self.reset(),
             LedgerNews::Fault(fault) => {
                 if self.fault.as_ref() != Some(fault) {
                     self.fault = Some(fault.clone());
                     self.revision += 1;
                 }
-                Vec::new()
             }
         }
+        Vec::new()
     }
 
-    /// Takes in new blocks, up to the first damaged one.
-    fn extend(&mut self, blocks: &[PowBlock]) -> Vec<Applied> {
+    /// Applies new blocks, up to the first damaged one.
+    fn apply_blocks(&mut self, blocks: &[PowBlock]) -> Vec<Applied> {
         let mut all = Vec::new();
-        // A damaged block was not taken in, so the reader sends it again each time. If it is not among these, it was replaced.
+        // A damaged block was not applied, so the reader sends it again each time. If it is not among these, it was replaced.
         let before = self.damage.take();
         for block in blocks {
             if self.tip().is_some_and(|tip| tip.height >= block.height) {
@@ -214,12 +212,11 @@ impl LedgerFollower {
         all
     }
 
-    /// Takes the newest block back.
-    fn take_back(&mut self) {
+    fn roll_back_tip(&mut self) {
         self.damage = None;
         match self.journal.pop_back() {
             Some(entry) => self.registry.undo(&entry.undo),
-            None => self.begin_anew(),
+            None => self.reset(),
         }
         self.is_current = false;
         self.undone += 1;
@@ -227,7 +224,7 @@ impl LedgerFollower {
     }
 
     /// Forgets everything, so that the reader starts at the first block.
-    fn begin_anew(&mut self) {
+    fn reset(&mut self) {
         let (network, revision) = (self.network.clone(), self.revision + 1);
         *self = LedgerFollower { revision, ..LedgerFollower::new(network) };
     }
@@ -240,7 +237,7 @@ impl LedgerFollower {
         }
     }
 
-    /// The cut-off height of a round: the last block whose registrations count. None as long as our ledger cannot tell.
+    /// The cut-off height of a round: the last block whose registrations count. `None` as long as our ledger cannot tell.
     pub(crate) fn height_of(&self, round: Round) -> Option<u64> {
         if self.network.source != Source::Ledger || self.fault.is_some() || !self.is_current {
             return None;
@@ -278,7 +275,7 @@ impl LedgerFollower {
         &self.registry
     }
 
-    /// A number that grows whenever an answer may have changed.
+    /// A counter that grows whenever the registry of some round may have changed.
     pub(crate) fn revision(&self) -> u64 {
         self.revision
     }
@@ -296,7 +293,8 @@ impl LedgerFollower {
         self.fault.as_ref()
     }
 
-    /// The height of a block with an amount that is no number, and what it says. Nothing is known from this block on.
+    /// The height of a block with an unreadable amount, and a description of the damage. Nothing is
+    /// known from this block on.
     pub fn damage(&self) -> Option<(u64, &str)> {
         self.damage.as_ref().map(|(height, what)| (*height, what.as_str()))
     }
@@ -304,6 +302,43 @@ impl LedgerFollower {
     /// Whether we have caught up with the ledger.
     pub fn is_current(&self) -> bool {
         self.is_current
+    }
+
+    /// How far the ledger is followed, and for which round its registry is known: the next one, if possible, else `round`.
+    /// `proposed` says why we did not accept the registry in the last proposal. `None` on networks without a ledger.
+    pub fn status(
+        &self,
+        round: Option<Round>,
+        proposed: Option<RegistryMismatch>,
+    ) -> Option<LedgerStatus> {
+        if self.network.source != Source::Ledger {
+            return None;
+        }
+        let tip = self.tip();
+        let state = match (&self.fault, &self.damage) {
+            (Some(_), _) => LedgerState::Fault,
+            (None, Some(_)) => LedgerState::Damaged,
+            (None, None) if self.is_current => LedgerState::Following,
+            (None, None) if tip.is_some() => LedgerState::Reading,
+            (None, None) => LedgerState::None,
+        };
+        let damage = |(height, what): &(u64, String)| {
+            LedgerFault::Damaged(format!("from block {height} on: {what}"))
+        };
+        let wrong = self.fault.clone().or(self.damage.as_ref().map(damage));
+        let known = |round: Round| self.height_of(round).map(|height| (round, height));
+        let known = round.and_then(|round| known(round.next()).or_else(|| known(round)));
+        Some(LedgerStatus {
+            state,
+            height: tip.map(|tip| tip.height),
+            registered: u32::try_from(self.registry.by_owner().len()).unwrap_or(u32::MAX),
+            known_round: known.map(|(round, _)| round),
+            known_height: known.map(|(_, height)| height),
+            code: wrong.as_ref().map(|wrong| wrong.code().to_owned()),
+            message: wrong.as_ref().map(LedgerFault::to_string),
+            action: wrong.map(|wrong| wrong.action().to_owned()),
+            proposed,
+        })
     }
 }
 

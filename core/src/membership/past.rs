@@ -7,7 +7,7 @@ use crate::types::checkpoint::Registered;
 use crate::types::name::Name;
 use crate::types::network::{Founder, Network};
 
-/// How many registries are read for one question. One of a large network has 400 KiB.
+/// The most registries that one lookup reads. That of a large network takes 400 KiB.
 const REGISTRIES_MAX: usize = 64;
 
 /// What a member was called at a seal.
@@ -22,19 +22,18 @@ pub fn name_at(db: &dyn Reader, network: &Network, index: u64, member: &Address)
 pub(crate) fn was_member(db: &dyn Reader, network: &Network, last: u64, member: &Address) -> bool {
     let kept = pruned::rows::<Vec<Registered>>(db, Extra::Registry, &[]).take(REGISTRIES_MAX);
     founder(network, member).is_some()
-        || was_registered(db, (0, last), member)
+        || was_registered(db, 0, last, member)
         || kept.flat_map(|(_, registry)| registry).any(|hn| hn.address == *member)
 }
 
 /// Whether an address was registered at one of the seals after `after`, up to `last`.
-pub(crate) fn was_registered(db: &dyn Reader, (after, last): (u64, u64), member: &Address) -> bool {
+pub(crate) fn was_registered(db: &dyn Reader, after: u64, last: u64, member: &Address) -> bool {
     let earlier = |(at, _): &(u64, _)| tables::registry_at(db, at.checked_sub(1)?);
     let registries = std::iter::successors(tables::registry_at(db, last), earlier);
     let mut registries = registries.take(REGISTRIES_MAX).take_while(|(at, _)| *at > after);
     registries.any(|(_, registry)| registry.iter().any(|hn| hn.address == *member))
 }
 
-/// The founder with this address.
 fn founder<'a>(network: &'a Network, member: &Address) -> Option<&'a Founder> {
     network.founders.iter().find(|it| network.address_of(&it.public_key) == *member)
 }

@@ -1,7 +1,8 @@
 //! Our votes for rules 2 (`docs/protocol/19-rules-2.md`), and for the switch that follows them (`docs/protocol/22-switch.md`).
 //!
-//! They follow from one wish and the sealed state, and are never among the stored votes of `ballot.rs`. An older release would go on
-//! casting those after a rollback. This way it withdraws them by itself.
+//! These votes are derived from the operator's yes or no and the sealed state. They are never among
+//! the stored votes of `ballot.rs`, which an older release would go on casting after a rollback.
+//! This way the older release withdraws them.
 
 use crate::contract::tables::{self, Extra, Overlay, Reader, Table};
 use crate::rules::decisions;
@@ -12,39 +13,41 @@ use crate::types::network::{
     Network, PACE_MS, PRIVATE, Parameter, Profile, SWITCH, Setting, Source,
 };
 
-/// Tells the row of the operator's vote on the switch from that of the vote on rules 2.
+/// The key suffix of the row with the operator's vote on the switch. That on rules 2 has none.
 const SWITCH_ROW: &[u8] = b"switch";
 
 /// Whether our operator wants rules 2, and the switch.
 #[derive(Default)]
 pub(crate) struct Upgrade {
-    /// The round from which the operator's vote no longer counts. Without a vote the network file decides.
+    /// The round in which the operator's vote for rules 2 expires. Without a vote the network file
+    /// decides.
     until: Option<Round>,
-    /// The same for the switch. `Round(0)` is a no, and then we do not vote for it by ourselves either.
+    /// The round in which the operator's vote for the switch expires. `Round(0)` is a no, which
+    /// also stops our automatic vote.
     switch_until: Option<Round>,
     /// Whether this process has run since the first seals of a network that was founded with a profile.
     pub has_seen_founding: bool,
-    /// Whether it has been connected with a node that does not know the switch.
+    /// Whether this process has been connected with a node that does not know the switch.
     pub has_met_old_node: bool,
     /// The round in which we have last looked at the members' versions, and whether they were ready for the switch.
     pub readiness: Option<(Round, bool)>,
 }
 
 impl Upgrade {
-    /// As it was before a restart.
+    /// Reads the operator's votes from the database.
     pub fn open(db: &dyn Reader) -> Upgrade {
         let read = |row| tables::parse(&db.get(Table::OwnRecords, &Extra::Upgrade.key(row))?);
         Upgrade { until: read(&[]), switch_until: read(SWITCH_ROW), ..Upgrade::default() }
     }
 
-    /// Votes in a round, or takes the vote back.
+    /// Stores the operator's vote for or against rules 2.
     pub fn vote(&mut self, db: &mut Overlay, is_for: bool, round: Round, network: &Network) {
         let until = if is_for { decisions::end_of_vote(round, network) } else { Round(0) };
         db.put(Table::OwnRecords, Extra::Upgrade.key(&[]), &until);
         self.until = Some(until);
     }
 
-    /// The same for the switch.
+    /// Stores the operator's vote for or against the switch.
     pub fn vote_on_switch(
         &mut self,
         db: &mut Overlay,
@@ -68,12 +71,13 @@ impl Upgrade {
         (is_for && is_open).then_some(Decision::Set(Setting { parameter: SWITCH, value: 1 }))
     }
 
-    /// Whether the operator has never said yes or no.
+    /// Whether the operator has never voted on rules 2.
     pub fn is_undecided(&self) -> bool {
         self.until.is_none()
     }
 
-    /// What we vote for by this state. Nothing once the pace is decided: from then on members change single values.
+    /// The settings of the wanted profile that we still vote for. Empty once the pace is decided:
+    /// from then on members change single values.
     pub fn decisions(&self, state: &SealedState, round: Round, network: &Network) -> Vec<Decision> {
         let Some(profile) = self.profile(state, round, network) else { return Vec::new() };
         let is_open = |it: &Setting| match Parameter::of(it.parameter) {

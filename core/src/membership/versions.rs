@@ -13,14 +13,14 @@ use crate::types::tx::{Body, Tx};
 pub(crate) struct Versions(BTreeMap<PublicKey, (u32, Monotonic)>);
 
 impl Versions {
-    /// At a start, by the newest blocks.
+    /// Reads the versions from the heartbeats in recent blocks, when the node starts.
     pub fn after(recent: &[BlockBody], now: Monotonic) -> Versions {
         let mut versions = Versions::default();
         recent.iter().for_each(|body| versions.applied(now, &body.messages));
         versions
     }
 
-    /// A block has joined the best chain.
+    /// Records the versions in the heartbeats of a block that has joined the best chain.
     pub fn applied(&mut self, now: Monotonic, messages: &[Tx]) {
         if self.0.len() > 2 * REGISTRY_MAX {
             self.0.clear();

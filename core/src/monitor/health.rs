@@ -1,5 +1,5 @@
-//! How well a node is. This is the only place that judges it: `status`, `/health`, `check`, the devnet, the log and systemd
-//! show what is found here.
+//! Judges the health of a node. This is the only place that does: `status`, `/health`, `check`, the
+//! devnet, the log and systemd all show the result.
 //!
 //! The trap is to call a node well because nothing bad is known. A node that reaches nobody hears of no better chain, so
 //! "no blocks are missing" is true and means nothing. Its own blocks do not help either: it may forge alone for hours.
@@ -12,61 +12,67 @@
 //! [`judge`] looks at each of these in turn. A fact that is missing makes a [`Reason`]; the worst reason is the health.
 //! A reason that is only a hint, such as "this node is an observer", leaves the node healthy.
 //!
-//! Facts that need a memory, such as how long nobody has shared our tip, are collected in `node/report.rs`.
+//! Facts that need a memory, such as how long nobody has shared our tip, are collected by the node
+//! and arrive in its [`Status`].
 
 use serde::{Deserialize, Serialize};
 
+use crate::contract::discovery::Mapping;
 use crate::contract::note::ClockDistrust;
-use crate::contract::status::{OpenSeal, Status};
-use crate::types::clock::words;
+use crate::contract::status::{
+    DiskLimit, Fetching, JumpState, KeptStatus, OpenSeal, PortStatus, Standing, Status, WrongName,
+};
+use crate::rules::beats::Beats;
+use crate::types::clock::{DAY_MS, Round, Slot, words};
+use crate::types::endpoint::is_public;
 use crate::types::name::title;
+use crate::types::peer_record::PortState;
 use crate::types::sign::UnprovenReason;
 
-use quiet::tip_age;
-
-mod hints;
 mod joining;
-mod quiet;
 mod standing;
-mod storage;
 #[cfg(test)]
 mod tests;
 
-pub use quiet::{idle_ms, seal_age};
-
-/// A node that has just started may not have reached anybody yet. For so long it is *starting* where it would be *degraded*
-/// later.
-const SETTLE_MS: u64 = 30_000;
+/// For this long after its start, a node is reported as *starting* instead of *degraded*, since it
+/// may not have reached anybody yet.
+const STARTUP_GRACE_MS: u64 = 30_000;
 /// A seal comes at the end of its round, so the newest one is at most one round old. From this age on, in rounds, a whole
 /// round or more should have been sealed and was not.
 const SEAL_AGE_MAX: u64 = 3;
-/// For so many slots others may have another tip than ours: blocks travel, and a fork ends with the next block.
-const APART_SLOTS_MAX: u64 = 2;
-/// A node that fetches blocks and gets none for a round, and at least for so long, is stuck.
+/// Peers may have a different tip for this many slots before we report it. Blocks take time to
+/// spread, and a fork usually ends with the next block.
+const TIPS_DIFFER_SLOTS_MAX: u64 = 2;
+/// A syncing node counts as stuck when no block has arrived for this long, or for a round if that
+/// is longer.
 const STUCK_MS: u64 = 60_000;
+/// A voter should have cast its first vote within this many rounds of its start.
+const FIRST_VOTE_ROUNDS: u64 = 4;
+/// The owner is warned this long before the disk is expected to be full.
+const DISK_WARNING_MS: u64 = 30 * DAY_MS;
 
-/// How a node is, from good to bad.
+/// The health of a node, ordered from good to bad.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Health {
-    /// It does its work, and its network makes progress.
+    /// The node does its work, and its network makes progress.
     Healthy,
-    /// It has just started, listens before it signs, or its network begins.
+    /// The node has just started, or still listens before it signs, or its network is new.
     Starting,
-    /// It fetches blocks that others have.
+    /// The node is fetching blocks that others have.
     Syncing,
-    /// It or its network does not do its work.
+    /// The node or its network is not doing its work.
     Degraded,
-    /// It has seen what must never be, and signs nothing until its operator decides.
+    /// The node has seen a safety violation, and signs nothing until its operator decides.
     Halted,
-    /// Its disk failed. It tries again by itself.
+    /// The node's disk has failed. The node retries by itself.
     StorageFailed,
 }
 
-/// Something that an operator should know.
+/// One finding about a node's health that its operator should know.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Reason {
-    /// Stable, for programs.
+    /// A stable identifier of the reason, for programs.
     pub code: String,
     /// The health that follows from this reason alone; `healthy` for a hint.
     pub health: Health,
@@ -82,7 +88,7 @@ pub struct Verdict {
 }
 
 impl Health {
-    /// Its name in JSON.
+    /// The name of this health in JSON.
     pub fn name(self) -> &'static str {
         match self {
             Health::Healthy => "healthy",
@@ -108,7 +114,7 @@ impl Verdict {
         Verdict { health, reasons }
     }
 
-    /// For a node that has no status, because its storage failed.
+    /// The verdict for a node whose storage has failed, and which therefore has no status.
     pub fn storage_failed(cause: &str, action: &str) -> Verdict {
         let text = format!("{cause}: the node has stopped its work and tries again; {action}");
         Verdict::new(vec![Reason::new("storage", Health::StorageFailed, text)])
@@ -118,61 +124,63 @@ impl Verdict {
 /// The health of a node that has this status.
 pub fn judge(status: &Status) -> Verdict {
     let mut reasons = Vec::new();
-    reasons.extend(halted(status));
-    reasons.extend(sign_state(status));
-    let clock = clock(status);
+    reasons.extend(check_halt(status));
+    reasons.extend(check_sign_state(status));
+    let clock = check_clock(status);
     let is_clock_wrong = clock.is_some();
-    reasons.extend(clock.or_else(|| late_clock(status)));
-    reasons.extend(peers(status));
-    reasons.extend(update(status));
+    reasons.extend(clock.or_else(|| check_late_clock(status)));
+    reasons.extend(check_peers(status));
+    reasons.extend(check_version(status));
     if is_outdated(status) {
         // The node cannot judge blocks any more, so it knows nothing of the network. To wait for blocks does not help.
     } else if standing::is_shut_out(status) {
-        // It gets no blocks, and `lost` says why.
+        // The node gets no blocks, and `lost_membership` below says why.
     } else if is_fetching(status) {
         // An old tip and an old seal say nothing about the network while newer ones are being fetched. But a hostile member can
         // keep us fetching blocks that never come, and that must not hide that sealing has stopped.
-        reasons.push(syncing(status));
+        reasons.push(sync_reason(status));
         if !is_clock_wrong && grows_without_seals(status) {
-            reasons.extend(progress(status));
+            reasons.extend(check_progress(status));
         }
     } else if !is_clock_wrong {
-        // By a wrong clock others seem to be late, or silent.
-        reasons.extend(tip(status));
-        let ahead = sealed_ahead(status).or_else(|| prepared_ahead(status));
+        // With a wrong clock these checks would blame others for being late or silent.
+        reasons.extend(check_shared_tip(status));
+        let ahead = check_sealed_ahead(status).or_else(|| check_prepared_ahead(status));
         reasons.extend(
             ahead
-                .or_else(|| progress(status))
-                .or_else(|| quiet::voters_away(status))
-                .or_else(|| quiet::first_vote(status)),
+                .or_else(|| check_progress(status))
+                .or_else(|| check_voters_online(status))
+                .or_else(|| check_first_vote(status)),
         );
     }
-    reasons.extend(hints::hints(status));
-    reasons.extend(storage::reasons(status));
+    reasons.extend(hints(status));
+    reasons.extend(storage_reasons(status));
     for reason in &mut reasons {
-        if status.uptime_ms < SETTLE_MS && reason.health == Health::Degraded {
+        if status.uptime_ms < STARTUP_GRACE_MS && reason.health == Health::Degraded {
             reason.health = Health::Starting;
         }
     }
     // While blocks are fetched, the newest seal here may be older than a later admission.
     let is_known = !is_fetching(status) || standing::is_shut_out(status);
-    reasons.extend(standing::lost(status).filter(|_| is_known));
+    reasons.extend(standing::lost_membership(status).filter(|_| is_known));
     Verdict::new(reasons)
 }
 
-/// The reason why a masternode signs nothing at present; nothing for an observer, which never signs.
+/// Why a masternode signs nothing at present. `None` if it signs, or if it is an observer.
 pub fn why_unsigned(status: &Status) -> Option<String> {
     if !status.masternode {
         return None;
     }
-    let outdated = || update(status).filter(|_| is_outdated(status));
-    let reason =
-        halted(status).or_else(|| sign_state(status)).or_else(outdated).or_else(|| clock(status));
+    let outdated = || check_version(status).filter(|_| is_outdated(status));
+    let reason = check_halt(status)
+        .or_else(|| check_sign_state(status))
+        .or_else(outdated)
+        .or_else(|| check_clock(status));
     reason.map(|reason| reason.text)
 }
 
 /// The codes of reasons that keep seals from coming, or from reaching this node.
-const NO_SEALS: [&str; 8] = [
+const NO_SEAL_CODES: [&str; 8] = [
     "votes_missing",
     "no_seal",
     "no_blocks",
@@ -186,7 +194,7 @@ const NO_SEALS: [&str; 8] = [
 /// Why no seal can be expected at present, if that is so.
 pub fn why_no_seal(verdict: &Verdict) -> Option<&str> {
     let reason =
-        NO_SEALS.iter().find_map(|code| verdict.reasons.iter().find(|it| it.code == *code));
+        NO_SEAL_CODES.iter().find_map(|code| verdict.reasons.iter().find(|it| it.code == *code));
     reason.map(|reason| reason.text.as_str())
 }
 
@@ -216,11 +224,11 @@ fn is_fetching(status: &Status) -> bool {
 
 /// Whether our newest block is recent, and our newest seal is several rounds older than that block.
 fn grows_without_seals(status: &Status) -> bool {
-    let ages = tip_age(status).zip(quiet::seal_age(status));
+    let ages = tip_age(status).zip(seal_age(status));
     ages.is_some_and(|(tip, seal)| tip < SEAL_AGE_MAX && seal >= tip + SEAL_AGE_MAX)
 }
 
-fn halted(status: &Status) -> Option<Reason> {
+fn check_halt(status: &Status) -> Option<Reason> {
     let halt = status.halt.as_ref()?;
     let text = format!(
         "{}: the node has halted and signs nothing; `hypernode halt show` has the evidence, send it to the other operators",
@@ -237,7 +245,7 @@ fn is_outdated(status: &Status) -> bool {
 
 /// Whether this version is too old for what the members have decided, or are about to decide. The operator should learn of it while
 /// the node still works.
-fn update(status: &Status) -> Option<Reason> {
+fn check_version(status: &Status) -> Option<Reason> {
     let update = status.update?;
     let Some(since) = update.since else {
         let text = "members vote on a parameter that this version does not know: update hypernode before they have decided";
@@ -257,7 +265,7 @@ fn update(status: &Status) -> Option<Reason> {
     Some(Reason::new("update_needed", Health::Degraded, text))
 }
 
-fn sign_state(status: &Status) -> Option<Reason> {
+fn check_sign_state(status: &Status) -> Option<Reason> {
     let state = &status.sign_state;
     if !status.masternode || state.proven {
         return None;
@@ -282,7 +290,7 @@ fn sign_state(status: &Status) -> Option<Reason> {
     Some(Reason::new("listening", Health::Starting, text))
 }
 
-fn clock(status: &Status) -> Option<Reason> {
+fn check_clock(status: &Status) -> Option<Reason> {
     let why = status.clock.distrust?;
     if let Some(behind_ms) = behind_ms(status, why) {
         let behind = words(behind_ms);
@@ -322,14 +330,14 @@ fn behind_ms(status: &Status, why: ClockDistrust) -> Option<u64> {
     u64::try_from(offset_ms).ok().filter(|ms| *ms > status.slot_ms)
 }
 
-/// A clock that is behind does not keep the node from signing. But the others have gone on by the time it forges.
-fn late_clock(status: &Status) -> Option<Reason> {
+/// Reports a clock that is behind. The node still signs, but its blocks come too late.
+fn check_late_clock(status: &Status) -> Option<Reason> {
     let text = "the clock is more than a slot behind most members: the node takes blocks late, and misses any slots that it has; \
                 set the clock, or tell the other operators if theirs are wrong";
     status.clock.behind.then(|| Reason::new("clock", Health::Degraded, text))
 }
 
-fn peers(status: &Status) -> Option<Reason> {
+fn check_peers(status: &Status) -> Option<Reason> {
     let peers = status.peers;
     // While the node fetches blocks, its registry is old: it may take today's masternodes for observers. So count all peers.
     let connected = match is_fetching(status) {
@@ -337,16 +345,17 @@ fn peers(status: &Status) -> Option<Reason> {
         false => peers.masternodes,
     };
     // The only masternode of a network has nobody to dial, and needs nobody.
-    let is_alone_by_right = peers.to_dial == 0 && status.masternode;
-    if connected == 0 && !is_alone_by_right && peers.other_network {
+    let is_only_member = peers.to_dial == 0 && status.masternode;
+    let is_isolated = connected == 0 && !is_only_member;
+    if is_isolated && peers.other_network {
         let text = "no other member is connected, and one that was dialled is of another network or version: compare the id that \
                     `hypernode network check` prints with other operators; a changed value in the network file changes it";
         return Some(Reason::new("no_peers", Health::Degraded, text));
     }
-    if connected == 0 && !is_alone_by_right && status.uptime_ms < SETTLE_MS {
+    if is_isolated && status.uptime_ms < STARTUP_GRACE_MS {
         return Some(Reason::new("no_peers", Health::Starting, "no other member is connected yet"));
     }
-    if connected == 0 && !is_alone_by_right {
+    if is_isolated {
         let text = "no other member is connected: the node does not know what the network does; look at its line and \
                     firewall, `hypernode peers` says how connections ended. If all members have moved, ask one for its new public \
                     address (its router shows it), add or change the line peers = \"ADDRESS:PORT\" in hypernode.toml, and restart the node";
@@ -363,7 +372,7 @@ fn peers(status: &Status) -> Option<Reason> {
     })
 }
 
-fn syncing(status: &Status) -> Reason {
+fn sync_reason(status: &Status) -> Reason {
     if status.sync.refused && !status.masternode && status.ledger.is_none() {
         let text = "the members send this node no blocks: on a private network it gets them once it is admitted";
         return Reason::new("not_served", Health::Syncing, text);
@@ -384,9 +393,9 @@ fn syncing(status: &Status) -> Reason {
     Reason::new("syncing", Health::Syncing, text)
 }
 
-fn tip(status: &Status) -> Option<Reason> {
+fn check_shared_tip(status: &Status) -> Option<Reason> {
     let peers = status.peers;
-    let apart_ms = peers.apart_ms.filter(|ms| *ms > APART_SLOTS_MAX * status.slot_ms)?;
+    let apart_ms = peers.apart_ms.filter(|ms| *ms > TIPS_DIFFER_SLOTS_MAX * status.slot_ms)?;
     let text = format!(
         "{} of {} connected members have our newest block, for {} s: they follow another chain, or the line works in \
          one direction only; compare `hypernode heights` with other operators",
@@ -397,9 +406,9 @@ fn tip(status: &Status) -> Option<Reason> {
     Some(Reason::new("tips_differ", Health::Degraded, text))
 }
 
-/// Whether a round is sealed that is still to come by the clock. Every later block must be of a later round, so nobody forges
-/// until then. The seal looks young, and so nothing else would tell.
-fn sealed_ahead(status: &Status) -> Option<Reason> {
+/// Reports a sealed round that is still in the future by our clock. Every new block must be of a
+/// later round, so nobody forges until then. The seal looks recent, so no other check notices.
+fn check_sealed_ahead(status: &Status) -> Option<Reason> {
     let (now, sealed) = (status.round?, status.seal.round);
     let rounds = sealed.0.checked_sub(now.0).filter(|rounds| *rounds > 0)?;
     let wait = words(rounds.saturating_mul(status.round_ms));
@@ -413,7 +422,7 @@ fn sealed_ahead(status: &Status) -> Option<Reason> {
 
 /// Whether the voters have prepared a round that is not over by the clock, and were interrupted before they sealed it. They
 /// must propose its checkpoint again and again, and cannot accept that checkpoint before the round is over (§3).
-fn prepared_ahead(status: &Status) -> Option<Reason> {
+fn check_prepared_ahead(status: &Status) -> Option<Reason> {
     let (now, prepared) = (status.round?, status.seal.open.as_ref()?.prepared_round?);
     let rounds = prepared.0.checked_sub(now.0)?;
     // The present round is prepared in its seal slot as a matter of course, and a moment before that if our clock is a little
@@ -430,10 +439,11 @@ fn prepared_ahead(status: &Status) -> Option<Reason> {
     Some(Reason::new("prepared_ahead", Health::Degraded, text))
 }
 
-/// Whether rounds are sealed. A node whose network stands still is degraded even if it does everything right itself.
-fn progress(status: &Status) -> Option<Reason> {
+/// Reports that rounds are not being sealed. A node whose network stands still is degraded even if
+/// it does everything right itself.
+fn check_progress(status: &Status) -> Option<Reason> {
     let seal = &status.seal;
-    let age = quiet::seal_age(status)?;
+    let age = seal_age(status)?;
     // Votes go to masternodes only, so an observer cannot say who is missing.
     let open = seal.open.as_ref().filter(|open| status.masternode && open.late);
     if let Some(open) = open.filter(|open| open.voted_percent < open.needed_percent) {
@@ -442,7 +452,7 @@ fn progress(status: &Status) -> Option<Reason> {
              still be taken back; {}",
             open.voted_percent,
             open.needed_percent,
-            silent(open, &status.address)
+            describe_missing_voters(open, &status.address)
         );
         return Some(Reason::new("votes_missing", Health::Degraded, text));
     }
@@ -471,7 +481,7 @@ fn progress(status: &Status) -> Option<Reason> {
 }
 
 /// Which voters are not heard, and what to do about it.
-fn silent(open: &OpenSeal, own: &str) -> String {
+fn describe_missing_voters(open: &OpenSeal, own: &str) -> String {
     if open.missing.iter().any(|address| address == own) {
         return "this node itself does not vote: if its database was replaced by an older one, compare the last vote in \
                 `hypernode sign-state show` with the newest seal"
@@ -488,4 +498,217 @@ fn silent(open: &OpenSeal, own: &str) -> String {
         "not heard: {}{more}; tell their operators, or see `hypernode members gone --help` if they will never come back",
         silent.join(", ")
     )
+}
+
+/// Rounds since the newest seal, not counting idle ones. `None` before the network's origin.
+pub fn seal_age(status: &Status) -> Option<u64> {
+    let age = status.round.and(status.seal.age_rounds)?;
+    let age = age.saturating_sub(idle_rounds_after(status, status.seal.round));
+    // With a pace a round is sealed after its end (§19), so that seal is not late in the first slot of the next.
+    let has_pace = status.rules.as_ref().is_some_and(|it| it.pace_ms.is_some());
+    let is_on_its_way = has_pace && age == 2 && status.slot == Some(Slot(0));
+    Some(age - u64::from(is_on_its_way))
+}
+
+/// While the network has nothing to do: the milliseconds from the start of this slot to the next beat.
+pub fn idle_ms(status: &Status) -> Option<u64> {
+    let beats = status.beats.filter(|beats| beats.waiting_since.is_none())?;
+    let (round, slot) = status.round.zip(status.slot)?;
+    let rounds = Beats::every(beats.beat_rounds).from(round).0 - round.0;
+    // A node that is alone, has missed a beat, or lacks blocks does not know what the network does.
+    let is_connected = status.peers.masternodes > 0 || status.peers.to_dial == 0;
+    let is_up_to_date = is_connected && !status.sync.behind && seal_age(status)? <= 1;
+    let passed_ms = u64::from(slot.0) * status.slot_ms;
+    (rounds > 0 && is_up_to_date)
+        .then(|| rounds.saturating_mul(status.round_ms).saturating_sub(passed_ms))
+}
+
+/// Rounds since our newest block, not counting idle ones. `None` before the first block.
+fn tip_age(status: &Status) -> Option<u64> {
+    let last = status.tip.round?;
+    Some(status.round?.0.saturating_sub(last.0).saturating_sub(idle_rounds_after(status, last)))
+}
+
+/// How many rounds after `last` needed no block: those until the next beat, or until there was
+/// something to seal.
+fn idle_rounds_after(status: &Status, last: Round) -> u64 {
+    let Some(beats) = status.beats else { return 0 };
+    let beat = Beats::every(beats.beat_rounds).from(last.next());
+    beats.waiting_since.map_or(beat, |since| since.min(beat)).0.saturating_sub(last.next().0)
+}
+
+/// Reports that too many voters are offline for a seal. An idle network has no late seal that would
+/// show this. It is only a guess, so the text must not advise `members gone`, which can split the
+/// network.
+fn check_voters_online(status: &Status) -> Option<Reason> {
+    let text = "no write could be sealed: a third of the voters or more is away or cannot be reached; `hypernode members` \
+                says who. Tell their operators";
+    status.beats?.lacks_voters.then(|| Reason::new("votes_missing", Health::Degraded, text))
+}
+
+/// Reports a voter that has not voted since its start. Without this, a software update that cannot
+/// vote would pass its trial while the network is idle.
+fn check_first_vote(status: &Status) -> Option<Reason> {
+    status.beats.filter(|beats| beats.awaits_vote && status.sign_state.proven)?;
+    Some(match status.uptime_ms / status.round_ms.max(1) {
+        0..=FIRST_VOTE_ROUNDS => {
+            let text =
+                "this node has not voted on a seal since its start; it does within two rounds";
+            Reason::new("first_vote", Health::Starting, text)
+        }
+        _ => {
+            let text = "this node has not voted on a seal since its start: look at the other reasons, and at its log";
+            Reason::new("first_vote", Health::Degraded, text)
+        }
+    })
+}
+
+fn hints(status: &Status) -> Vec<Reason> {
+    let mut hints = Vec::new();
+    if !status.masternode && status.standing != Some(Standing::Former) {
+        let text = match status.ledger {
+            Some(_) => {
+                "this key is no member: the node follows the chain and signs nothing; to register it, see \
+                        `hypernode registry register`"
+            }
+            None => {
+                "this node is no member: it signs nothing until the members admit it \
+                     (`hypernode members admit` on one of their nodes; after `join --cold-key` they do so by themselves)"
+            }
+        };
+        hints.push(Reason::new("observer", Health::Healthy, text));
+    }
+    if let [first, others @ ..] = &status.applicants[..] {
+        let more =
+            if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+        let text = format!("{first}{more} would like to join: see `hypernode members`");
+        hints.push(Reason::new("applicants", Health::Healthy, text));
+    }
+    hints.extend(upgrade_hint(status));
+    hints.extend(standing::leaving_voters_hint(status));
+    hints.extend(status.ports.iter().filter_map(closed_port_hint));
+    hints.extend(status.ports.iter().filter_map(disputed_address_hint));
+    hints.extend(status.wrong_name.as_ref().map(wrong_name_hint));
+    hints
+}
+
+fn upgrade_hint(status: &Status) -> Option<Reason> {
+    status.rules.as_ref()?.upgrade.as_ref().filter(|upgrade| upgrade.offered)?;
+    let gain = match status.ledger {
+        Some(_) => "seals no longer depend on forks coming together",
+        None => {
+            "writes are final in about a second, idle nodes spare their cards, and only members can read"
+        }
+    };
+    let text = format!(
+        "the members are ready for rules 2, under which {gain}: `hypernode members upgrade` votes for them, and with --no you \
+         are not asked again"
+    );
+    Some(Reason::new("upgrade_ready", Health::Healthy, text))
+}
+
+fn disputed_address_hint(port: &PortStatus) -> Option<Reason> {
+    let (ip, other) = (port.endpoint.ip, port.also_seen_at?);
+    let text = format!(
+        "members disagree on whether this node is at {ip} or at {other}; if that lasts, write its name or address into `public`"
+    );
+    Some(Reason::new("address_disputed", Health::Healthy, text))
+}
+
+fn wrong_name_hint(WrongName { name, leads_to }: &WrongName) -> Reason {
+    let fault = match leads_to {
+        Some(ip) => format!("leads to {ip}, and not to this node"),
+        None => "has no address".to_owned(),
+    };
+    let text = format!(
+        "the name {name} {fault}: check its spelling in `public`, your dynamic DNS and your internet connection"
+    );
+    Reason::new("wrong_name", Health::Healthy, text)
+}
+
+/// A hint on how to open our closed port. The node works without, by dialling others, but two such
+/// nodes cannot dial each other.
+fn closed_port_hint(port: &PortStatus) -> Option<Reason> {
+    let PortStatus { endpoint, local, mapping, .. } = port;
+    let action = match (port.state?, mapping) {
+        (PortState::Open, _) => return None,
+        (PortState::OtherNode, _) => {
+            "another node answers there; give this one another port in `listen`, and forward that in the router".to_owned()
+        }
+        (PortState::Closed, Mapping::Granted(outer)) if !is_public(outer.ip) => {
+            "there is a second router in front of yours; forward the port there, or ask your provider for a public address".to_owned()
+        }
+        (PortState::Closed, _) if local.ip == endpoint.ip || matches!(mapping, Mapping::Granted(_)) => {
+            format!("allow TCP port {} in the firewalls of this machine and of the router", local.port)
+        }
+        (PortState::Closed, _) => format!("forward TCP port {} to {local} in the router", endpoint.port),
+    };
+    let text = format!(
+        "other members cannot connect to {endpoint}: {action}. Until then the node takes part through members that it can dial"
+    );
+    Some(Reason::new("port_closed", Health::Healthy, text))
+}
+
+fn storage_reasons(status: &Status) -> Vec<Reason> {
+    let Some(kept) = &status.kept else { return Vec::new() };
+    let hint = |code: &str, text: String| Reason::new(code, Health::Healthy, text);
+    let records = kept.fetching_records.map(|Fetching { have, all }| {
+        let text = format!(
+            "older records are being fetched: {have} of {all} are here; `read` works when all are"
+        );
+        hint("fetching_records", text)
+    });
+    let blocks = kept.fetching_blocks.map(|Fetching { have, all }| {
+        let percent = have * 100 / all.max(1);
+        let text = format!(
+            "{percent} % of the old blocks are here; the others are fetched whenever a peer that has kept them is connected"
+        );
+        hint("fetching_blocks", text)
+    });
+    let waits = kept.pruning_waits_for.as_ref().map(|member| {
+        let text = format!("pruning waits until {member} is updated, whose program needs the old blocks; it goes on if room gets short");
+        hint("pruning_waits", text)
+    });
+    [check_jump(kept), disk_space_hint(status, kept), records, blocks, waits]
+        .into_iter()
+        .flatten()
+        .collect()
+}
+
+/// Reports why the node cannot jump to a peer's newest seal. Any peer can start a jump, so only a
+/// proven conflict between seals makes the node degraded.
+fn check_jump(kept: &KeptStatus) -> Option<Reason> {
+    match kept.jump? {
+        JumpState::Asking => None,
+        JumpState::Unconnected => Some(Reason::new(
+            "jump_unconnected",
+            Health::Healthy,
+            "a peer is far ahead, but its seals do not follow from ours; if this node stays behind, get the present network file from a member",
+        )),
+        JumpState::Disputed => Some(Reason::new(
+            "jump_disputed",
+            Health::Degraded,
+            "peers prove seals that do not follow from each other, so the node does not start at the newest one; ask a member that you trust \
+             for a network file that lists a recent seal",
+        )),
+    }
+}
+
+fn disk_space_hint(status: &Status, kept: &KeptStatus) -> Option<Reason> {
+    let disk = status.disk?;
+    let left = disk.full_at.map(|at| at.since(status.time)).filter(|ms| *ms <= DISK_WARNING_MS)?;
+    let (what, remedy) = match disk.limit {
+        DiskLimit::Disk => ("the disk", "make room, or move the database to a larger disk"),
+        DiskLimit::Map => {
+            ("the largest database that a 32-bit system can have", "move to a 64-bit system")
+        }
+    };
+    let setting = match kept.keep_ms {
+        None if !disk.will_prune => "set keep = \"auto\"",
+        Some(_) | None => "set a shorter `keep`, which frees only blocks without records",
+    };
+    let rate = disk.growth_bytes_per_day?.div_ceil(1 << 20);
+    let text =
+        format!("at {rate} MiB a day, {what} is full in {}; {remedy}, or {setting}", words(left));
+    Some(Reason::new("disk_fills", Health::Healthy, text))
 }

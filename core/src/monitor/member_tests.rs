@@ -5,7 +5,7 @@
 //!
 //! 1. The slot begins. If the two are not connected, both dial, so that one closed port does not spoil the test.
 //! 2. When the block of the slot has had time to spread, the tester sends a question. The tested member answers it from its own data,
-//!    and the tester compares that with the answer from its data (`member_tests/solution.rs`).
+//!    and the tester compares that with the answer from its data ([`LocalData::solve`]).
 //! 3. The slot ends. Each side notes how the test went.
 //! 4. In the next round each side sends all its notes in one message, beside its heartbeat.
 //!
@@ -13,56 +13,64 @@
 //!
 //! Nothing here is kept on disk. A node that restarts loses its reports on that round, so for these tests only the word of its testers counts.
 //! How the reports of the two sides become one result is in `rules/test_results.rs`.
-
-mod solution;
+//!
+//! There are five kinds of tests. A *ping* asks for nothing, and *bandwidth* for a long answer. *Tip* is about a new block, a *chain sample* about any sealed block with its
+//! messages, and a *ledger sample* about a block of the PoW ledger.
 
 use std::collections::BTreeMap;
 
+use crate::blocks::chain::Chain;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
 use crate::contract::pruned::Floor;
+use crate::contract::tables::{self, Reader, Table};
+use crate::membership::ledger::LedgerFollower;
 use crate::p2p::peers::{Peer, Peers};
 use crate::types::address::Address;
-use crate::types::clock::{Monotonic, Round, Slot, Timestamp};
+use crate::types::clock::{Height, Monotonic, Round, Slot, Timestamp};
 use crate::types::hash::{Hash, hash};
 use crate::types::member_test::{
-    Outcome, Question, REPORTS_MAX, TestAnswer, TestId, TestMessage, TestReport, TestRole,
+    BANDWIDTH_BYTES, Outcome, Question, REPORTS_MAX, TestAnswer, TestId, TestMessage, TestReport,
+    TestRole,
 };
 use crate::types::message::Message;
 use crate::types::network::TestKind;
-use crate::types::point::SealRef;
+use crate::types::point::{Point, SealRef};
 use crate::types::rng::Rng;
 
-pub use solution::LocalData;
-
-/// The tester asks when so many percent of the slot have passed. The block is forged at 10 %, and clocks differ a little.
+/// The tester asks when this percentage of the slot has passed. The block is forged at 10 %, and
+/// clocks differ a little.
 const ASK_PERCENT: u64 = 30;
-/// If there is no answer by then, the tester asks again. The connection may have ended, or the slot had not begun by the other clock.
+/// The tester repeats an unanswered question when this percentage of the slot has passed. The
+/// connection may have ended, or the slot had not begun by the other member's clock.
 const ASK_AGAIN_PERCENT: u64 = 70;
 /// How many questions one test may have.
 const QUESTIONS_MAX: u8 = 2;
 /// A node sends the data of a bandwidth test at most once in this time, and receives it as seldom. With short slots the plan has thousands
 /// of such tests in a day.
 const BANDWIDTH_PAUSE_MS: u64 = 60 * 60_000;
+/// A ledger sample is drawn from this many blocks up to the cut-off height of the round. Every node
+/// with a ledger remembers these.
+const LEDGER_SAMPLE_BLOCKS: u64 = 1_000;
 
 /// Our tests of the present slot, and our reports on earlier ones.
 pub struct MemberTests {
     own: Address,
     /// A secret that is hashed again for each question. From one stream of `Rng`, the tested member could work out our next questions.
     seed: Hash,
-    slot: Option<PresentSlot>,
+    slot: Option<CurrentSlot>,
     running: Vec<RunningTest>,
     /// Our reports on this round and the one before. They are kept by round and by anchor, the seal from which the plan was drawn: a fork
     /// with another anchor has other tests.
     reports: BTreeMap<(Round, SealRef), BTreeMap<(TestRole, TestId), TestReport>>,
-    /// When we may next ask for the data of a bandwidth test, and when we may next send it. On a metered line that time never comes.
+    /// When we may next ask for the data of a bandwidth test. On a metered connection, never.
     next_download: Monotonic,
     next_upload: Monotonic,
 }
 
 /// The slot whose tests are running.
 #[derive(Clone, Copy)]
-struct PresentSlot {
+struct CurrentSlot {
     round: Round,
     anchor: SealRef,
     start: Timestamp,
@@ -73,11 +81,10 @@ struct PresentSlot {
     is_watched_from_start: bool,
 }
 
-/// A test of the present slot.
 struct RunningTest {
     id: TestId,
     kind: TestKind,
-    /// Our side, and the member on the other one.
+    /// Whether we are the tester or the tested member.
     role: TestRole,
     partner: Address,
     /// How many questions we have asked or answered.
@@ -85,7 +92,7 @@ struct RunningTest {
     /// The question whose answer we are waiting for.
     asked: Option<OpenQuestion>,
     report: Option<TestReport>,
-    /// We are the tester and cannot run the test, so we do not report on it.
+    /// Whether we are the tester and cannot run the test. We then do not report on it.
     is_skipped: bool,
 }
 
@@ -96,8 +103,15 @@ struct OpenQuestion {
     expected: Vec<u8>,
 }
 
+/// The data of this node that tests are about.
+#[derive(Clone, Copy)]
+pub struct LocalData<'a> {
+    pub chain: &'a Chain,
+    pub ledger: &'a LedgerFollower,
+}
+
 impl MemberTests {
-    /// On a metered line a node takes part in no bandwidth test.
+    /// Starts without tests. If `is_metered`, the node takes part in no bandwidth test.
     pub fn new(own: Address, is_metered: bool, seed: Hash) -> MemberTests {
         let first = Monotonic(if is_metered { u64::MAX } else { 0 });
         MemberTests {
@@ -116,7 +130,7 @@ impl MemberTests {
         self.running.iter().map(|test| &test.partner)
     }
 
-    /// When the next questions are due, or else when the next slot begins. Nothing before the network has begun.
+    /// When the next questions are due, or else when the next slot begins. `None` before the network has begun.
     pub fn due(&self, now: Timestamp) -> Option<Timestamp> {
         let slot = self.slot?;
         let questions = self.running.iter().filter_map(|test| test.next_question_at(&slot));
@@ -136,7 +150,7 @@ impl MemberTests {
         let [ask_at, ask_again_at] = [ASK_PERCENT, ASK_AGAIN_PERCENT]
             .map(|percent| start.plus(clock.slot_ms * percent / 100));
         let (anchor, is_watched_from_start) = (data.chain.anchor_of(round).seal, now < ask_at);
-        self.slot = Some(PresentSlot {
+        self.slot = Some(CurrentSlot {
             round,
             anchor,
             start,
@@ -212,7 +226,7 @@ impl MemberTests {
             data.solve(test.kind, question, &self.own, &ctx.db)
                 .map_or(TestAnswer::Missing, TestAnswer::Solution)
         };
-        // From this side, `Passed` only means that we admit no fault.
+        // In the tested member's report, `Passed` only means that it admits no fault.
         let has_failed =
             answer == TestAnswer::Missing && data.is_own_fault(test.kind, question, &ctx.db);
         let outcome = if has_failed { Outcome::Failed } else { Outcome::Passed };
@@ -238,16 +252,17 @@ impl MemberTests {
         }
     }
 
-    /// Hands over our reports on a round with this anchor, as many as one message holds. Nothing if there are none.
+    /// Removes and returns our reports on a round with this anchor, as many as fit in one message.
     pub fn take_reports(&mut self, round: Round, anchor: SealRef) -> Option<Vec<TestReport>> {
         let reports = self.reports.remove(&(round, anchor))?;
-        // Our reports as the tested member are the last in the map. They are kept first: where one is missing, any accusation stands.
+        // Reports in which we are the tested member sort last, and have priority: without ours, the
+        // tester's accusation stands.
         let mut kept: Vec<TestReport> = reports.into_values().rev().take(REPORTS_MAX).collect();
         kept.sort_by_key(|report| report.test);
         Some(kept)
     }
 
-    /// The tests of a slot in which we are on one side.
+    /// The tests of a slot in which we are the tester or the tested member.
     fn own_tests(&self, round: Round, slot: Slot, data: LocalData<'_>) -> Vec<RunningTest> {
         let plan = data.chain.plan(round);
         let own = plan.tests_of(slot).filter_map(|(id, test)| {
@@ -271,7 +286,7 @@ impl MemberTests {
     /// Keeps the reports on the tests of the slot that is over.
     fn end_slot(&mut self, now: Timestamp, peers: &Peers) {
         let Some(slot) = self.slot.take() else { return };
-        // Silence is the other side's fault only if we were listening: our line worked, our process ran, and our clock did not jump.
+        // Silence is the other side's fault only if we were listening: our uplink worked, our process ran, and our clock did not jump.
         let grace_ms = slot.end.since(slot.start) / 4;
         let ends_in_time = (slot.end..slot.end.plus(grace_ms)).contains(&now);
         let is_online = peers.ready().any(|peer| peer.masternode);
@@ -290,10 +305,83 @@ impl MemberTests {
 
 impl RunningTest {
     /// When our next question is due, if there is to be one. The data of a bandwidth test is asked for only once.
-    fn next_question_at(&self, slot: &PresentSlot) -> Option<Timestamp> {
+    fn next_question_at(&self, slot: &CurrentSlot) -> Option<Timestamp> {
         let is_open = self.role == TestRole::Tester && self.report.is_none() && !self.is_skipped;
         let most = if self.kind == TestKind::Bandwidth { 1 } else { QUESTIONS_MAX };
         let at = if self.questions == 0 { slot.ask_at } else { slot.ask_again_at };
         (is_open && self.questions < most).then_some(at)
+    }
+}
+
+impl LocalData<'_> {
+    /// Chooses the height for a question. `floor` is the height from which both sides have all blocks. `None` if there is no
+    /// block to ask about.
+    fn choose_height(
+        &self,
+        kind: TestKind,
+        round: Round,
+        floor: Height,
+        rng: &mut Rng,
+    ) -> Option<u64> {
+        match kind {
+            TestKind::Ping | TestKind::Bandwidth => Some(0),
+            // The newest block may still be on its way to the other member.
+            TestKind::Tip => {
+                self.chain.tip().point.height.0.checked_sub(1).filter(|it| *it >= floor.0)
+            }
+            TestKind::ChainSample => {
+                let sealed = self.sealed_height();
+                // The lowest blocks of a node that prunes may be gone when the question arrives.
+                let lowest =
+                    if floor > Height(1) { floor.0.midpoint(sealed.max(floor.0)) } else { 1 };
+                (sealed >= lowest).then(|| lowest + rng.below(sealed + 1 - lowest))
+            }
+            TestKind::LedgerSample => {
+                let cutoff = self.ledger.height_of(round).filter(|height| *height > 0)?;
+                Some(cutoff - rng.below(cutoff.min(LEDGER_SAMPLE_BLOCKS)))
+            }
+        }
+    }
+
+    /// The right answer according to our data. `None` if we do not have the block. The address of the tested member goes into it, or that
+    /// member could put the same question to somebody else and pass the answer on.
+    fn solve(
+        &self,
+        kind: TestKind,
+        question: &Question,
+        tested: &Address,
+        db: &dyn Reader,
+    ) -> Option<Vec<u8>> {
+        let digest = |data: &[u8]| {
+            hash("answer", &[&question.nonce.to_be_bytes(), &tested.0, data]).0.to_vec()
+        };
+        let height = Height(question.height);
+        Some(match kind {
+            TestKind::Ping => digest(&[]),
+            TestKind::Bandwidth => digest(&[]).into_iter().cycle().take(BANDWIDTH_BYTES).collect(),
+            TestKind::Tip => digest(&tables::main_hash(db, height)?.0.0),
+            TestKind::ChainSample => {
+                let point = Point { height, hash: tables::main_hash(db, height)? };
+                let body = db.get(Table::Bodies, &tables::point_key(&point))?;
+                digest(&[&point.hash.0.0, &body[..]].concat())
+            }
+            TestKind::LedgerSample => digest(&self.ledger.block_id(question.height)?.0),
+        })
+    }
+
+    /// Whether it is our own fault that we cannot answer. We do not admit more than this, because a hostile tester can ask for a block
+    /// that does not exist.
+    fn is_own_fault(&self, kind: TestKind, question: &Question, db: &dyn Reader) -> bool {
+        match kind {
+            TestKind::ChainSample => {
+                (Floor::of(db).height.0.max(1)..=self.sealed_height()).contains(&question.height)
+            }
+            TestKind::LedgerSample => self.ledger.height_of(question.round).is_none(),
+            TestKind::Ping | TestKind::Tip | TestKind::Bandwidth => false,
+        }
+    }
+
+    fn sealed_height(&self) -> u64 {
+        self.chain.sealed().checkpoint.height.0
     }
 }

@@ -1,7 +1,7 @@
 //! Keeps when each member went away and came back, and why (`docs/protocol.md` §21).
 //!
 //! The simple way is to write down what presence reports. That list is wrong on three kinds of node: one that was off has seen
-//! nothing, one whose line was dead has seen all others go, and no node knows when its own power failed. Copying the lists of
+//! nothing, one whose uplink was dead has seen all others go, and no node knows when its own power failed. Copying the lists of
 //! others is no better, because a hostile member could then invent outages.
 //!
 //! So nobody stores outages. Each member keeps a [`Log`] of what it knows at first hand, and holds the logs of the others. The
@@ -44,33 +44,36 @@ pub const MEMORY_BYTES: usize = (LOGS_MAX + 1) * ENTRIES_MAX * 160;
 
 /// The most logs of other members that we hold. In a larger network the rest are treated like members that keep no log.
 const LOGS_MAX: usize = 32;
-/// The shortest time between two looks at the members, and the time after which we look although no connection has changed.
-const LOOK_MIN_MS: u64 = 1_000;
-const LOOK_CALM_MS: u64 = 10_000;
-/// So many changes are stored at once. After them, a member that keeps coming and going causes one write in `WRITE_MS`.
-const WRITES_AT_ONCE: u64 = 20;
+/// The log is updated at most once in `UPDATE_MIN_MS`, and once in `UPDATE_IDLE_MS` if nothing has
+/// changed.
+const UPDATE_MIN_MS: u64 = 1_000;
+const UPDATE_IDLE_MS: u64 = 10_000;
+/// This many changes to a log are stored without delay. After that, a member that keeps coming and
+/// going causes only one write in `WRITE_MS`.
+const WRITE_BURST: u64 = 20;
 const WRITE_MS: u64 = 5 * 60_000;
 
-/// Our log and those of other members.
+/// Our own log of outages, and those that other members have sent us.
 pub(crate) struct Outages {
     own: Address,
     recorder: Recorder,
-    /// At most `LOGS_MAX`, by their writers.
-    held: BTreeMap<Address, HeldLog>,
-    /// At most one for each open connection.
+    /// The logs of other members, by their writers. We accept at most `LOGS_MAX`.
+    peer_logs: BTreeMap<Address, PeerLog>,
+    /// The state of the exchange of logs on each open connection.
     exchanges: BTreeMap<PeerId, Exchange>,
-    /// Changes to our log have their own ration, so that no other member's log can keep ours from the disk.
-    own_writes: WriteRation,
-    held_writes: WriteRation,
-    /// When we last looked at the members, and `Peers::changes` at that time.
-    looked: Option<(Monotonic, u64)>,
-    /// Whether something may have happened since then.
+    /// Our own log has a separate write limit, so that other members' logs cannot keep it from the
+    /// disk.
+    own_writes: WriteLimiter,
+    peer_writes: WriteLimiter,
+    /// When we last updated our log, and `Peers::changes` at that time.
+    last_update: Option<(Monotonic, u64)>,
+    /// Whether something may have happened since the last update of our log.
     has_news: bool,
 }
 
 /// A log that another member has given us.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct HeldLog {
+struct PeerLog {
     log: Log,
     /// The log says nothing about the time after this, unless it has a `source`.
     until: Timestamp,
@@ -82,7 +85,7 @@ struct HeldLog {
 #[derive(Debug, Default)]
 struct Exchange {
     has_offered: bool,
-    /// Each offer of ours allows one request for the log.
+    /// Whether the peer may request our log. Each of our offers allows one request.
     may_ask: bool,
     /// The peer's newest offer, until we have acted on it.
     offer: Option<Hash>,
@@ -91,9 +94,9 @@ struct Exchange {
 
 /// Spaces out writes to the database.
 #[derive(Debug, Default)]
-struct WriteRation {
+struct WriteLimiter {
     has_changes: bool,
-    /// When all `WRITES_AT_ONCE` writes are available again.
+    /// When the full `WRITE_BURST` is available again.
     full_at: Monotonic,
 }
 
@@ -105,26 +108,27 @@ impl Outages {
         Outages {
             own,
             recorder: Recorder::new(stored, now),
-            held,
+            peer_logs: held,
             exchanges: BTreeMap::new(),
-            own_writes: WriteRation::default(),
-            held_writes: WriteRation::default(),
-            looked: None,
+            own_writes: WriteLimiter::default(),
+            peer_writes: WriteLimiter::default(),
+            last_update: None,
             has_news: false,
         }
     }
 
-    /// Whether it is time for [`Outages::look`]. If it is too early, [`Outages::due`] says when to ask again.
+    /// Whether it is time for [`Outages::update`]. If it is too early, [`Outages::due`] says when
+    /// to ask again.
     pub fn wants_look(&mut self, now: Monotonic, peer_changes: u64) -> bool {
-        let Some((at, seen)) = self.looked else { return true };
+        let Some((at, seen)) = self.last_update else { return true };
         let is_due = self.recorder.due().is_some_and(|at| at <= now);
         self.has_news |= is_due || seen != peer_changes || self.recorder.misses_somebody();
-        now >= at.plus(if self.has_news { LOOK_MIN_MS } else { LOOK_CALM_MS })
+        now >= at.plus(if self.has_news { UPDATE_MIN_MS } else { UPDATE_IDLE_MS })
     }
 
-    /// When to wake for the next look. A calm network needs no wake of its own, since its pings wake the node often enough.
+    /// When to wake for the next update. While nothing changes, pings wake the node often enough.
     pub fn due(&self) -> Option<Monotonic> {
-        let earliest = self.looked?.0.plus(LOOK_MIN_MS);
+        let earliest = self.last_update?.0.plus(UPDATE_MIN_MS);
         if self.has_news { Some(earliest) } else { self.recorder.due().map(|at| at.max(earliest)) }
     }
 
@@ -136,19 +140,19 @@ impl Outages {
         connected: &[(PeerId, Address)],
         sights: &Sights,
     ) {
-        (self.looked, self.has_news) = (Some((ctx.now.mono, peer_changes)), false);
+        (self.last_update, self.has_news) = (Some((ctx.now.mono, peer_changes)), false);
         let before = self.recorder.log().clone();
-        self.recorder.look(ctx.now, sights, !connected.is_empty());
-        for (member, held) in &self.held {
-            self.recorder.date_power_cut(member, &held.log);
+        self.recorder.update(ctx.now, sights, !connected.is_empty());
+        for (member, held) in &self.peer_logs {
+            self.recorder.record_short_power_cut(member, &held.log);
         }
         self.own_writes.has_changes |= *self.recorder.log() != before;
-        let horizon = horizon(ctx.now.wall);
-        self.held.retain(|member, held| {
+        let horizon = retention_start(ctx.now.wall);
+        self.peer_logs.retain(|member, held| {
             sights.contains_key(member) && held.until(ctx.now.wall) >= horizon
         });
-        let has_changed = self.own_writes.take(ctx.now.mono);
-        if has_changed || self.held_writes.take(ctx.now.mono) {
+        let has_changed = self.own_writes.try_write(ctx.now.mono);
+        if has_changed || self.peer_writes.try_write(ctx.now.mono) {
             self.save(ctx);
         }
         self.offer(ctx, connected, has_changed);
@@ -161,7 +165,8 @@ impl Outages {
     pub fn receive(
         &mut self,
         ctx: &mut EventContext,
-        (from, member): (PeerId, Option<Address>),
+        from: PeerId,
+        member: Option<Address>,
         message: &OutageMessage,
     ) {
         let has_room = member.is_some_and(|member| self.has_room_for(&member));
@@ -181,26 +186,27 @@ impl Outages {
                 // The database keeps equal entries only once.
                 log.entries.sort();
                 log.entries.dedup();
-                self.held.insert(member, HeldLog { log, until: ctx.now.wall, source: Some(from) });
-                (self.held_writes.has_changes, self.has_news) = (true, true);
+                self.peer_logs
+                    .insert(member, PeerLog { log, until: ctx.now.wall, source: Some(from) });
+                (self.peer_writes.has_changes, self.has_news) = (true, true);
             }
         }
     }
 
-    /// A connection has ended. `loss` describes it if it was to a member.
+    /// Handles the end of a connection. `loss` is given if the peer was a member.
     pub fn disconnected(&mut self, peer: PeerId, loss: Option<Loss>) {
         self.exchanges.remove(&peer);
-        for held in self.held.values_mut().filter(|it| it.source == Some(peer)) {
+        for held in self.peer_logs.values_mut().filter(|it| it.source == Some(peer)) {
             held.source = None;
             held.until = loss.map_or(held.until, |loss| loss.heard_at);
         }
         if let Some(loss) = loss {
-            self.recorder.lost(loss);
+            self.recorder.on_connection_lost(loss);
             self.has_news = true;
         }
     }
 
-    /// The node is being stopped in order.
+    /// Records and stores that the node is shutting down cleanly.
     pub fn stop(&mut self, ctx: &mut EventContext) {
         if self.recorder.stop(ctx.now) {
             self.save(ctx);
@@ -210,7 +216,8 @@ impl Outages {
     /// All logs, ready to be weighed against each other.
     pub fn review(&self, now: Now) -> Review<'_> {
         let own = (self.own, self.recorder.log(), self.recorder.until(now.wall));
-        let others = self.held.iter().map(|(member, it)| (*member, &it.log, it.until(now.wall)));
+        let others =
+            self.peer_logs.iter().map(|(member, it)| (*member, &it.log, it.until(now.wall)));
         Review::new(self.own, std::iter::once(own).chain(others), now.wall)
     }
 
@@ -237,7 +244,7 @@ impl Outages {
             return;
         };
         let Some(offer) = exchange.offer.take().filter(|_| has_room) else { return };
-        match self.held.get_mut(member).filter(|held| digest(&held.log) == offer) {
+        match self.peer_logs.get_mut(member).filter(|held| digest(&held.log) == offer) {
             Some(held) => held.source = Some(peer),
             None => {
                 exchange.is_asked = true;
@@ -247,38 +254,38 @@ impl Outages {
     }
 
     fn has_room_for(&self, member: &Address) -> bool {
-        self.held.len() < LOGS_MAX || self.held.contains_key(member)
+        self.peer_logs.len() < LOGS_MAX || self.peer_logs.contains_key(member)
     }
 
     fn save(&mut self, ctx: &mut EventContext) {
         let now = ctx.now.wall;
-        let others = self.held.iter().map(|(member, it)| (*member, &it.log, it.until(now)));
+        let others = self.peer_logs.iter().map(|(member, it)| (*member, &it.log, it.until(now)));
         rows::save(&mut ctx.db, others.chain([(self.own, self.recorder.log(), now)]));
-        self.held_writes.has_changes = false;
+        self.peer_writes.has_changes = false;
     }
 }
 
-impl HeldLog {
+impl PeerLog {
     /// Up to when the log is complete.
     fn until(&self, now: Timestamp) -> Timestamp {
         if self.source.is_some() { now } else { self.until.min(now) }
     }
 }
 
-impl WriteRation {
+impl WriteLimiter {
     /// Whether there are changes and they may be written now. If so, the write is counted.
-    fn take(&mut self, now: Monotonic) -> bool {
-        let may_write = self.has_changes && self.full_at < now.plus(WRITES_AT_ONCE * WRITE_MS);
+    fn try_write(&mut self, now: Monotonic) -> bool {
+        let may_write = self.has_changes && self.full_at < now.plus(WRITE_BURST * WRITE_MS);
         if may_write {
             *self =
-                WriteRation { has_changes: false, full_at: self.full_at.max(now).plus(WRITE_MS) };
+                WriteLimiter { has_changes: false, full_at: self.full_at.max(now).plus(WRITE_MS) };
         }
         may_write
     }
 }
 
-/// Nothing older than this is kept or shown.
-fn horizon(now: Timestamp) -> Timestamp {
+/// The time before which outages are neither kept nor shown.
+fn retention_start(now: Timestamp) -> Timestamp {
     Timestamp(now.0.saturating_sub(KEEP_MS))
 }
 

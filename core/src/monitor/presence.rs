@@ -16,8 +16,8 @@
 //!
 //! Silence does not always mean that the member is down. In two cases we do not call it away:
 //!
-//! - No member is connected any more, or searches for more than half of all members stay unanswered. Our own line is the more likely cause, so
-//!   we are *cut off*. The members that we used to reach directly are only *suspected*: they are away if our line works, which a watcher
+//! - No member is connected any more, or searches for more than half of all members stay unanswered. Our own uplink is the more likely cause, so
+//!   we are *cut off*. The members that we used to reach directly are only *suspected*: they are away if our uplink works, which a watcher
 //!   proves by delivering its message. If some member stays connected, we accept after two minutes that the others are offline. If a single
 //!   member is missing, we cannot tell, and report it as away.
 //! - We reached the member only through others, and no open port is within our reach any more. It would be silent also if it ran, so it is
@@ -53,7 +53,7 @@ const SEARCH_AGAIN_MS: u64 = 20_000;
 const RESTART_MS: u64 = 5 * 60_000;
 /// A life sign is ignored if it is dated less than this after the one before, unless somebody searches for the member.
 const RENEWAL_MS: u64 = 5_000;
-/// The same for a life sign that says something new, such as a goodbye.
+/// The least time between two life signs if the second says something new, such as a goodbye.
 const CHANGE_MS: u64 = 1_000;
 /// A node that has missed more than half of the others for this long, and is connected with some member, is not cut off: perhaps a whole
 /// street has lost its power.
@@ -65,31 +65,30 @@ const FROZEN_MS: u64 = 40_000;
 const SEARCHES_MAX: u32 = 256;
 /// How many life signs of one member we pass on in a minute, apart from answers to searches and those that end an absence. Their dates
 /// are no limit: a member can sign millions for the past.
-const NEWS_MAX: u32 = 12;
+const FORWARDS_MAX: u32 = 12;
 const MINUTE_MS: u64 = 60_000;
 
-/// Which members are online. At the start nobody is missing yet.
+/// Tracks which members are online. At the start nobody counts as missing.
 #[derive(Debug, Default)]
 pub struct Presence {
     members: BTreeMap<PublicKey, Member>,
-    /// Since when this node is cut off; nothing if it is not.
+    /// Since when our own internet connection seems to be down, if it does.
     cut_off: Option<Timestamp>,
-    /// Whether no member was connected at the last look.
+    /// Whether no member was connected at the last check.
     is_alone: bool,
     /// Since when some member has been connected without a break.
     connected_since: Option<Monotonic>,
-    /// Whether an open port was within our reach at the last look.
+    /// Whether we or a connected member had an open port at the last check.
     has_open_port: bool,
-    /// Our newest life sign.
-    signed: Option<LifeSign>,
+    own_sign: Option<LifeSign>,
     /// Whether a client of this node can send messages to owners.
     can_tell: bool,
-    /// The searches that each member has sent lately.
-    searches: BTreeMap<PublicKey, PerMinute>,
-    /// When `tick` was last called.
+    /// How many searches each member has sent in the current minute.
+    searches: BTreeMap<PublicKey, MinuteCounter>,
     ticked_at: Monotonic,
-    /// `Peers::changes` at the last look, and when to look again in any case.
-    seen: Option<u64>,
+    /// `Peers::changes` at the last check.
+    peer_changes: Option<u64>,
+    /// When to check again even if no connection has changed.
     due: Monotonic,
 }
 
@@ -98,30 +97,31 @@ pub struct Presence {
 struct Member {
     sign: Option<LifeSign>,
     absence: Option<Absence>,
-    /// How we have reached it last.
-    way: Option<Way>,
-    /// When we last heard from it, if we have been without any connection since. 0 if we have not heard from it since our start.
+    /// How we last reached the member.
+    route: Option<Route>,
+    /// When we last heard from the member, if we have been without any connection since. 0 if we
+    /// have not heard from it since our start.
     gap_since: Option<Timestamp>,
-    /// When it was last known to be online.
+    /// When the member was last known to be online.
     seen_at: Option<Timestamp>,
-    /// When we last sent or passed on a search for it. Then we pass its next life sign on.
-    passed_on: Option<Monotonic>,
-    /// Its life signs that we have passed on lately.
-    news: PerMinute,
+    /// When we last sent or forwarded a search for the member. We then forward its next life sign.
+    searched_at: Option<Monotonic>,
+    /// How many of the member's life signs we have forwarded in the current minute.
+    forwarded: MinuteCounter,
 }
 
 /// How we reach a member.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Way {
+enum Route {
     Direct,
     Relayed,
-    /// We have no connection with it, and others pass its life signs on.
-    Hearsay,
+    /// We have no connection with the member, and others forward its life signs.
+    Gossip,
 }
 
 /// Counts how often something happens in a minute, which begins with the first time.
 #[derive(Debug, Default)]
-struct PerMinute {
+struct MinuteCounter {
     until: Monotonic,
     count: u32,
 }
@@ -129,39 +129,44 @@ struct PerMinute {
 /// A member that is missing. It may still turn out to be online.
 #[derive(Debug, Clone, Copy)]
 struct Absence {
-    /// When somebody last knew it to be online. If it was offline before we started, this is the time of our start.
+    /// When the member was last known to be online. If it was offline before we started, this is
+    /// the time of our start.
     since: Timestamp,
-    /// When we began to miss it. Only a life sign from then on ends the absence. Never before `since`.
+    /// When we began to miss the member. Only a life sign from then on ends the absence. Never
+    /// before `since`.
     lost_at: Timestamp,
     is_leaving: bool,
-    /// When we search for it next.
+    /// When we next search for the member.
     search_at: Monotonic,
-    /// When it counts as one that does not answer: [`QUICK_ANSWER_MS`] after our first search.
+    /// When the member counts as not answering: [`QUICK_ANSWER_MS`] after our first search.
     unanswered_at: Monotonic,
     is_unanswered: bool,
-    /// When its time to answer is over.
+    /// When the member's time to answer our search is over.
     overdue_at: Monotonic,
     is_overdue: bool,
-    /// When it counts as away, unless there is a life sign before. That is `overdue_at`, or later while we are cut off.
+    /// When the member counts as away, unless a life sign arrives first. Never before `overdue_at`,
+    /// and later only if we have been cut off.
     away_at: Monotonic,
     is_away: bool,
-    /// Whether we have stated that it is away. Unlike `is_away`, this stays set while we look again.
+    /// Whether we have reported the member as away. Unlike `is_away`, this stays set while we
+    /// search again.
     is_reported: bool,
-    /// Whether it has been stranded. An open port that has just come within reach does not show yet whether it runs.
+    /// Whether the member had no open port to reach us through at some time in this absence. It may
+    /// need a while to find one that has just come back.
     was_stranded: bool,
 }
 
-/// A member that is away.
+/// Since when a member has been offline, and whether it announced that.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Away {
-    /// When somebody last knew it to be online, as far as this node knows.
+    /// When the member was last known to be online.
     pub since: Timestamp,
-    /// Whether it had said goodbye.
+    /// Whether the member had said goodbye.
     pub is_leaving: bool,
 }
 
 impl Presence {
-    /// Since when a member is away. Nothing while it is online, or only missing.
+    /// Since when a member is away. `None` while it is online, or only missing.
     pub fn away(&self, member: &PublicKey) -> Option<Away> {
         let absence = self.members.get(member)?.absence.filter(|absence| absence.is_away)?;
         Some(Away { since: absence.since, is_leaving: absence.is_leaving })
@@ -173,9 +178,10 @@ impl Presence {
         Some(Away { since: absence.since, is_leaving: absence.is_leaving })
     }
 
-    /// Since when a member has been silent that would be away if we were not cut off. It is away if our own line works.
+    /// Since when a member has been silent, if we hold back from calling it away only because our
+    /// own connection may be down.
     pub fn suspected(&self, member: &PublicKey) -> Option<Away> {
-        let member = self.members.get(member).filter(|it| it.way == Some(Way::Direct))?;
+        let member = self.members.get(member).filter(|it| it.route == Some(Route::Direct))?;
         let absence = member.absence.filter(|absence| absence.is_overdue && !absence.is_away)?;
         Some(Away { since: absence.since, is_leaving: absence.is_leaving })
     }
@@ -194,7 +200,8 @@ impl Presence {
             .is_some_and(|it| (it.is_unanswered || it.is_reported) && !it.is_away && !it.is_leaving)
     }
 
-    /// Whether a member is silent, and would be also if it ran: we reached it only through others, and no open port is left.
+    /// Whether a silent member could not reach us even if it were running: we reached it only
+    /// through others, and no open port is left.
     pub fn is_stranded(&self, member: &PublicKey) -> bool {
         let is_silent = self.is_unknown(member);
         is_silent && self.members.get(member).is_some_and(|it| it.is_stranded(self.has_open_port))
@@ -205,15 +212,15 @@ impl Presence {
         self.members.get(member)?.gap_since
     }
 
-    /// Whether a missing member may be running, and what it says has had no way to us.
+    /// Whether a missing member may be running without any way to get its messages to us.
     pub(crate) fn is_unheard(&self, member: &PublicKey) -> bool {
         let absence = self.members.get(member).and_then(|member| member.absence);
         absence.is_some_and(|it| it.was_stranded && !it.is_away)
     }
 
-    /// Whether we are alone, and have lost a member that we reached directly. It is down if our own line works.
+    /// Whether we are alone, and have lost a member that we reached directly. It is down if our own uplink works.
     pub(crate) fn is_down_unless_we_are(&self, member: &PublicKey) -> bool {
-        self.is_alone && self.members.get(member).is_some_and(|it| it.way == Some(Way::Direct))
+        self.is_alone && self.members.get(member).is_some_and(|it| it.route == Some(Route::Direct))
     }
 
     /// For how long some member has been connected without a break.
@@ -236,7 +243,7 @@ impl Presence {
         let Some(member) = self.members.get(member) else { return false };
         // A member that we know only by its life signs is missing again right after each of them.
         let is_routine = |it: Absence| {
-            member.way == Some(Way::Hearsay)
+            member.route == Some(Route::Gossip)
                 && !it.is_unanswered
                 && !it.is_leaving
                 && !it.is_reported
@@ -249,7 +256,7 @@ impl Presence {
         self.cut_off
     }
 
-    /// Whether this node is cut off, or so many active members are away that the others cannot seal: a third of them, by heads.
+    /// Whether this node is cut off, or so many active members are away that the others cannot seal: a third of them, ignoring weights.
     pub fn is_split(&self, peers: &Peers, state: &SealedState) -> bool {
         let is_away = |key: PublicKey| self.away(&key).is_some();
         let away = || state.active().filter(|it| is_away(it.public_key)).count();
@@ -266,7 +273,8 @@ impl Presence {
         sign.can_tell && !absence.is_some_and(|absence| absence.is_away)
     }
 
-    /// A client of this node can send messages to owners, or no longer. If that has changed, all members are told.
+    /// Sets whether a client of this node can send messages to owners, and tells all members of a
+    /// change.
     pub fn set_can_tell(
         &mut self,
         ctx: &mut EventContext,
@@ -280,7 +288,7 @@ impl Presence {
         }
     }
 
-    /// A member has connected. Sends it a life sign of ours.
+    /// Sends our life sign to a member that has just connected.
     pub fn greet(&mut self, ctx: &mut EventContext, peer: PeerId, identity: Identity<'_>) {
         let sign = self.life_sign(ctx.now, identity);
         send(ctx, peer, WatchMessage::LifeSign(sign));
@@ -288,39 +296,42 @@ impl Presence {
 
     /// The goodbye that this node sends to everybody before it ends.
     pub fn farewell(&self, now: Now, identity: Identity<'_>) -> LifeSign {
-        LifeSign::sign(identity, self.next_time(now), true, false)
+        LifeSign::sign(identity, self.next_sign_time(now), true, false)
     }
 
     /// When `tick` has something to do next.
     pub(crate) fn due(&self, peers: &Peers) -> Monotonic {
-        if self.seen == Some(peers.changes()) { self.due } else { Monotonic(0) }
+        if self.peer_changes == Some(peers.changes()) { self.due } else { Monotonic(0) }
     }
 
     /// Checks who is connected, searches for those who should be and are not, and reports who is away.
     pub fn tick(&mut self, ctx: &mut EventContext, peers: &Peers, state: &SealedState) {
         let before = std::mem::replace(&mut self.ticked_at, ctx.now.mono);
         if ctx.now.mono.since(before) > FROZEN_MS {
-            // Nobody could answer us meanwhile.
-            self.absences_mut().for_each(|it| it.begin_again(ctx.now.mono, 0));
+            // The process was suspended and could not receive answers, so restart the deadlines.
+            self.absences_mut().for_each(|it| it.restart_deadlines(ctx.now.mono, 0));
         }
         if ctx.now.mono < self.due(peers) {
             return;
         }
-        self.seen = Some(peers.changes());
+        self.peer_changes = Some(peers.changes());
         let mut is_alone = true;
-        for peer in peers.ready().filter(|peer| peer.masternode) {
+        for peer in peers.masternodes() {
             let Some(key) = peer.key else { continue };
             is_alone = false;
             let member = self.members.entry(key).or_default();
-            (member.way, member.gap_since) = (Some(Way::of(peer)), None);
+            member.route =
+                Some(if peer.relayed.is_some() { Route::Relayed } else { Route::Direct });
+            member.gap_since = None;
             let mut at = ctx.now.wall;
             if let Some(absence) = member.absence {
-                // Others may miss it, too, without being connected with it. Its life sign is on its way to us: we pass it on to them.
-                member.passed_on = Some(ctx.now.mono);
-                // Our clock may have been ahead when it was lost.
+                // Members that are not connected with this one may miss it too, so forward the life
+                // sign that it sends as a greeting.
+                member.searched_at = Some(ctx.now.mono);
+                // Our clock may have been ahead when we lost the member.
                 at = at.max(absence.lost_at);
             }
-            self.found(ctx, &key, at);
+            self.mark_online(ctx, &key, at);
         }
         self.connected_since = self.connected_since.or(Some(ctx.now.mono)).filter(|_| !is_alone);
         if std::mem::replace(&mut self.is_alone, is_alone) && !is_alone {
@@ -329,7 +340,7 @@ impl Presence {
                 let Some(absence) = &mut member.absence else { continue };
                 absence.is_away = false;
                 member.gap_since.get_or_insert(absence.since);
-                absence.begin_again(ctx.now.mono, GRACE_MS);
+                absence.restart_deadlines(ctx.now.mono, GRACE_MS);
             }
         }
         // Missing are members that should be connected and are not, and those that have said goodbye and are gone.
@@ -340,8 +351,8 @@ impl Presence {
         let expected: Vec<PublicKey> = leaving.map(|(key, _)| *key).chain(wanted).collect();
         for key in expected.iter().filter(|key| peers.member(key).is_none()) {
             let member = self.members.entry(*key).or_default();
-            if member.way.is_none() && peers.knows_way_to(key) {
-                member.way = Some(Way::Direct);
+            if member.route.is_none() && peers.knows_way_to(key) {
+                member.route = Some(Route::Direct);
             }
             if member.seen_at.is_none() {
                 member.gap_since = Some(Timestamp(0));
@@ -354,14 +365,14 @@ impl Presence {
             member.absence.get_or_insert(Absence { since, ..absence });
         }
         self.has_open_port = peers.reaches_open_port();
-        self.judge_own_line(ctx.now, state);
-        self.judge_members(ctx, peers);
+        self.update_cut_off(ctx.now, state);
+        self.check_missing_members(ctx, peers);
     }
 
     /// Notes when a member was last heard on a connection that has ended. That can be some seconds before we noticed the end.
     pub(crate) fn disconnected(&mut self, now: Now, peer: &Peer) {
         let Some(member) = peer.key.and_then(|key| self.members.get_mut(&key)) else { return };
-        let heard_at = Timestamp(now.wall.0.saturating_sub(now.mono.since(peer.heard_at)));
+        let heard_at = peer.heard_at(now);
         member.seen_at = Some(heard_at);
         // `tick` may have missed the member already, earlier in this event.
         if let Some(absence) = member.absence.as_mut().filter(|it| heard_at <= it.lost_at) {
@@ -375,7 +386,7 @@ impl Presence {
     }
 
     /// Checks whether so many active members are missing at once that our own internet connection is the more likely cause.
-    fn judge_own_line(&mut self, now: Now, state: &SealedState) {
+    fn update_cut_off(&mut self, now: Now, state: &SealedState) {
         let mut is_restarting = false;
         for absence in self.absences_mut() {
             absence.is_unanswered |= now.mono >= absence.unanswered_at;
@@ -403,12 +414,14 @@ impl Presence {
     }
 
     /// Searches for missing members, and reports those as away that have not answered in time.
-    fn judge_members(&mut self, ctx: &mut EventContext, peers: &Peers) {
+    fn check_missing_members(&mut self, ctx: &mut EventContext, peers: &Peers) {
         let now = ctx.now.mono;
         self.due = now.plus(MINUTE_MS);
         for (key, member) in &mut self.members {
             let is_stranded = member.is_stranded(self.has_open_port);
             let Some(absence) = member.absence.as_mut().filter(|it| !it.is_away) else { continue };
+            debug_assert!(absence.since <= absence.lost_at);
+            debug_assert!(absence.overdue_at <= absence.away_at);
             if is_stranded {
                 absence.was_stranded = true;
                 // When a port is open again, the member needs time to find it. The next search comes before this time is over.
@@ -428,7 +441,7 @@ impl Presence {
             }
             if absence.search_at <= now {
                 absence.search_at = now.plus(SEARCH_AGAIN_MS);
-                member.passed_on = Some(now);
+                member.searched_at = Some(now);
                 let search = WatchMessage::Search { member: *key, lost_at: absence.lost_at };
                 send_to_all(ctx, peers, None, search);
             }
@@ -469,11 +482,11 @@ impl Presence {
             return send(ctx, from, WatchMessage::LifeSign(sign));
         }
         let is_again =
-            member.passed_on.is_some_and(|at| ctx.now.mono < at.plus(SEARCH_AGAIN_MS / 2));
+            member.searched_at.is_some_and(|at| ctx.now.mono < at.plus(SEARCH_AGAIN_MS / 2));
         if is_again {
             return;
         }
-        member.passed_on = Some(ctx.now.mono);
+        member.searched_at = Some(ctx.now.mono);
         let search = WatchMessage::Search { member: sought, lost_at };
         if let Some(peer) = peers.member(&sought) {
             return send(ctx, peer, search);
@@ -511,15 +524,15 @@ impl Presence {
             |held: &LifeSign| (held.is_leaving, held.can_tell) == (sign.is_leaving, sign.can_tell);
         if let Some(held) = &member.sign {
             let wait = match says_the_same(held) {
-                // It may answer a search sooner.
-                true if member.absence.is_some() || member.passed_on.is_some() => 1,
+                // The answer to a search may follow the last life sign at once.
+                true if member.absence.is_some() || member.searched_at.is_some() => 1,
                 true => RENEWAL_MS,
                 false => CHANGE_MS,
             };
             if sign.at < held.at.plus(wait) {
                 // If the member's clock is ahead of ours, the sign that we hold already is the answer to our search.
                 if sign == held && !sign.is_leaving {
-                    self.found(ctx, &sign.member, sign.at);
+                    self.mark_online(ctx, &sign.member, sign.at);
                 }
                 return true;
             }
@@ -528,7 +541,8 @@ impl Presence {
         if !sign.is_signed(network, verifier) {
             return false;
         }
-        let is_sought = member.passed_on.take().is_some_and(|at| ctx.now.mono < at.plus(ANSWER_MS));
+        let is_sought =
+            member.searched_at.take().is_some_and(|at| ctx.now.mono < at.plus(ANSWER_MS));
         // A first life sign that only says "I am online" is no news. If it were, every greeting would cross every connection of the network.
         let has_changed = match &member.sign {
             Some(held) => !says_the_same(held),
@@ -536,22 +550,22 @@ impl Presence {
         };
         let is_back = !sign.is_leaving && member.absence.is_some_and(|it| sign.at >= it.lost_at);
         let is_news = member.absence.is_some() || has_changed;
-        let passes_on =
-            is_sought || is_back || is_news && member.news.count(ctx.now.mono) <= NEWS_MAX;
+        let should_forward =
+            is_sought || is_back || is_news && member.forwarded.count(ctx.now.mono) <= FORWARDS_MAX;
         member.sign = Some(*sign);
         if !sign.is_leaving {
             if is_back && peers.member(&sign.member).is_none() {
-                (member.way, member.gap_since) = (Some(Way::Hearsay), None);
+                (member.route, member.gap_since) = (Some(Route::Gossip), None);
             }
-            self.found(ctx, &sign.member, sign.at);
+            self.mark_online(ctx, &sign.member, sign.at);
         } else if peers.member(&sign.member).is_none()
             && !member.absence.is_some_and(|it| it.is_away)
         {
-            // While it is still connected, it has not left.
+            // A goodbye starts an absence only once the connection has ended.
             member.absence = Some(Absence::after_goodbye(ctx.now));
             self.due = Monotonic(0);
         }
-        if passes_on {
+        if should_forward {
             send_to_all(ctx, peers, Some(from), WatchMessage::LifeSign(*sign));
         }
         true
@@ -563,12 +577,12 @@ impl Presence {
         for heard in &state.heard {
             // A block may hold what was signed in the round before.
             let round = Round(heard.last_round.0.saturating_sub(1));
-            self.found(ctx, &heard.public_key, network.clock.start_of(round, Slot(0)));
+            self.mark_online(ctx, &heard.public_key, network.clock.start_of(round, Slot(0)));
         }
     }
 
-    /// A member was online at this time.
-    fn found(&mut self, ctx: &mut EventContext, key: &PublicKey, at: Timestamp) {
+    /// Records that a member was online at this time, and ends an absence that began earlier.
+    fn mark_online(&mut self, ctx: &mut EventContext, key: &PublicKey, at: Timestamp) {
         let Some(member) = self.members.get_mut(key) else { return };
         member.seen_at = member.seen_at.max(Some(at));
         let Some(absence) = member.absence.filter(|absence| at >= absence.lost_at) else { return };
@@ -578,23 +592,23 @@ impl Presence {
         }
     }
 
-    /// Our newest life sign; a new one if that is no longer new.
+    /// Returns our last life sign if it is still fresh, and otherwise signs a new one.
     fn life_sign(&mut self, now: Now, identity: Identity<'_>) -> LifeSign {
         let can_tell = self.can_tell;
         let is_new = |sign: &LifeSign| {
             sign.can_tell == can_tell && now.wall < sign.at.plus(RENEWAL_MS) && sign.at <= now.wall
         };
-        if let Some(sign) = self.signed.filter(is_new) {
+        if let Some(sign) = self.own_sign.filter(is_new) {
             return sign;
         }
-        let sign = LifeSign::sign(identity, self.next_time(now), false, can_tell);
-        self.signed = Some(sign);
+        let sign = LifeSign::sign(identity, self.next_sign_time(now), false, can_tell);
+        self.own_sign = Some(sign);
         sign
     }
 
     /// The time for our next life sign: later than that of the last one, or others would ignore it.
-    fn next_time(&self, now: Now) -> Timestamp {
-        let last = self.signed.map_or(Timestamp(0), |sign| sign.at.plus(CHANGE_MS));
+    fn next_sign_time(&self, now: Now) -> Timestamp {
+        let last = self.own_sign.map_or(Timestamp(0), |sign| sign.at.plus(CHANGE_MS));
         // A sign from when our clock was far ahead was ignored by all.
         if last > now.wall.plus(AHEAD_MS) { now.wall } else { last.max(now.wall) }
     }
@@ -605,27 +619,21 @@ impl Presence {
     }
 }
 
-impl PerMinute {
+impl MinuteCounter {
     /// Counts one more, and returns how many there are in this minute.
     fn count(&mut self, now: Monotonic) -> u32 {
         if now >= self.until {
-            *self = PerMinute { until: now.plus(MINUTE_MS), count: 0 };
+            *self = MinuteCounter { until: now.plus(MINUTE_MS), count: 0 };
         }
         self.count = self.count.saturating_add(1);
         self.count
     }
 }
 
-impl Way {
-    fn of(peer: &Peer) -> Way {
-        if peer.relayed.is_some() { Way::Relayed } else { Way::Direct }
-    }
-}
-
 impl Member {
-    /// Whether it has no way to reach us, even if it runs.
+    /// Whether the member has no way to reach us, even if it is running.
     fn is_stranded(&self, has_open_port: bool) -> bool {
-        !has_open_port && self.way != Some(Way::Direct)
+        !has_open_port && self.route != Some(Route::Direct)
     }
 
     /// When an absence that we notice now has begun.
@@ -634,7 +642,7 @@ impl Member {
         self.seen_at.filter(is_recent).unwrap_or(now.wall)
     }
 
-    /// Whether the last that we know of it is its goodbye. Its connection ends a moment later.
+    /// Whether the last thing that we heard from the member is its goodbye.
     fn is_leaving(&self) -> bool {
         let is_last = |sign: &LifeSign| self.seen_at.is_none_or(|at| at < sign.at.plus(RENEWAL_MS));
         self.sign.is_some_and(|sign| sign.is_leaving && is_last(&sign))
@@ -642,7 +650,7 @@ impl Member {
 }
 
 impl Absence {
-    /// For a member that is missing from now on, and is searched for after `grace_ms`.
+    /// An absence that begins now. The search for the member starts after `grace_ms`.
     fn new(now: Now, grace_ms: u64) -> Absence {
         Absence {
             since: now.wall,
@@ -660,38 +668,37 @@ impl Absence {
         }
     }
 
-    /// For a member that has just said goodbye.
+    /// The absence of a member that has just said goodbye, which leaves it time to restart.
     fn after_goodbye(now: Now) -> Absence {
         let absence = Absence::new(now, RESTART_MS - ANSWER_MS);
         Absence { is_leaving: true, search_at: absence.away_at, ..absence }
     }
 
     /// Gives the member as much time as if it went missing now, since it had no chance to answer so far.
-    fn begin_again(&mut self, now: Monotonic, grace_ms: u64) {
+    fn restart_deadlines(&mut self, now: Monotonic, grace_ms: u64) {
         self.unanswered_at = self.unanswered_at.max(now.plus(grace_ms + QUICK_ANSWER_MS));
         (self.is_unanswered, self.is_overdue) = (false, false);
         self.postpone(now.plus(grace_ms + ANSWER_MS));
     }
 
-    /// Gives the member at least until then to answer.
     fn postpone(&mut self, until: Monotonic) {
         self.overdue_at = self.overdue_at.max(until);
         self.away_at = self.away_at.max(until);
     }
 }
 
-fn send(ctx: &mut EventContext, to: PeerId, message: WatchMessage) {
+pub(super) fn send(ctx: &mut EventContext, to: PeerId, message: WatchMessage) {
     ctx.out.send(to, Message::Watch(Box::new(message)));
 }
 
-/// Sends to all connected members but the one from whom it came.
+/// Sends a message to all connected members except `from`.
 pub fn send_to_all(
     ctx: &mut EventContext,
     peers: &Peers,
     from: Option<PeerId>,
     message: WatchMessage,
 ) {
-    let others = peers.ready().filter(|peer| peer.masternode && Some(peer.id) != from);
+    let others = peers.masternodes().filter(|peer| Some(peer.id) != from);
     ctx.out.broadcast(others.map(|peer| peer.id).collect(), Message::Watch(Box::new(message)));
 }
 

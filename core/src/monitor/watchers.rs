@@ -8,8 +8,8 @@
 //! and tells all members so in a signed statement. Each of the others waits a minute longer than the one before it, and writes only if
 //! nobody else has. What the owner has been told is stored on disk, so a watcher that restarts does not write twice.
 //!
-//! A watcher that is cut off cannot know whether the member is down or its own line is. It writes all the same, because the message arrives
-//! only if its line works. But it does not hear what the watchers before it have written, so it leaves them half an hour.
+//! A watcher that is cut off cannot know whether the member is down or its own uplink is. It writes all the same, because the message arrives
+//! only if its uplink works. But it does not hear what the watchers before it have written, so it leaves them half an hour.
 //!
 //! The core sends no mail. A client of this node does that (`hypernode watch`): it polls the node for messages to send, and reports those
 //! that it has sent. A node without such a client is never chosen as a watcher.
@@ -20,44 +20,50 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::presence::{AHEAD_MS, Identity, Presence, send_to_all};
 use crate::contract::event::PeerId;
 use crate::contract::event_context::EventContext;
+use crate::contract::status::AlertStatus;
 use crate::contract::tables::{self, Reader, Table};
 use crate::p2p::peers::Peers;
+use crate::rules::names::Names;
 use crate::rules::sealed::SealedState;
-use crate::types::clock::{DAY_MS, Monotonic, Timestamp};
+use crate::types::clock::{DAY_MS, Monotonic, Now, Timestamp};
 use crate::types::contact::Contact;
 use crate::types::hash::hash;
 use crate::types::key::PublicKey;
 use crate::types::message::Message;
+use crate::types::name::title;
 use crate::types::network::Network;
 use crate::types::watch::{
     Entrusted, Notice, Occasion, Sending, SendingReport, Told, WATCHERS_MAX, WatchCall,
     WatchMessage,
 };
 
-mod senders;
+use super::presence::{AHEAD_MS, Identity, Presence, send, send_to_all};
 
 /// How much longer each watcher waits than the one before it.
 const TURN_MS: u64 = 60_000;
-/// The same after a watcher that may be running, and whose statement would not reach us.
+/// How long we wait for an earlier watcher that may be running, but cannot tell us that it has
+/// notified the owner.
 const UNHEARD_TURN_MS: u64 = 30 * 60_000;
 /// How much longer a watcher waits that has been away itself. The others may be giving a member that has said goodbye five minutes.
 const RETURNED_MS: u64 = 7 * 60_000;
 /// After a start or a time without connections, the other watchers need this long to connect and say what they have written meanwhile.
 const CATCH_UP_MS: u64 = 20_000;
 /// A client that has not polled for this long counts as stopped, and this node as one that cannot send messages.
-const CLIENT_MS: u64 = 3 * 60_000;
+const CLIENT_TIMEOUT_MS: u64 = 3 * 60_000;
 /// How often we check whether we need other watchers. The first check comes so late that most members are connected.
 const REVIEW_MS: u64 = 30_000;
 /// A test message is sent within this time or not at all: its owner is waiting for it.
-const TEST_MS: u64 = 10 * 60_000;
+const TEST_TIMEOUT_MS: u64 = 10 * 60_000;
 /// The most messages that this node sends about one member in a day.
 const DAILY_MAX: u32 = 20;
-/// How many statements of one member we take in within ten minutes. An honest watcher needs far fewer.
+/// How many statements that an owner was notified we accept from one member in ten minutes. An
+/// honest watcher needs far fewer.
 const STATEMENTS_MAX: usize = 32;
 const STATEMENTS_MS: u64 = 10 * 60_000;
+/// The status lists at most this many members that cannot notify our owner.
+const SHOWN_MAX: usize = 16;
 
 /// What this node stores about a member that it watches: the member's request, and which messages its owner has received.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -72,15 +78,17 @@ pub struct Watched {
 /// Our watchers, and the members that we watch.
 pub struct Watchers {
     own: PublicKey,
-    /// That of our own owner. Our request has it only if other members may write to it.
+    /// The contact of our own owner. Watchers get it only if other members may write to it.
     contact: Option<Contact>,
-    /// What our client can send, and what other members can send to our owner.
+    /// Which kinds of messages our client can send, as it last reported.
     report: Option<SendingReport>,
+    /// Which kinds of messages each member can send to our owner.
     senders: BTreeMap<PublicKey, Sending>,
-    /// The members that we watch. Under our own key is what we want of our watchers.
+    /// The members that we watch. There is always an entry under our own key, which holds our
+    /// request to our watchers.
     watched: BTreeMap<PublicKey, Watched>,
     /// Messages that somebody should send, and since when.
-    owed: BTreeMap<(PublicKey, Occasion), Monotonic>,
+    pending_since: BTreeMap<(PublicKey, Occasion), Monotonic>,
     /// The latest statements of each member, and when we received them. With this list each statement is passed on once, and nobody can make
     /// too many.
     statements: BTreeMap<PublicKey, Vec<(Monotonic, Told)>>,
@@ -93,42 +101,43 @@ pub struct Watchers {
 }
 
 impl Watched {
-    fn told_at(&self, occasion: Occasion) -> Timestamp {
+    fn notified_at(&self, occasion: Occasion) -> Timestamp {
         self.told.get(&occasion).map_or(Timestamp(0), |told| told.at)
     }
 
     /// The newest message that the owner has received, not counting tests.
-    fn last_told(&self) -> Option<&Told> {
+    fn last_notification(&self) -> Option<&Told> {
         let told = self.told.values().filter(|told| told.occasion != Occasion::Test);
         told.max_by_key(|told| told.at)
     }
 
     /// Whether the owner was told that the member is away, and not yet that it is back.
-    fn is_told_away(&self) -> bool {
-        self.told_at(Occasion::Away) > self.told_at(Occasion::Back)
+    fn is_reported_away(&self) -> bool {
+        self.notified_at(Occasion::Away) > self.notified_at(Occasion::Back)
     }
 
     /// The message that the owner should receive next, if any: what has happened, when, and whether the member had said goodbye.
-    fn due(
+    fn due_notice(
         &self,
         member: &PublicKey,
         presence: &Presence,
         now: Timestamp,
     ) -> Option<(Occasion, Timestamp, bool)> {
         let tested_at = self.request.tested_at;
-        let is_asked = tested_at > self.told_at(Occasion::Test) && tested_at <= now;
-        if is_asked && now < tested_at.plus(TEST_MS) {
+        let is_asked = tested_at > self.notified_at(Occasion::Test) && tested_at <= now;
+        if is_asked && now < tested_at.plus(TEST_TIMEOUT_MS) {
             return Some((Occasion::Test, tested_at, false));
         }
         if now < self.request.muted_until {
             return None;
         }
         if let Some(away) = presence.away(member).or_else(|| presence.suspected(member)) {
-            let is_news = !self.is_told_away();
+            let is_news = !self.is_reported_away();
             return is_news.then_some((Occasion::Away, away.since, away.is_leaving));
         }
-        let seen_at = presence.seen_at(member).filter(|at| *at > self.told_at(Occasion::Away))?;
-        self.is_told_away().then_some((Occasion::Back, seen_at, false))
+        let seen_at =
+            presence.seen_at(member).filter(|at| *at > self.notified_at(Occasion::Away))?;
+        self.is_reported_away().then_some((Occasion::Back, seen_at, false))
     }
 }
 
@@ -153,7 +162,7 @@ impl Watchers {
             report: None,
             senders: BTreeMap::new(),
             watched,
-            owed: BTreeMap::new(),
+            pending_since: BTreeMap::new(),
             statements: BTreeMap::new(),
             unsaved: BTreeSet::new(),
             client_until: None,
@@ -166,7 +175,7 @@ impl Watchers {
         &self.watched[&self.own].request
     }
 
-    /// Where our own owner wants to be told.
+    /// The contact at which our own owner wants to be notified.
     pub fn contact(&self) -> Option<&Contact> {
         self.contact.as_ref()
     }
@@ -191,7 +200,7 @@ impl Watchers {
         (peers, identity): (&Peers, Identity<'_>),
     ) -> Vec<Notice> {
         for (member, occasion) in &call.sent {
-            self.sent(ctx, *member, *occasion, (peers, identity));
+            self.record_sent(ctx, *member, *occasion, peers, identity);
         }
         if call.mute_until.is_some() || call.is_test {
             let own = self.watched.entry(self.own).or_default();
@@ -200,21 +209,22 @@ impl Watchers {
                 own.request.tested_at = ctx.now.wall;
             }
             ctx.db.put(Table::Watched, self.own.0.to_vec(), own);
-            self.entrust(ctx, peers, &self.own_request().watchers.clone());
+            self.send_watch_request(ctx, peers, &self.own_request().watchers.clone());
         }
         if !call.can_tell {
             return Vec::new();
         }
-        self.client_until = Some(ctx.now.mono.plus(CLIENT_MS));
-        let mut notices = Vec::from_iter(self.own_test(presence, ctx.now.wall));
+        self.client_until = Some(ctx.now.mono.plus(CLIENT_TIMEOUT_MS));
+        let mut notices = Vec::from_iter(self.own_test_notice(presence, ctx.now.wall));
         notices.extend(self.notices(ctx, presence));
         notices
     }
 
     /// The test message to our own owner, if no other member may send it.
-    fn own_test(&self, presence: &Presence, now: Timestamp) -> Option<Notice> {
+    fn own_test_notice(&self, presence: &Presence, now: Timestamp) -> Option<Notice> {
         let contact = self.contact.clone().filter(|contact| !contact.is_public())?;
-        let (occasion, at, is_leaving) = self.watched[&self.own].due(&self.own, presence, now)?;
+        let (occasion, at, is_leaving) =
+            self.watched[&self.own].due_notice(&self.own, presence, now)?;
         let notice = Notice { member: self.own, contact, occasion, at, is_leaving };
         (occasion == Occasion::Test).then_some(notice)
     }
@@ -222,22 +232,23 @@ impl Watchers {
     /// The messages that our client should send now: those that are due, if it is our turn.
     fn notices(&mut self, ctx: &EventContext, presence: &Presence) -> Vec<Notice> {
         let now = ctx.now;
-        let (mut owed, mut notices) = (BTreeMap::new(), Vec::new());
+        let (mut pending_since, mut notices) = (BTreeMap::new(), Vec::new());
         for (member, watched) in self.watched.iter().filter(|(member, _)| **member != self.own) {
             let is_ours = watched.request.watchers.contains(&self.own);
             let Some(contact) = watched.request.contact.clone().filter(|_| is_ours) else {
                 continue;
             };
-            let Some((occasion, at, is_leaving)) = watched.due(member, presence, now.wall) else {
+            let Some((occasion, at, is_leaving)) = watched.due_notice(member, presence, now.wall)
+            else {
                 continue;
             };
-            let since = self.owed.get(&(*member, occasion)).copied().unwrap_or(now.mono);
-            owed.insert((*member, occasion), since);
+            let since = self.pending_since.get(&(*member, occasion)).copied().unwrap_or(now.mono);
+            pending_since.insert((*member, occasion), since);
             let before = watched.request.watchers.iter().take_while(|key| **key != self.own);
-            let mut wait_ms: u64 = before.map(|key| turn_ms(key, presence)).sum();
+            let mut wait_ms: u64 = before.map(|key| wait_for_watcher_ms(key, presence)).sum();
             // If we were called away after we last heard from the member, it has probably replaced us. Then the other watchers would
             // not believe our statement.
-            let called_away_at = self.watched[&self.own].last_told().map(|told| told.at);
+            let called_away_at = self.watched[&self.own].last_notification().map(|told| told.at);
             let is_replaced =
                 presence.gap_since(member).is_some_and(|at| Some(at) < called_away_at);
             let is_there = |key: &PublicKey| presence.is_there(key) && presence.can_tell(key);
@@ -252,17 +263,19 @@ impl Watchers {
                 notices.push(Notice { member: *member, contact, occasion, at, is_leaving });
             }
         }
-        self.owed = owed;
+        self.pending_since = pending_since;
         notices
     }
 
-    /// Our client has sent a message to the owner of a member. Tells all members, so that no other watcher does the same.
-    fn sent(
+    /// Records that our client has notified a member's owner, and tells all members, so that no
+    /// other watcher does it again.
+    fn record_sent(
         &mut self,
         ctx: &mut EventContext,
         member: PublicKey,
         occasion: Occasion,
-        (peers, identity): (&Peers, Identity<'_>),
+        peers: &Peers,
+        identity: Identity<'_>,
     ) {
         let now = ctx.now.wall;
         let is_for_us = member != self.own || occasion == Occasion::Test;
@@ -302,20 +315,22 @@ impl Watchers {
         if let Some(watched) = self.watched.get_mut(&told.member) {
             // Only statements of the member's own watchers count. Otherwise any member could keep the owner from being told.
             if watched.request.watchers.contains(&told.by)
-                && told.at > watched.told_at(told.occasion)
+                && told.at > watched.notified_at(told.occasion)
             {
                 watched.told.insert(told.occasion, *told);
                 self.unsaved.insert(told.member);
             }
         }
-        // Older ones come from a peer that has just connected: the others have them already.
+        // Forward only recent statements. Older ones come from a peer that has just connected, and
+        // the others have them already.
         if now.wall < told.at.plus(STATEMENTS_MS) {
             send_to_all(ctx, peers, Some(from), WatchMessage::Told(*told));
         }
         true
     }
 
-    /// A member asks us to watch it, or no longer. The counter of the daily limit stays, or the member could reset it.
+    /// Handles a member's request that we start or stop watching it. The counter of the daily limit
+    /// is kept, or the member could reset it.
     pub fn entrusted(&mut self, member: PublicKey, request: &Entrusted) {
         let is_ours = request.contact.is_some() && request.watchers.contains(&self.own);
         if !is_ours && !self.watched.contains_key(&member) {
@@ -332,16 +347,13 @@ impl Watchers {
     /// After a seal: forgets former members.
     pub fn sealed(&mut self, ctx: &mut EventContext, state: &SealedState, network: &Network) {
         let is_member = |key: &PublicKey| state.member(&network.address_of(key)).is_some();
-        let gone: Vec<PublicKey> = self
-            .watched
-            .keys()
-            .filter(|key| **key != self.own && !is_member(key))
-            .copied()
-            .collect();
-        for key in gone {
-            self.watched.remove(&key);
-            ctx.db.delete(Table::Watched, key.0.to_vec());
-        }
+        self.watched.retain(|key, _| {
+            let stays = *key == self.own || is_member(key);
+            if !stays {
+                ctx.db.delete(Table::Watched, key.0.to_vec());
+            }
+            stays
+        });
         self.statements.retain(|key, _| is_member(key));
         self.senders.retain(|key, _| is_member(key));
         let own = self.watched.entry(self.own).or_default();
@@ -350,15 +362,16 @@ impl Watchers {
 
     /// A member has connected. Tells it whether it is a watcher of ours, and what the owners of members have been told last.
     pub fn greet(&self, ctx: &mut EventContext, peers: &Peers, member: &PublicKey) {
-        self.entrust(ctx, peers, &[*member]);
+        self.send_watch_request(ctx, peers, &[*member]);
         let Some(peer) = peers.member(member) else { return };
         if self.has_client(ctx.now.mono) {
-            self.tell_sending(ctx, peer, member);
+            ctx.out.send(peer, Message::Sending(self.capabilities_for(member)));
         }
         let others = self.watched.iter().filter(|(of, _)| **of != self.own);
-        let last = others.filter_map(|(_, watched)| watched.last_told());
-        for told in last.filter(|told| ctx.now.wall < told.at.plus(DAY_MS)) {
-            ctx.out.send(peer, Message::Watch(Box::new(WatchMessage::Told(*told))));
+        let last = others.filter_map(|(_, watched)| watched.last_notification());
+        let now = ctx.now.wall;
+        for told in last.filter(|told| now < told.at.plus(DAY_MS)) {
+            send(ctx, peer, WatchMessage::Told(*told));
         }
     }
 
@@ -372,7 +385,7 @@ impl Watchers {
                 }
             }
             if presence.cut_off().is_none() {
-                self.choose(ctx, presence, peers);
+                self.choose_watchers(ctx, presence, peers);
             }
         }
         let has_client = self.has_client(ctx.now.mono);
@@ -384,16 +397,16 @@ impl Watchers {
 
     /// Keeps the watchers that are not away, and adds connected members that can send messages. New ones are taken in an order that is always
     /// the same for us, so that over time few members learn the contact.
-    fn choose(&mut self, ctx: &mut EventContext, presence: &Presence, peers: &Peers) {
+    fn choose_watchers(&mut self, ctx: &mut EventContext, presence: &Presence, peers: &Peers) {
         let own = self.own_request();
         let mut watchers = Vec::new();
         if own.contact.is_some() {
             let is_there = |key: &PublicKey| presence.away(key).is_none();
             watchers = own.watchers.iter().copied().filter(is_there).collect();
-            let members = || peers.ready().filter(|peer| peer.masternode);
-            let connected = members().filter_map(|peer| peer.key);
-            let is_relayed =
-                |key: &PublicKey| members().any(|it| it.key == Some(*key) && it.relayed.is_some());
+            let connected = peers.masternodes().filter_map(|peer| peer.key);
+            let is_relayed = |key: &PublicKey| {
+                peers.masternodes().any(|it| it.key == Some(*key) && it.relayed.is_some())
+            };
             let able = connected
                 .filter(|key| self.reaches_owner(key, presence) && !watchers.contains(key));
             let mut able: Vec<PublicKey> = able.collect();
@@ -412,25 +425,84 @@ impl Watchers {
         let own = self.watched.entry(self.own).or_default();
         own.request.watchers = watchers;
         ctx.db.put(Table::Watched, self.own.0.to_vec(), own);
-        self.entrust(ctx, peers, &concerned.into_iter().collect::<Vec<_>>());
+        self.send_watch_request(ctx, peers, &concerned.into_iter().collect::<Vec<_>>());
     }
 
     /// Tells these members what we want of them, if they are connected. Those that are not our watchers delete the contact.
-    fn entrust(&self, ctx: &mut EventContext, peers: &Peers, members: &[PublicKey]) {
+    fn send_watch_request(&self, ctx: &mut EventContext, peers: &Peers, members: &[PublicKey]) {
         let own = self.own_request();
         for member in members {
             let Some(peer) = peers.member(member) else { continue };
             let is_watcher = own.watchers.contains(member);
             let request = if is_watcher { own.clone() } else { Entrusted::default() };
-            ctx.out.send(peer, Message::Watch(Box::new(WatchMessage::Entrust(request))));
+            send(ctx, peer, WatchMessage::Entrust(request));
+        }
+    }
+
+    /// Stores what our client can send, and tells connected members of a change. A client may lack
+    /// a mail account, and members need to pick watchers that can reach their owners.
+    pub(crate) fn report(&mut self, ctx: &mut EventContext, report: SendingReport, peers: &Peers) {
+        let members = || peers.masternodes().filter_map(|peer| Some((peer.id, peer.key?)));
+        let is_first = self.report.is_none();
+        let before: Vec<Sending> = members().map(|(_, key)| self.capabilities_for(&key)).collect();
+        self.report = Some(report);
+        for ((peer, key), before) in members().zip(before) {
+            let sending = self.capabilities_for(&key);
+            if is_first || sending != before {
+                ctx.out.send(peer, Message::Sending(sending));
+            }
+        }
+    }
+
+    fn capabilities_for(&self, member: &PublicKey) -> Sending {
+        let Some(SendingReport { mail, pages, failed, .. }) = &self.report else {
+            return Sending { mail: true, pages: true, has_failed: false };
+        };
+        Sending { mail: *mail, pages: *pages, has_failed: failed.contains(member) }
+    }
+
+    /// Stores which kinds of messages a member can send to our owner.
+    pub(crate) fn heard_sending(&mut self, member: PublicKey, sending: Sending) {
+        self.senders.insert(member, sending);
+    }
+
+    /// Whether a member would get a message to our owner.
+    fn reaches_owner(&self, member: &PublicKey, presence: &Presence) -> bool {
+        let reaches = |contact| self.senders.get(member).is_none_or(|it| it.reaches(contact));
+        presence.can_tell(member) && self.own_request().contact.as_ref().is_some_and(reaches)
+    }
+
+    /// Which watchers would notify our owner if this node went offline, for the status.
+    pub(crate) fn status(&self, now: Now, presence: &Presence, names: Names<'_>) -> AlertStatus {
+        let called = |key: &PublicKey| {
+            let (address, name) = names.of(key);
+            title(name, &address)
+        };
+        let own = self.own_request();
+        let is_there = |key: &&PublicKey| presence.can_tell(key) && presence.away(key).is_none();
+        let able =
+            own.watchers.iter().filter(is_there).filter(|it| self.reaches_owner(it, presence));
+        let senders = self.senders.keys().filter(|_| own.contact.is_some()).filter(is_there);
+        let unable = senders.filter(|key| !self.reaches_owner(key, presence));
+        let is_sending = self.has_client(now.mono);
+        let reaches = |contact| self.capabilities_for(&self.own).reaches(contact);
+        AlertStatus {
+            contact: self.contact.clone(),
+            muted_until: Some(own.muted_until).filter(|until| *until > now.wall),
+            watchers: able.map(called).collect(),
+            cannot_send: unable.take(SHOWN_MAX).map(called).collect(),
+            is_sending,
+            reaches_contact: is_sending && self.contact.as_ref().is_some_and(reaches),
+            error: self.report.as_ref().filter(|_| is_sending).and_then(|it| it.error.clone()),
         }
     }
 }
 
-/// How long we leave a watcher that comes before us to write its message.
-fn turn_ms(watcher: &PublicKey, presence: &Presence) -> u64 {
+/// How long we wait for an earlier watcher to notify the owner before we do.
+fn wait_for_watcher_ms(watcher: &PublicKey, presence: &Presence) -> u64 {
     if presence.suspected(watcher).is_some() || presence.is_down_unless_we_are(watcher) {
-        // If our message arrives, then that watcher is down, too.
+        // Either that watcher is down, or our own connection is and our message will not arrive. So
+        // there is no duplicate to avoid.
         0
     } else if presence.is_unheard(watcher) {
         UNHEARD_TURN_MS

@@ -200,7 +200,7 @@ impl Blocks {
 
     /// Whether we were a member, and are refused blocks. Our sealed state then stays as it is, and may still list us.
     pub(super) fn is_shut_out(&self) -> bool {
-        self.sync.is_refused && self.standing() == Standing::Former
+        self.standing().is_shut_out(self.sync.is_refused)
     }
 
     /// When this part has work again. No seals are fetched before `seals_wait_until`.

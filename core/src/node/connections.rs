@@ -204,11 +204,8 @@ impl Connections {
                 replica.peers.charge(ctx, from, 16 * ctx.out.bytes_after(before));
             }
             AddressMessage::Records(records) => {
-                let (state, known) = (
-                    &replica.blocks.chain().sealed().state,
-                    (&replica.peers, &*replica.network, &replica.verifier),
-                );
-                if !self.address_book.received(ctx, from, records, state, known) {
+                let state = replica.sealed_state();
+                if !self.address_book.received(ctx, from, records, state, &replica.peers) {
                     replica.peers.ban(ctx, from, ByeReason::Invalid);
                 }
             }

@@ -106,7 +106,7 @@ impl Monitoring {
         self.presence.disconnected(now, peer);
         let loss = member_at(peer).map(|member| Loss {
             member,
-            heard_at: Timestamp(now.wall.0.saturating_sub(now.mono.since(peer.heard_at))),
+            heard_at: peer.heard_at(now),
             was_link: peer.relayed.is_none() && !is_rotated,
         });
         self.outages.disconnected(peer.id, loss);
@@ -223,7 +223,7 @@ impl Monitoring {
         message: &OutageMessage,
     ) {
         let member = replica.peers.get(from).and_then(member_at);
-        self.outages.receive(ctx, (from, member), message);
+        self.outages.receive(ctx, from, member, message);
     }
 
     /// Brings the record of outages up to date.

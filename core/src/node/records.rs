@@ -92,8 +92,8 @@ impl Records {
             return Err(WriteRefusal::NotReady);
         }
         let share = replica.sealed_state().record_share(&replica.own);
-        self.own_records.has_rules_2 = replica.chain().has_rules_2();
-        self.own_records.order_all(ctx, orders, (self.last_own_record(replica), share))
+        let rules = replica.chain().rule_set();
+        self.own_records.order_all(ctx, orders, self.last_own_record(replica), share, rules)
     }
 
     /// Looks in the chain for the record of a repeated write that our database has lost.
@@ -177,7 +177,7 @@ impl Records {
         for block in change.applied.iter().filter(|block| block.body.messages.iter().any(is_own)) {
             let stored = tables::header(&ctx.db, &block.point);
             let at = stored.map_or(ctx.now.wall, |stored| stored.header.header.timestamp);
-            self.own_records.look_into(ctx, &own, (block.point.height, at), &block.body.messages);
+            self.own_records.look_into(ctx, &own, block.point.height, at, &block.body.messages);
             // A quick seal writes nothing. So what it has made final is forgotten with the next block.
             if replica.chain().adopted().is_quick()
                 && block.point.height <= replica.sealed_height().next()
@@ -197,8 +197,8 @@ impl Records {
         blocks: &[OldBlock],
     ) {
         for block in blocks {
-            let at = (block.header.header.height, block.header.header.timestamp);
-            self.own_records.look_into(ctx, &replica.key.public(), at, &block.messages);
+            let (height, at) = (block.header.header.height, block.header.header.timestamp);
+            self.own_records.look_into(ctx, &replica.key.public(), height, at, &block.messages);
         }
     }
 

@@ -144,7 +144,7 @@ impl Reserve {
         let unforged = binding.keys().copied().chain([own]).filter(|it| *it != Refused::Nobody);
         // Without the late views of rules 2, voters on different chains would never seal again.
         let has_waited = |since: &Monotonic| {
-            replica.blocks.chain().has_rules_2()
+            replica.blocks.chain().rule_set().has_late_views()
                 && now.since(*since) >= replica.network.clock.slot_ms
         };
         let declined = binding.iter().filter(|(_, since)| has_waited(since)).map(|(it, _)| *it);

@@ -57,7 +57,7 @@ impl Signing {
             network.clone(),
             verifier.clone(),
             &chain.tip().point,
-            (&mut signed, &setup.seen),
+            &mut signed, &setup.seen,
             db,
         );
         Signing {

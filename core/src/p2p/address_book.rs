@@ -1,6 +1,6 @@
 //! Keeps the newest peer record of each member, and exchanges these with other members (`docs/protocol.md` §18).
 //!
-//! Home lines get new IP addresses, so the chain cannot say for long where a member is. Each member signs a *peer record* that says it, and
+//! Home connections get new IP addresses, so the chain cannot say for long where a member is. Each member signs a *peer record* that says it, and
 //! the newest one counts. Records are told to members only, since an IP address tells where somebody lives.
 //!
 //! A new record is passed on to all connected members. A node that was offline has missed some. Sending it all records would take 60 kB on
@@ -26,7 +26,7 @@ use crate::types::clock::{Monotonic, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::hash;
 use crate::types::host_port::HostPort;
-use crate::types::key::{PublicKey, Verifier};
+use crate::types::key::PublicKey;
 use crate::types::message::Message;
 use crate::types::network::Network;
 use crate::types::peer_record::{AddressMessage, BUCKETS, PeerRecord, RECORDS_MAX};
@@ -34,7 +34,7 @@ use crate::types::watch::AHEAD_MS;
 
 /// The least time between two records of one member. Others ignore one that comes sooner, so nobody can keep all members busy
 /// with records of itself.
-const RENEWAL_MS: u64 = 10_000;
+const RECORD_INTERVAL_MIN_MS: u64 = 10_000;
 
 /// The newest record of each member.
 pub struct AddressBook {
@@ -43,14 +43,16 @@ pub struct AddressBook {
     entries: BTreeMap<PublicKey, Entry>,
     /// The keys of `founders` and `entries`, by their chain addresses. This saves hashing a key for each lookup.
     keys: BTreeMap<Address, PublicKey>,
-    /// When we took in the last record of a member, by our own clock: it can write any date into its records.
-    taken_at: BTreeMap<PublicKey, Monotonic>,
-    /// Members whose new record we have not passed on yet, each with the peer that has brought it.
+    /// When we accepted each member's last record, by our own clock. The date in the record cannot
+    /// be used for this, since the member chooses it.
+    accepted_at: BTreeMap<PublicKey, Monotonic>,
+    /// Members whose new record we have not passed on yet, each with the peer that sent it to us.
     unsent: BTreeMap<PublicKey, Option<PeerId>>,
+    /// A digest of the records in each bucket. It lags behind only while `unsent` has entries.
     digests: [u32; BUCKETS],
 }
 
-/// A member in the book, as it is stored.
+/// What the address book stores about one member.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Entry {
     pub record: PeerRecord,
@@ -68,14 +70,10 @@ impl Entry {
 impl AddressBook {
     /// Reads the records from the database.
     pub fn open(network: &Network, db: &dyn Reader) -> AddressBook {
-        let (mut entries, mut from) = (BTreeMap::new(), Vec::new());
-        while let Some((key, value)) = db.next(Table::Endpoints, &from) {
-            if let Some(entry) = tables::parse::<Entry>(&value) {
-                entries.insert(entry.record.key, entry);
-            }
-            from = key;
-            from.push(0);
-        }
+        let entries: BTreeMap<PublicKey, Entry> = tables::entries(db, Table::Endpoints, Vec::new())
+            .filter_map(|(_, value)| tables::parse::<Entry>(&value))
+            .map(|entry| (entry.record.key, entry))
+            .collect();
         let founders = network.founders.iter().filter_map(|it| Some((it.public_key, it.endpoint?)));
         let founders: BTreeMap<PublicKey, Endpoint> = founders.collect();
         let keys = founders.keys().chain(entries.keys());
@@ -85,7 +83,7 @@ impl AddressBook {
             founders,
             entries,
             keys,
-            taken_at: BTreeMap::new(),
+            accepted_at: BTreeMap::new(),
             unsent: BTreeMap::new(),
             digests,
         }
@@ -111,7 +109,7 @@ impl AddressBook {
         &self.keys
     }
 
-    /// The hosts in the newest record of a member. None if we have no record of it.
+    /// The hosts in the newest record of a member. Empty if we have no record of that member.
     pub fn hosts_of(&self, key: &PublicKey) -> &[HostPort] {
         self.entries.get(key).map_or(&[], |entry| &entry.record.hosts)
     }
@@ -136,7 +134,7 @@ impl AddressBook {
         ctx.out.send(peer.id, Message::Addresses(summary));
     }
 
-    /// Asks a member for the buckets in which it has other records than we.
+    /// Asks a member for the buckets whose digests differ from ours.
     pub(crate) fn compare(&self, ctx: &mut EventContext, with: PeerId, theirs: &[u32; BUCKETS]) {
         let differs = |bucket: &usize| ![0, self.digests[*bucket]].contains(&theirs[*bucket]);
         let buckets: u16 = (0..BUCKETS).filter(differs).map(|bucket| 1 << bucket).sum();
@@ -151,22 +149,28 @@ impl AddressBook {
         send(ctx, to, records.filter(|record| buckets & (1 << record.bucket()) != 0));
     }
 
-    /// Takes in the new ones of the records that a member sends. Returns false if a signature is wrong, which is the fault of the sender.
+    /// Stores those of a peer's records that are newer than ours. Returns false if a signature is
+    /// wrong, which is the sender's fault.
     pub(crate) fn received(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
         records: &[PeerRecord],
         state: &SealedState,
-        (peers, network, verifier): (&Peers, &Network, &Verifier),
+        peers: &Peers,
     ) -> bool {
+        let Peers { network, verifier, .. } = peers;
         for record in records {
-            let is_later = record.signed_at >= self.signed_at(&record.key).plus(RENEWAL_MS);
+            let is_later =
+                record.signed_at >= self.signed_at(&record.key).plus(RECORD_INTERVAL_MIN_MS);
             let is_ahead = record.signed_at > ctx.now.wall.plus(AHEAD_MS);
-            // The dates limit how many records a member can sign for the present. For the past it can sign millions.
+            // Records must be dated `RECORD_INTERVAL_MIN_MS` apart, which limits the current ones. But a member
+            // can sign millions with past dates, so those are limited by their arrival time.
             let is_past = record.signed_at.plus(AHEAD_MS) < ctx.now.wall;
             let is_too_soon = || {
-                self.taken_at.get(&record.key).is_some_and(|at| ctx.now.mono < at.plus(RENEWAL_MS))
+                self.accepted_at
+                    .get(&record.key)
+                    .is_some_and(|at| ctx.now.mono < at.plus(RECORD_INTERVAL_MIN_MS))
             };
             if !is_later || is_ahead || is_past && is_too_soon() {
                 continue;
@@ -179,16 +183,17 @@ impl AddressBook {
                 return false;
             }
             self.store(ctx, record.clone(), Some(from), network);
-            // `tick` would do this, too, but with a second write to the disk.
+            // `tick` would also record the meeting, but with a second write to the disk.
             if let Some(peer) = peers.member(&record.key).and_then(|id| peers.get(id)) {
-                self.note_meeting(ctx, peer);
+                self.record_met_at(ctx, peer);
             }
         }
         true
     }
 
-    /// Signs a new record of our own if the last one names other hosts, or is from before our port has opened: members that have given up
-    /// on us then try again. While we know of none, the last record stays.
+    /// Signs a new record of our own if the last one names other hosts, or was signed before our
+    /// port opened. Members that have given up on us then dial again. If `hosts` is empty, the last
+    /// record stays.
     pub(crate) fn announce(
         &mut self,
         ctx: &mut EventContext,
@@ -201,7 +206,7 @@ impl AddressBook {
         let is_ignored = last > ctx.now.wall.plus(AHEAD_MS);
         let is_outdated =
             self.hosts_of(&key.public()) != hosts || last < opened_at && opened_at <= ctx.now.wall;
-        let is_due = is_outdated && ctx.now.wall >= last.plus(RENEWAL_MS);
+        let is_due = is_outdated && ctx.now.wall >= last.plus(RECORD_INTERVAL_MIN_MS);
         if !hosts.is_empty() && (is_due || is_ignored) {
             let record = PeerRecord::sign(key, hosts, ctx.now.wall, network, verifier);
             self.store(ctx, record, None, network);
@@ -215,16 +220,17 @@ impl AddressBook {
         if has_changed {
             self.digests = digests(&self.entries);
         }
-        for peer in peers.ready().filter(|peer| peer.masternode) {
+        for peer in peers.masternodes() {
             let lacking = unsent.iter().filter(|(_, from)| **from != Some(peer.id));
             send(ctx, peer.id, lacking.filter_map(|(key, _)| Some(&self.entries.get(key)?.record)));
-            has_changed |= self.note_meeting(ctx, peer);
+            has_changed |= self.record_met_at(ctx, peer);
         }
         has_changed
     }
 
-    /// Notes that a member is connected at an address of its record. Returns whether that is new.
-    fn note_meeting(&mut self, ctx: &mut EventContext, peer: &Peer) -> bool {
+    /// Remembers that a member is connected from an address in its record. Returns whether we had
+    /// not met it there before.
+    fn record_met_at(&mut self, ctx: &mut EventContext, peer: &Peer) -> bool {
         let Some(entry) = peer.key.and_then(|key| self.entries.get_mut(&key)) else { return false };
         let Some(Endpoint { ip, .. }) = peer.direct_endpoint() else { return false };
         let is_new = !entry.met_at.contains(&ip) && entry.record.ips().any(|said| said == ip);
@@ -241,7 +247,7 @@ impl AddressBook {
         self.keys.retain(|address, key| {
             let is_member = state.member(address).is_some();
             if !is_member && self.entries.remove(key).is_some() {
-                self.taken_at.remove(key);
+                self.accepted_at.remove(key);
                 ctx.db.delete(Table::Endpoints, key.0.to_vec());
             }
             is_member || self.founders.contains_key(key)
@@ -270,7 +276,7 @@ impl AddressBook {
         ctx.db.put(Table::Endpoints, key.0.to_vec(), &entry);
         self.entries.insert(key, entry);
         self.keys.insert(network.address_of(&key), key);
-        self.taken_at.insert(key, ctx.now.mono);
+        self.accepted_at.insert(key, ctx.now.mono);
         self.unsent.insert(key, from);
     }
 }
@@ -312,18 +318,20 @@ mod tests {
             let signed_at = Timestamp(ctx.now.wall.0 - age_s * 1000);
             let hosts = vec![HostPort::Ip(endpoint(7))];
             let record = PeerRecord::sign(&key(2), hosts, signed_at, network, &builder.verifier);
-            let known = (&builder.peers(), &**network, &builder.verifier);
-            assert!(book.received(&mut ctx, PeerId(3), &[record], &builder.anchor.state, known));
+            let peers = builder.peers();
+            assert!(book.received(&mut ctx, PeerId(3), &[record], &builder.anchor.state, &peers));
             book.signed_at(&key(2).public()) == signed_at
         };
         assert_eq!((10..100).rev().filter(|minutes| is_taken(0, minutes * 60)).count(), 1);
-        assert!(is_taken(RENEWAL_MS, 200) && !is_taken(RENEWAL_MS + 1, 100));
         assert!(
-            is_taken(RENEWAL_MS + 2, 0),
+            is_taken(RECORD_INTERVAL_MIN_MS, 200) && !is_taken(RECORD_INTERVAL_MIN_MS + 1, 100)
+        );
+        assert!(
+            is_taken(RECORD_INTERVAL_MIN_MS + 2, 0),
             "old records do not keep out that of a member who moves now"
         );
-        assert!(!is_taken(RENEWAL_MS + 3, 0));
-        assert!(!is_taken(5 * RENEWAL_MS, 50), "an older record is replayed");
+        assert!(!is_taken(RECORD_INTERVAL_MIN_MS + 3, 0));
+        assert!(!is_taken(5 * RECORD_INTERVAL_MIN_MS, 50), "an older record is replayed");
     }
 
     #[test]

@@ -5,10 +5,8 @@
 //! sends is *banned*: for a few minutes we do not dial it, and refuse its hello. The plan of the round says whom we dial
 //! (our *dial list*). What peers say about blocks and messages is other machines' business.
 
-mod accepted;
 mod bans;
 mod budget;
-mod clocks;
 mod dial_list;
 mod dialler;
 mod disconnect_history;
@@ -20,7 +18,8 @@ mod reliability;
 #[cfg(test)]
 mod tests;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
+use std::net::IpAddr;
 use std::rc::Rc;
 
 use crate::contract::event::{Fault, PeerId};
@@ -29,8 +28,9 @@ use crate::contract::limits::Limits;
 use crate::contract::note::Note;
 use crate::contract::status::BannedPeer;
 use crate::rules::names::Names;
-use crate::rules::plan::Plan;
+use crate::rules::plan::{Plan, is_on_dial_list};
 use crate::rules::sealed::{Anchor, SealedState};
+use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now};
 use crate::types::endpoint::{Endpoint, Family};
 use crate::types::hash::Hash;
@@ -42,33 +42,36 @@ use crate::types::rng::Rng;
 use bans::{BAN_MS, Bans};
 use budget::Budgets;
 use dialler::Dialler;
+use eviction::choose_evicted;
+use mesh::Mesh;
+use probes::Probes;
+use reliability::Reliability;
+
 pub use dialler::Target;
 pub use disconnect_history::{Disconnect, DisconnectHistory};
 pub use eviction::{MemberAddresses, before_identity};
-use mesh::Mesh;
 pub use peer::Peer;
-use probes::Probes;
-use reliability::Reliability;
 pub use reliability::{ClosedPeer, Lottery, answer_ms};
 
-/// A connection says who it is within this time.
-const GREETING_MS: u64 = 10_000;
-/// A peer is pinged when it was not for half a slot, but within these bounds: a member that loses its power says nothing, and others must
-/// notice it soon.
-const QUIET_MIN_MS: u64 = 5_000;
-const QUIET_MAX_MS: u64 = 20_000;
-/// A ping is answered within this time.
-const PONG_MS: u64 = 15_000;
+/// A new connection must send its hello within this time.
+const HELLO_TIMEOUT_MS: u64 = 10_000;
+/// A peer is pinged every half slot, within these bounds. A member that loses power sends no
+/// goodbye, and the others must notice soon.
+const PING_INTERVAL_MIN_MS: u64 = 5_000;
+const PING_INTERVAL_MAX_MS: u64 = 20_000;
+/// A peer must answer a ping within this time.
+const PONG_TIMEOUT_MS: u64 = 15_000;
 
-/// All connections.
+/// All connections of the node, with the state that decides whom to dial and whom to disconnect.
 pub struct Peers {
-    network: Rc<Network>,
+    pub(super) network: Rc<Network>,
     key: SecretKey,
     own: PublicKey,
-    verifier: Verifier,
+    pub(super) verifier: Verifier,
     limits: Limits,
     rng: Rng,
     peers: BTreeMap<PeerId, Peer>,
+    /// The connection of each proven key. It lists exactly the ready peers, and no two share a key.
     keys: BTreeMap<PublicKey, PeerId>,
     bans: Bans,
     budgets: Budgets,
@@ -83,21 +86,22 @@ pub struct Peers {
     /// we know fewer than five. If our clock is ahead of the first, it is ahead of more than half of the list. If it is behind
     /// the second, it is behind more than half. Both are stored because they are needed at every event.
     majority_clocks: (Option<i128>, Option<i128>),
-    /// What says who has us on its dial list: nothing before the first round.
+    /// The anchor and plan of the current round, which determine who has us on their dial list.
+    /// `None` before the first round.
     round: Option<(Rc<Anchor>, Rc<Plan>)>,
     members: MemberAddresses,
-    /// When we have last accepted a connection, in each family.
+    /// When we last accepted a connection over IPv4 and over IPv6.
     accepted_at: BTreeMap<Family, Monotonic>,
     /// Counts changes of connections, of their tips and of the dial list.
     changes: u64,
     /// Connections that ended during the event.
     closed: Vec<ClosedPeer>,
-    /// Nothing is due before this.
+    /// `tick` has no work before this time.
     due: Monotonic,
 }
 
 impl Peers {
-    /// No connection yet.
+    /// Starts without connections or dial targets.
     pub fn new(
         network: Rc<Network>,
         key: SecretKey,
@@ -132,28 +136,32 @@ impl Peers {
         }
     }
 
-    /// A connection, greeted or not.
+    /// The connection with this id, whether or not the peer has sent its hello.
     pub fn get(&self, peer: PeerId) -> Option<&Peer> {
         self.peers.get(&peer)
     }
 
-    /// The same, to change.
+    /// Gives mutable access to a connection, and counts that in [`Peers::changes`].
     pub(crate) fn peer_mut(&mut self, peer: PeerId) -> Option<&mut Peer> {
         self.changes += 1;
         self.peers.get_mut(&peer)
     }
 
-    /// All connections, by number.
+    /// All connections, in the order of their ids.
     pub fn all(&self) -> impl Iterator<Item = &Peer> {
         self.peers.values()
     }
 
-    /// Those that have proven who they are.
+    /// The peers that have proven their keys.
     pub fn ready(&self) -> impl Iterator<Item = &Peer> {
         self.peers.values().filter(|peer| peer.is_ready())
     }
 
-    /// How many peers are banned now.
+    /// The peers that have proven that they are members.
+    pub(crate) fn masternodes(&self) -> impl Iterator<Item = &Peer> {
+        self.ready().filter(|peer| peer.masternode)
+    }
+
     pub(crate) fn ban_count(&self) -> usize {
         self.bans.count()
     }
@@ -168,7 +176,7 @@ impl Peers {
         &self.disconnects
     }
 
-    /// Another number than before if `dial_list_sharing` may give another answer.
+    /// A counter that grows whenever a connection, a peer's tip or the dial list may have changed.
     pub fn changes(&self) -> u64 {
         self.changes
     }
@@ -179,8 +187,8 @@ impl Peers {
         (self.changes, self.is_clock_ahead(now), self.is_clock_behind(now))
     }
 
-    /// A connection stands. The side that has accepted it greets first. When too many have not said yet who they are, one of them
-    /// gives way.
+    /// Registers a new connection. The side that accepted it sends its hello first. If too many
+    /// connections are waiting for a hello, one of them is evicted.
     pub fn connected(
         &mut self,
         ctx: &mut EventContext,
@@ -190,7 +198,7 @@ impl Peers {
         channel: Hash,
     ) {
         let mut peer = Peer::new(id, endpoint, dialled, channel, ctx.now.mono);
-        peer.is_probe = dialled && self.probes.has(&endpoint);
+        peer.is_probe = dialled && self.probes.is_probing(&endpoint);
         if !dialled {
             self.accepted_at.insert(endpoint.family(), ctx.now.mono);
         }
@@ -213,7 +221,7 @@ impl Peers {
         ctx.out.send(id, Message::Hello(hello));
     }
 
-    /// A peer says who it is. Returns whether it is ready now.
+    /// Handles a peer's hello. Returns whether the peer has proven its key and stays connected.
     pub fn hello(
         &mut self,
         ctx: &mut EventContext,
@@ -229,7 +237,7 @@ impl Peers {
         }
         ctx.budget.spend(1);
         if peer.is_probe {
-            self.probe_greeted(ctx, id, hello);
+            self.on_probe_hello(ctx, id, hello);
             return false;
         }
         let dialled = peer.dialled;
@@ -243,7 +251,7 @@ impl Peers {
         let address = self.network.address_of(&hello.key);
         let masternode = self.is_member(&address, state);
         if let Some(other) = self.keys.get(&hello.key).copied() {
-            let duplicate = self.duplicate(id, other, &hello.key);
+            let duplicate = self.duplicate_to_close(id, other, &hello.key);
             self.close(ctx, duplicate, ByeReason::Duplicate);
             if duplicate == id {
                 return false;
@@ -255,22 +263,23 @@ impl Peers {
         if masternode {
             // This must come after the old connection is closed (above), because that stores what is left of the budget. Before
             // that nothing is stored, and the masternode would get a full budget each time it connects again.
-            peer.budget = self.budgets.came(&hello.key, ctx.now.mono);
+            peer.budget = self.budgets.restore(&hello.key, ctx.now.mono);
         }
         peer.dials_us = dials_us;
-        peer.is_detour = peer.is_of_dial() && self.dialler.is_detour(&peer.endpoint, &hello.key);
-        peer.on_dial_list = self.dialler.has(&hello.key);
+        peer.is_detour =
+            peer.is_direct_dial() && self.dialler.is_detour(&peer.endpoint, &hello.key);
+        peer.on_dial_list = self.dialler.is_on_list(&hello.key);
         self.changes += 1;
         self.keys.insert(hello.key, id);
         if masternode && peer.relayed.is_none() {
-            self.met_directly(&hello.key);
+            self.on_direct_connection(&hello.key);
         }
         if !self.make_room(ctx, id) {
             return false;
         }
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         let endpoint = peer.endpoint;
-        // At once, so that delay and clock are known from the start.
+        // Ping at once, so that the round-trip time and the peer's clock are known from the start.
         let nonce = self.rng.next_u64();
         peer.pinged(ctx.now.mono, nonce);
         ctx.out.send(id, Message::Ping { nonce });
@@ -278,10 +287,10 @@ impl Peers {
         true
     }
 
-    /// The other side, or the network, ended a connection.
+    /// Handles a connection that the peer, the network or the driver has ended.
     pub(crate) fn disconnected(&mut self, ctx: &mut EventContext, id: PeerId, fault: Fault) {
         self.due = Monotonic(0);
-        let Some(peer) = self.forget(ctx.now.mono, id) else { return };
+        let Some(peer) = self.remove_peer(ctx.now.mono, id) else { return };
         self.end_dial(ctx, &peer, peer.bye);
         let (by_us, code, message) = match fault {
             Fault::None => match peer.bye {
@@ -295,15 +304,14 @@ impl Peers {
         let (endpoint, dialled, key, at) = (peer.endpoint, peer.dialled, peer.key, ctx.now.mono);
         let end = Disconnect { endpoint, dialled, key, by_us, code, message, at, count: 1 };
         self.disconnects.add(end);
-        match fault {
-            Fault::None | Fault::Stuck | Fault::Damaged => {}
-            Fault::Malformed => self.add_ban(ctx, &peer, ByeReason::Invalid),
+        if fault == Fault::Malformed {
+            self.add_ban(ctx, &peer, ByeReason::Invalid);
         }
     }
 
     /// Ends a connection, saying why. If we had dialled it, we wait before we dial again, because the cause may last.
     pub fn close(&mut self, ctx: &mut EventContext, id: PeerId, reason: ByeReason) {
-        let Some(peer) = self.forget(ctx.now.mono, id) else { return };
+        let Some(peer) = self.remove_peer(ctx.now.mono, id) else { return };
         if let Some(closed) = self.closed.last_mut() {
             closed.is_rotated = matches!(reason, ByeReason::Rotation | ByeReason::Full);
         }
@@ -322,8 +330,9 @@ impl Peers {
         self.add_ban(ctx, &peer, reason);
     }
 
-    /// Takes what a frame costs from the peer's budget. Closes the connection when the budget is spent, or when the peer sends
-    /// anything but hello or bye before its hello. False when the connection is gone.
+    /// Charges a frame to the peer's budget. Closes the connection if the budget is exhausted, or
+    /// if the peer sends anything but hello or bye before its hello. Returns false if the
+    /// connection is gone.
     pub fn spend(
         &mut self,
         ctx: &mut EventContext,
@@ -337,7 +346,7 @@ impl Peers {
             return false;
         }
         if matches!(message, Message::Space(it) if it.is_of_read()) {
-            peer.budget.discount();
+            peer.budget.discount_read();
         }
         if !peer.spend(ctx.now.mono, bytes) {
             self.close(ctx, id, ByeReason::Budget);
@@ -363,19 +372,21 @@ impl Peers {
         false
     }
 
-    /// A quick seal is certified: masternodes may send the frames of the next one.
+    /// Tops up the budgets of masternodes after a quick seal, to pay for the frames of the next
+    /// one.
     pub(crate) fn earn_seal(&mut self) {
         self.peers.values_mut().filter(|it| it.masternode).for_each(|it| it.budget.earn_seal());
     }
 
-    /// What a peer sent was an answer, or not: what we asked for is not charged by its length.
+    /// Refunds the cost of a frame's length if we had `asked` for that frame.
     pub fn answered(&mut self, id: PeerId, asked: bool, bytes: u32) {
         if let Some(peer) = self.peers.get_mut(&id).filter(|_| asked) {
             peer.budget.refund(bytes);
         }
     }
 
-    /// A peer pays for something as if it had sent a frame of so many bytes. False when it is gone for it.
+    /// Charges a peer as if it had sent a frame of this size. Returns false if the peer is gone, or
+    /// is now disconnected for exceeding its budget.
     pub fn charge(&mut self, ctx: &mut EventContext, id: PeerId, bytes: u64) -> bool {
         let Some(peer) = self.peers.get_mut(&id) else { return false };
         let bytes = u32::try_from(bytes).unwrap_or(u32::MAX);
@@ -386,7 +397,7 @@ impl Peers {
         is_paid
     }
 
-    /// A peer says why it closes, before it does.
+    /// Remembers the reason that a peer gives before it closes the connection.
     pub fn bye(&mut self, id: PeerId, reason: ByeReason) {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.bye = Some(reason);
@@ -398,26 +409,28 @@ impl Peers {
         ctx.out.send(id, Message::Pong { nonce, clock: ctx.now.wall });
     }
 
-    /// Takes the answer to ours: round-trip time and the peer's clock.
+    /// Handles the answer to our ping, which gives the round-trip time and the peer's clock.
     pub fn pong(&mut self, now: Now, id: PeerId, nonce: u64, clock: u64) {
         if let Some(peer) = self.peers.get_mut(&id) {
             peer.ponged(now, nonce, clock);
-            self.compare_clocks();
+            self.update_majority_clocks();
         }
     }
 
-    /// Deadlines, pings, dials.
+    /// Closes connections that have timed out, and sends the pings and starts the dials that are
+    /// due.
     pub fn tick(&mut self, ctx: &mut EventContext) {
         if ctx.now.mono < self.due {
             return;
         }
-        let quiet_ms = (self.network.clock.slot_ms / 2).clamp(QUIET_MIN_MS, QUIET_MAX_MS);
-        let mut due = ctx.now.mono.plus(quiet_ms);
+        let ping_interval_ms =
+            (self.network.clock.slot_ms / 2).clamp(PING_INTERVAL_MIN_MS, PING_INTERVAL_MAX_MS);
+        let mut due = ctx.now.mono.plus(ping_interval_ms);
         // Peers that we would ping soon are pinged now, so that the node wakes once for all of them.
-        let soon = ctx.now.mono.plus(quiet_ms / 2);
+        let soon = ctx.now.mono.plus(ping_interval_ms / 2);
         let mut late = Vec::new();
         for peer in self.peers.values_mut() {
-            let deadline = peer.deadline(quiet_ms);
+            let deadline = peer.deadline(ping_interval_ms);
             let reached = if peer.waits() { ctx.now.mono } else { soon };
             match peer.waits() {
                 _ if deadline > reached => due = due.min(deadline),
@@ -425,7 +438,7 @@ impl Peers {
                 false => {
                     let nonce = self.rng.next_u64();
                     peer.pinged(ctx.now.mono, nonce);
-                    due = due.min(ctx.now.mono.plus(PONG_MS));
+                    due = due.min(ctx.now.mono.plus(PONG_TIMEOUT_MS));
                     ctx.out.send(peer.id, Message::Ping { nonce });
                 }
             }
@@ -434,14 +447,14 @@ impl Peers {
             self.close(ctx, id, ByeReason::Timeout);
         }
         self.bans.expire(ctx.now.mono);
-        for id in self.dialler.replaced(ctx.now.mono, &self.peers, &self.keys) {
+        for id in self.dialler.obsolete_connections(ctx.now.mono, &self.peers, &self.keys) {
             self.close(ctx, id, ByeReason::Rotation);
         }
         due = self.tick_mesh(ctx).map_or(due, |at| due.min(at));
         self.due = due.min(self.dial(ctx));
     }
 
-    /// Connections that ended since this was last asked, whoever ended them.
+    /// Returns the connections that either side has ended since the last call.
     pub(crate) fn take_closed(&mut self) -> Vec<ClosedPeer> {
         std::mem::take(&mut self.closed)
     }
@@ -454,11 +467,11 @@ impl Peers {
     /// Checks a hello. If we have dialled, the dialler learns who is there, even if we do not want the connection.
     fn check_hello(&mut self, id: PeerId, hello: &Hello) -> Result<(), ByeReason> {
         let peer = self.peers.get(&id).ok_or(ByeReason::Protocol)?;
-        // It has dialled where we have not.
+        // The peer signed its own role in the handshake, which is the opposite of ours.
         let connection = (&peer.channel, !peer.dialled);
         let is_signed = hello.is_signed(&self.network.id(), connection, &self.verifier);
-        if is_signed && peer.is_of_dial() {
-            self.dialler.answered(peer.endpoint, hello.key);
+        if is_signed && peer.is_direct_dial() {
+            self.dialler.on_answer(peer.endpoint, hello.key);
         }
         if hello.key == self.own {
             return Err(ByeReason::Own);
@@ -495,7 +508,7 @@ impl Peers {
     /// different order. If each kept the first, both connections could be closed. So both keep the one dialled by the node with
     /// the lower key. If one node has dialled both, the older one is closed: it is a detour, or left over from before a restart.
     /// Before all that, a direct connection wins over a relayed one.
-    fn duplicate(&self, new: PeerId, old: PeerId, key: &PublicKey) -> PeerId {
+    fn duplicate_to_close(&self, new: PeerId, old: PeerId, key: &PublicKey) -> PeerId {
         let is_relayed = |id: &PeerId| self.peers.get(id).is_some_and(|it| it.relayed.is_some());
         if is_relayed(&old) || is_relayed(&new) {
             return if is_relayed(&old) { old } else { new };
@@ -512,18 +525,147 @@ impl Peers {
         ctx.out.note(Note::PeerBanned { key, endpoint, reason, for_ms: BAN_MS });
     }
 
-    fn forget(&mut self, now: Monotonic, id: PeerId) -> Option<Peer> {
+    fn remove_peer(&mut self, now: Monotonic, id: PeerId) -> Option<Peer> {
         let peer = self.peers.remove(&id)?;
         self.changes += 1;
         if let Some(key) = peer.key.filter(|_| peer.masternode) {
-            self.budgets.left(key, peer.budget, now);
-            self.dialler.lost(&key, now);
+            self.budgets.save(key, peer.budget, now);
+            self.dialler.on_member_lost(&key, now);
         }
         self.closed.push(ClosedPeer { peer: peer.clone(), is_rotated: false });
         if let Some(key) = peer.key.filter(|key| self.keys.get(key) == Some(&id)) {
             self.keys.remove(&key);
         }
-        self.compare_clocks();
+        self.update_majority_clocks();
         Some(peer)
+    }
+
+    /// Sets the IP addresses of all members. An address that two members share must be given twice.
+    pub(crate) fn set_member_ips(&mut self, ips: impl Iterator<Item = IpAddr>) {
+        let mut members = BTreeMap::new();
+        for ip in ips {
+            *members.entry(ip).or_default() += 1;
+        }
+        self.members = Rc::new(members);
+    }
+
+    /// A round began, or its anchor changed: finds out who has us on its dial list.
+    pub(crate) fn set_round(&mut self, anchor: Rc<Anchor>, plan: Rc<Plan>) {
+        self.round = Some((anchor, plan));
+        let masternodes = self.peers.values().filter(|peer| peer.masternode);
+        let addresses = masternodes.filter_map(|peer| Some((peer.id, peer.address?)));
+        let dialling: BTreeSet<PeerId> =
+            addresses.filter(|(_, address)| self.is_dialled_by(address)).map(|it| it.0).collect();
+        for peer in self.peers.values_mut() {
+            peer.dials_us = dialling.contains(&peer.id);
+        }
+    }
+
+    /// Updates which peers count as masternodes. Returns those that have just become one.
+    pub(crate) fn recognise(&mut self, state: &SealedState) -> Vec<PeerId> {
+        let is_member = |peer: &Peer| Some(self.is_member(peer.address.as_ref()?, state));
+        let members: Vec<(PeerId, bool)> =
+            self.peers.values().filter_map(|peer| Some((peer.id, is_member(peer)?))).collect();
+        let mut new = Vec::new();
+        for (id, masternode) in members {
+            let Some(peer) = self.peers.get_mut(&id) else { continue };
+            if masternode && !peer.masternode {
+                new.push(id);
+            }
+            peer.masternode = masternode;
+        }
+        new
+    }
+
+    /// Whether we treat this address as a member's. That includes a member that the newest seal has
+    /// dropped but that is in the state of the round's anchor: it may be a juror of this round, so
+    /// its blocks must still be accepted at once.
+    pub(crate) fn is_member(&self, address: &Address, newest: &SealedState) -> bool {
+        let is_drawn = |(anchor, _): &(Rc<Anchor>, _)| anchor.state.member(address).is_some();
+        newest.member(address).is_some() || self.round.as_ref().is_some_and(is_drawn)
+    }
+
+    /// The IP addresses of registered masternodes. The driver needs them to limit connections that
+    /// are still in the handshake.
+    pub fn member_addresses(&self) -> &MemberAddresses {
+        &self.members
+    }
+
+    /// When we last accepted a connection in this address family, if we have since the start.
+    pub(crate) fn accepted_at(&self, family: Family) -> Option<Monotonic> {
+        self.accepted_at.get(&family).copied()
+    }
+
+    /// Evicts a connection if we have accepted too many of the same kind as `new`. Returns false if
+    /// `new` itself is gone.
+    ///
+    /// There are three kinds, each with its own limit, so that none can take what another needs: peers that have not said who
+    /// they are, observers, and masternodes. Of masternodes we keep those that have us on their dial list: the lottery decides
+    /// who these are, so that nobody can be on many lists by wanting to.
+    fn make_room(&mut self, ctx: &mut EventContext, new: PeerId) -> bool {
+        let kind = |peer: &Peer| (peer.dialled, peer.is_ready(), peer.masternode);
+        let Some(kind_of_new) = self.peers.get(&new).map(kind) else { return false };
+        let most = match kind_of_new {
+            (true, _, _) => return true,
+            (false, false, _) => self.limits.greeting,
+            (false, true, false) => self.limits.observers,
+            (false, true, true) => self.limits.accepted,
+        };
+        let alike: Vec<&Peer> = self.peers.values().filter(|it| kind(it) == kind_of_new).collect();
+        if alike.len() <= most {
+            return true;
+        }
+        let evicted = match kind_of_new {
+            (_, true, true) => {
+                let masternodes = alike.iter().map(|it| (it.id, it.endpoint.ip, it.dials_us));
+                choose_evicted(&masternodes.collect::<Vec<_>>())
+            }
+            _ => before_identity(alike.iter().map(|it| (it.id, it.endpoint.ip)), &self.members),
+        };
+        let Some(evicted) = evicted else { return true };
+        self.close(ctx, evicted, ByeReason::Full);
+        evicted != new
+    }
+
+    /// Whether a masternode has us on its dial list in this round.
+    fn is_dialled_by(&self, masternode: &Address) -> bool {
+        let own = self.network.address_of(&self.own);
+        self.round
+            .as_ref()
+            .is_some_and(|(anchor, plan)| is_on_dial_list(&anchor.state, plan, masternode, &own))
+    }
+
+    /// By how much the clocks of all connected peers are ahead of ours, as a median.
+    pub fn clock_offset_ms(&self, now: Now) -> Option<i64> {
+        let offsets = self.ready().filter_map(|peer| peer.clock_offset_ms(now));
+        let mut offsets: Vec<i64> = offsets.collect();
+        offsets.sort_unstable();
+        offsets.get(offsets.len() / 2).copied()
+    }
+
+    /// Whether our clock is ahead of more than half of the dial list by more than a slot (§3). Their
+    /// clocks are recent, because a peer that stops answering is disconnected.
+    pub(crate) fn is_clock_ahead(&self, now: Now) -> bool {
+        let (low, _) = self.majority_clocks;
+        low.is_some_and(|low| low + i128::from(self.network.clock.slot_ms) < now.wall_less_mono())
+    }
+
+    /// Whether our clock is behind more than half of the dial list by more than a slot.
+    pub(crate) fn is_clock_behind(&self, now: Now) -> bool {
+        let (_, high) = self.majority_clocks;
+        high.is_some_and(|high| {
+            high - i128::from(self.network.clock.slot_ms) > now.wall_less_mono()
+        })
+    }
+
+    /// Runs whenever a clock, the dial list or a connection has changed. Our clock counts as wrong only when more than half of
+    /// the whole list say so, and not just of those connected. Otherwise an attacker could cut us off from most of the list, and
+    /// a few liars among the rest could stop us from signing.
+    fn update_majority_clocks(&mut self) {
+        let connected = self.peers.values().filter(|peer| peer.on_dial_list);
+        let mut clocks: Vec<i128> = connected.filter_map(Peer::clock).collect();
+        clocks.sort_unstable();
+        let half = self.dialler.list.len() / 2;
+        self.majority_clocks = (clocks.get(half).copied(), clocks.iter().rev().nth(half).copied());
     }
 }

@@ -8,7 +8,7 @@
 //! 1. the machine's own address, which is the usual case with IPv6;
 //! 2. the address at which most of the connected members see us;
 //! 3. the outer address of the router;
-//! 4. the address that we have last told the members, so that an outage of the line does not replace it with a private one.
+//! 4. the address that we have last told the members, so that an outage of the uplink does not replace it with a private one.
 //!
 //! If none is public, all members are in one private network, and a private address is right.
 //!
@@ -47,23 +47,25 @@ pub struct Reachability {
     public: Option<HostPort>,
     /// The driver's last report on each family. `None` means that there is no route; before the first report there is no entry.
     uplinks: BTreeMap<Family, Option<Uplink>>,
-    /// One for each family in which we have an endpoint.
+    /// The port check for each address family in which we have an endpoint.
     checks: BTreeMap<Family, PortCheck>,
-    /// Nothing unless `public` is a name.
+    /// The check of our host name. `None` unless the `public` setting is a name.
     name_check: Option<NameCheck>,
-    /// The "earlier address" that wins a tie. It begins as our first one, and is replaced only by one that has two witnesses and no tie.
-    settled: BTreeMap<Family, IpAddr>,
+    /// The IP address that wins if witnesses are tied. It begins as our first address, and is
+    /// replaced only by one that has two witnesses and no tie.
+    preferred_ips: BTreeMap<Family, IpAddr>,
 }
 
 impl Reachability {
-    /// For a node that knows only its configuration.
+    /// Starts from the `listen` and `public` settings alone.
     pub fn new(listen: Endpoint, public: Option<HostPort>) -> Reachability {
         let name_check = public.as_ref().and_then(HostPort::name).cloned().map(NameCheck::new);
-        let (uplinks, checks, settled) = Default::default();
-        Reachability { listen, public, uplinks, checks, name_check, settled }
+        let (uplinks, checks, preferred_ips) = Default::default();
+        Reachability { listen, public, uplinks, checks, name_check, preferred_ips }
     }
 
-    /// Takes the driver's report on one family. Returns whether it differs from the one before.
+    /// Stores the driver's report on one address family. Returns whether it differs from the last
+    /// one.
     pub fn set_uplink(&mut self, family: Family, uplink: Option<Uplink>) -> bool {
         let has_changed =
             self.uplinks.insert(family, uplink).is_some_and(|before| before != uplink);
@@ -94,7 +96,7 @@ impl Reachability {
         self.checks.retain(|_, check| endpoints().any(|endpoint| endpoint == check.endpoint));
         for endpoint in endpoints() {
             let family = endpoint.family();
-            let witnesses = self.witnesses(family, peers);
+            let witnesses = self.count_witnesses(family, peers);
             let is_rival = |ip: &IpAddr| {
                 *ip != endpoint.ip && witnesses.get(ip) == witnesses.get(&endpoint.ip)
             };
@@ -104,9 +106,9 @@ impl Reachability {
                 .find(is_rival)
                 .filter(|_| !self.is_confirmed(endpoint.ip));
             if witnesses.get(&endpoint.ip) >= Some(&2) && rival.is_none()
-                || !self.settled.contains_key(&family)
+                || !self.preferred_ips.contains_key(&family)
             {
-                self.settled.insert(family, endpoint.ip);
+                self.preferred_ips.insert(family, endpoint.ip);
             }
             let check = self.checks.entry(family).or_insert_with(|| PortCheck::new(endpoint));
             check.also_seen_at = rival;
@@ -121,7 +123,7 @@ impl Reachability {
         }
     }
 
-    /// Takes the result of a lookup, if it is that of our own name.
+    /// Handles the result of a DNS lookup, if it is for our own host name.
     pub fn resolved(&mut self, name: &HostName, ips: &[IpAddr], peers: &Peers) {
         // Without a member to tell us, the addresses that we know may be outdated.
         let is_connected = peers.ready().any(|peer| peer.masternode);
@@ -132,12 +134,12 @@ impl Reachability {
         }
     }
 
-    /// Our name, if it does not lead to us.
+    /// Our configured host name, if it does not resolve to this node.
     pub fn wrong_name(&self) -> Option<WrongName> {
-        self.name_check.as_ref()?.complaint()
+        self.name_check.as_ref()?.wrong_name()
     }
 
-    /// Whether our port is open in some family. Nothing as long as that is not known.
+    /// Whether our port is open for IPv4 or IPv6. `None` until a check has a result.
     pub fn is_open(&self) -> Option<bool> {
         let states = || self.checks.values().filter_map(|check| check.state);
         states().next().map(|_| states().any(|state| state == PortState::Open))
@@ -148,10 +150,10 @@ impl Reachability {
         self.checks.values().map(|check| check.opened_at).max().unwrap_or(Timestamp(0))
     }
 
-    /// A member says what it has found at an endpoint of ours.
+    /// Records what a member found when it probed one of our endpoints.
     pub fn probed(&mut self, by: PeerId, endpoint: Endpoint, found: PortState) {
         if let Some(check) = self.checks.values_mut().find(|check| check.endpoint == endpoint) {
-            check.answered(by, found);
+            check.on_probe_result(by, found);
         }
     }
 
@@ -180,9 +182,9 @@ impl Reachability {
     /// Our endpoint in one family, by the rules at the top of this file.
     fn endpoint(&self, family: Family, peers: &Peers, last: &[HostPort]) -> Option<Endpoint> {
         let of_family = |host: &HostPort| host.endpoint().filter(|it| it.family() == family);
-        let told = self.public.as_ref().and_then(of_family);
-        if told.is_some() || !self.listen.listening_families().any(|it| it == family) {
-            return told;
+        let configured = self.public.as_ref().and_then(of_family);
+        if configured.is_some() || !self.listen.listening_families().any(|it| it == family) {
+            return configured;
         }
         let uplink = self.uplink(family);
         let bound = Some(self.listen.ip).filter(|ip| !ip.is_unspecified());
@@ -190,57 +192,57 @@ impl Reachability {
         let has_lost_family = self.uplinks.get(&family) == Some(&None);
         let last = last.iter().find_map(of_family).filter(|_| !has_lost_family);
         let rank = |(ip, count): &(IpAddr, usize)| {
-            (
-                *count,
-                self.is_confirmed(*ip),
-                self.settled.get(&family) == Some(ip),
-                last.is_some_and(|it| it.ip == *ip),
-            )
+            let is_preferred = self.preferred_ips.get(&family) == Some(ip);
+            let is_announced = last.is_some_and(|it| it.ip == *ip);
+            (*count, self.is_confirmed(*ip), is_preferred, is_announced)
         };
-        let seen = self.witnesses(family, peers).into_iter().max_by_key(rank).map(|(ip, _)| ip);
-        let mapped = self.mapped(family);
+        let seen =
+            self.count_witnesses(family, peers).into_iter().max_by_key(rank).map(|(ip, _)| ip);
+        let mapped = self.mapped_endpoint(family);
 
         let sources = [local, seen, mapped.map(|it| it.ip), last.map(|it| it.ip)];
         let ip =
             sources.into_iter().flatten().find(|ip| is_public(*ip)).or(bound).or(seen).or(local)?;
         let mapped_port = mapped.filter(|_| is_public(ip)).map(|it| it.port);
         // A port that the operator has forwarded for IPv4 says nothing about IPv6, where nothing is translated.
-        let told_port = self
-            .public
-            .as_ref()
-            .filter(|it| family == Family::V4 && it.name().is_some())
-            .map(HostPort::port);
-        let port = mapped_port.or(told_port).unwrap_or(self.listen.port);
+        let public_name = self.public.as_ref().filter(|it| it.name().is_some());
+        let configured_port = public_name.filter(|_| family == Family::V4).map(HostPort::port);
+        let port = mapped_port.or(configured_port).unwrap_or(self.listen.port);
         Some(Endpoint { ip, port }).filter(Endpoint::is_dialable)
     }
 
     /// The outer endpoint that the router forwards to us.
-    fn mapped(&self, family: Family) -> Option<Endpoint> {
+    fn mapped_endpoint(&self, family: Family) -> Option<Endpoint> {
         if let Mapping::Granted(outer) = self.uplink(family)?.mapping { Some(outer) } else { None }
     }
 
     /// Whether we have more than the word of members that an address is ours.
     fn is_confirmed(&self, ip: IpAddr) -> bool {
         let family = Family::of(ip);
-        let told = self.public.as_ref().and_then(HostPort::endpoint);
-        [Some(self.listen), told, self.mapped(family)].iter().flatten().any(|it| it.ip == ip)
+        let configured = self.public.as_ref().and_then(HostPort::endpoint);
+        [Some(self.listen), configured, self.mapped_endpoint(family)]
+            .iter()
+            .flatten()
+            .any(|it| it.ip == ip)
             || self.uplink(family).is_some_and(|it| it.local == ip)
             || self.name_check.as_ref().is_some_and(|check| check.ips.contains(&ip))
     }
 
     /// How many members see us at each address. The router counts as one. Members in private networks count only if there are no others.
     /// If such a member names a public address, it is ignored, because it cannot have seen one.
-    fn witnesses(&self, family: Family, peers: &Peers) -> BTreeMap<IpAddr, usize> {
+    fn count_witnesses(&self, family: Family, peers: &Peers) -> BTreeMap<IpAddr, usize> {
         // At the other end of a relayed connection, a member sees only the relay.
         let is_direct = |it: &Peer| it.direct_endpoint().is_some_and(|it| it.family() == family);
-        let members = || peers.ready().filter(|it| it.masternode && is_direct(it));
+        let members = || peers.masternodes().filter(|it| is_direct(it));
         let is_outside = |peer: &Peer| is_public(peer.endpoint.ip);
         let has_outside = members().any(is_outside);
         let said =
             members().filter(|it| is_outside(it) == has_outside).filter_map(|it| it.sees_us_at);
         let said = said.filter(|ip| Family::of(*ip) == family && is_public(*ip) == has_outside);
         let mut counts = BTreeMap::new();
-        for ip in said.chain(self.mapped(family).map(|it| it.ip).filter(|ip| is_public(*ip))) {
+        for ip in
+            said.chain(self.mapped_endpoint(family).map(|it| it.ip).filter(|ip| is_public(*ip)))
+        {
             *counts.entry(ip).or_default() += 1;
         }
         counts

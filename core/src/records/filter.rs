@@ -13,21 +13,24 @@ use crate::types::clock::Height;
 use crate::types::cold_key;
 use crate::types::key::PublicKey;
 
-/// The height in the key of a list's last row.
+/// The height in the key of the sentinel row that ends a term's list and points to its newest
+/// block.
 const END: Height = Height(u64::MAX);
-/// A prefix that does not end in a slash is looked up by its topics, if it has at most so many.
+/// A prefix that does not end in a slash is looked up topic by topic, if at most this many topics
+/// match.
 const TOPICS_MAX: usize = 64;
 
 /// Conditions that a record must all meet.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Filter {
     pub topic: Option<String>,
-    /// What the topic begins with.
+    /// A prefix that the record's topic must have.
     pub prefix: Option<String>,
     pub sender: Option<Address>,
 }
 
-/// The beginning of the keys of a list.
+/// A topic, folder or sender by which records are indexed, encoded as the key prefix of its list of
+/// blocks.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Term(Vec<u8>);
 
@@ -36,12 +39,12 @@ pub fn is_of_programs(topic: &str) -> bool {
     snapshot::is_topic_of_calls(topic) || [snapshot::TOPIC, cold_key::TOPIC].contains(&topic)
 }
 
-/// The topics of the indexed records. Nothing if there are too many.
+/// The topics of the indexed records. `None` if there are too many.
 pub fn indexed_topics(db: &dyn Reader) -> Option<Vec<String>> {
-    // Without the zero at its end, this term is what all those of topics begin with.
+    // The keys of all topics begin with the empty topic's term, less its terminating zero.
     let start = Term::topic("").0.len() - 1;
     let text = |Term(key): Term| String::from_utf8_lossy(&key[start..key.len() - 1]).into_owned();
-    Some(topics_with(db, "")?.into_iter().map(text).collect())
+    Some(topics_with_prefix(db, "")?.into_iter().map(text).collect())
 }
 
 impl Filter {
@@ -52,12 +55,13 @@ impl Filter {
             && self.sender.is_none_or(|wanted| wanted == Address::of(sender, wanted.0[0]))
     }
 
-    /// Groups of terms. A block with a wanted record has one term of each group.
+    /// The index terms of this filter, in groups. A block with a matching record has at least one
+    /// term of each group.
     pub(super) fn terms(&self, db: &dyn Reader) -> Vec<Vec<Term>> {
         let by_topic = match (&self.topic, &self.prefix) {
             (Some(topic), _) => Some(vec![Term::topic(topic)]),
             (None, Some(prefix)) if prefix.ends_with('/') => Some(vec![Term::folder(prefix)]),
-            (None, Some(prefix)) => topics_with(db, prefix)
+            (None, Some(prefix)) => topics_with_prefix(db, prefix)
                 .or_else(|| Some(vec![Term::folder(&prefix[..=prefix.rfind('/')?])])),
             (None, None) => None,
         };
@@ -66,7 +70,6 @@ impl Filter {
 }
 
 impl Term {
-    /// All terms of a record.
     pub(super) fn all(sender: &PublicKey, topic: &str) -> BTreeSet<Term> {
         let folders = topic.match_indices('/').map(|(at, _)| Term::folder(&topic[..=at]));
         folders.chain([Term::topic(topic), Term::sender(&Address::of(sender, 0))]).collect()
@@ -80,7 +83,8 @@ impl Term {
         Term::new(b'f', folder.as_bytes())
     }
 
-    /// By the hash in its address, which is the same on every network.
+    /// The term for a sender. It uses only the hash in the address, which is the same on every
+    /// network.
     fn sender(address: &Address) -> Term {
         Term::new(b's', &address.0[1..21])
     }
@@ -89,7 +93,8 @@ impl Term {
         Term(Extra::Term.key(&[&[kind], text, &[0]].concat()))
     }
 
-    /// Adds a block to the end of the list. Blocks from its height on are of seals that were taken back, and go.
+    /// Appends a block to this term's list. Entries at or above its height are left from seals that
+    /// were undone, and are deleted.
     pub(super) fn add(&self, db: &mut Overlay, height: Height) {
         let before = self.below(db, height);
         while let Some((stale, _)) = self.row(db, height).filter(|(at, _)| *at != END) {
@@ -99,7 +104,6 @@ impl Term {
         db.put(Table::OwnRecords, self.key(END), &height);
     }
 
-    /// Takes a block out of the list.
     pub(super) fn remove(&self, db: &mut Overlay, height: Height) {
         let Some((_, before)) = self.row(db, height).filter(|(at, _)| *at == height) else {
             return;
@@ -132,8 +136,8 @@ impl Term {
     }
 }
 
-/// The terms of all topics with a prefix. Nothing if there are too many.
-fn topics_with(db: &dyn Reader, prefix: &str) -> Option<Vec<Term>> {
+/// The terms of all topics with a prefix. `None` if there are too many.
+fn topics_with_prefix(db: &dyn Reader, prefix: &str) -> Option<Vec<Term>> {
     let Term(mut start) = Term::topic(prefix);
     start.pop();
     let (mut terms, mut from) = (Vec::new(), start.clone());

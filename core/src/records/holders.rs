@@ -1,7 +1,8 @@
 //! Counts the members that say they hold a snapshot.
 //!
-//! It takes more than two thirds of the weight. Then the snapshot is right, and honest members of more than a third keep it. The
-//! weights are those of the registry that the block names, which stays with the block. So a newcomer comes to the same result.
+//! A snapshot is agreed once members with more than two thirds of the weight hold it. Then it is
+//! correct, and honest members with more than a third keep it. The weights come from the registry
+//! that the block names, so a newcomer reaches the same result.
 
 use std::collections::BTreeSet;
 
@@ -17,23 +18,24 @@ use crate::types::network::{Network, Source};
 use crate::types::point::Point;
 use crate::types::tx::{Body, Tx};
 
-/// Looks at a sealed block. To do so again changes nothing.
+/// Counts the claims to hold a snapshot in a sealed block. Counting a block twice changes nothing.
 pub(crate) fn count(db: &mut Overlay, network: &Network, point: &Point, messages: &[Tx]) {
     // On a ledger network old registries are not kept.
     for message in messages.iter().filter(|_| network.source == Source::Members) {
         let Body::Record(record) = &message.body else { continue };
         let said = (record.topic == snapshot::TOPIC).then(|| Snapshot::parse(&record.content));
         if let Some(snapshot) = said.flatten().filter(|it| it.height <= point.height) {
-            add(db, network, point, (message.sender, snapshot));
+            add_holder(db, network, point, message.sender, snapshot);
         }
     }
 }
 
-fn add(
+fn add_holder(
     db: &mut Overlay,
     network: &Network,
     point: &Point,
-    (holder, snapshot): (PublicKey, Snapshot),
+    holder: PublicKey,
+    snapshot: Snapshot,
 ) -> Option<()> {
     let key = snapshot::key(&snapshot.topic, snapshot.height);
     db.get(Table::OwnRecords, &Extra::Snapshot.key(&key)).is_none().then_some(())?;

@@ -15,29 +15,30 @@ use crate::types::clock::{Height, Monotonic};
 use crate::types::network::Network;
 use crate::types::tx::{Body, Tx};
 
-/// One step reads so many blocks at most, and none after it has read so many messages.
+/// One step of indexing ends after this many blocks, or after `STEP_MESSAGES` messages.
 const STEP_BLOCKS: u64 = 256;
 const STEP_MESSAGES: usize = 1_000;
 /// The pause between two steps. It leaves most of the time to other work.
 const PAUSE_MS: u64 = 50;
-/// Progress without records is stored only after so many blocks: an idle network writes nothing for the index.
+/// Progress over blocks without records is stored only every this many blocks, to spare the disk of
+/// an idle node.
 const STORE_BLOCKS: u64 = 4_096;
 /// How often a search goes from the list of a topic to that of a sender and back, before it offers a block that is in only one.
 const HOPS_MAX: usize = 16;
 
-/// Writes the index, and finds blocks in it.
+/// An index of the sealed blocks that contain records.
 #[derive(Debug, Clone, Copy)]
 pub struct RecordIndex {
-    /// The index is complete up to here.
+    /// The index is complete up to this height.
     indexed: Height,
-    /// The same as the database has it.
+    /// The value of `indexed` that was last written to the database.
     stored: Height,
     /// The highest block in the index; 0 if there is none.
     newest: Height,
     /// How many records the blocks up to `indexed` hold, if a seal has told us.
     records: Option<u64>,
     next_step: Monotonic,
-    is_waiting: bool,
+    is_paused: bool,
 }
 
 /// Finds the blocks that may hold the records of a filter.
@@ -48,12 +49,12 @@ pub struct Selection {
 }
 
 impl RecordIndex {
-    /// The part of the index for a filter.
+    /// Prepares a search for the blocks whose records may match a filter.
     pub fn select(&self, db: &dyn Reader, filter: &Filter) -> Selection {
         Selection { index: *self, terms: filter.terms(db) }
     }
 
-    /// The same for those records of a filter that have one of these topics.
+    /// Prepares a search for the records that match a filter and also have one of these topics.
     pub fn select_among(&self, db: &dyn Reader, filter: &Filter, topics: &[String]) -> Selection {
         let mut selection = self.select(db, filter);
         selection.terms.push(topics.iter().map(|topic| Term::topic(topic)).collect());
@@ -65,13 +66,12 @@ impl RecordIndex {
         Term::topic(topic).at_or_above(db, Height(1)).is_some()
     }
 
-    /// Goes on where the database says.
+    /// Reads from the database how far the index has come.
     pub(crate) fn open(db: &dyn Reader) -> RecordIndex {
-        let stored = db.get(Table::OwnRecords, &Extra::Indexed.key(&[]));
-        let stored = stored.and_then(|value| tables::parse(&value)).unwrap_or_default();
-        let newest = db.last(Table::OwnRecords).and_then(|(key, _)| height_in(&key));
+        let stored = pruned::get(db, Extra::Indexed, &[]).unwrap_or_default();
+        let newest = db.last(Table::OwnRecords).and_then(|(key, _)| height_from_key(&key));
         let (newest, next_step) = (newest.unwrap_or_default(), Monotonic(0));
-        RecordIndex { indexed: stored, stored, newest, records: None, next_step, is_waiting: false }
+        RecordIndex { indexed: stored, stored, newest, records: None, next_step, is_paused: false }
     }
 
     /// The index is complete up to this height.
@@ -79,17 +79,18 @@ impl RecordIndex {
         self.indexed
     }
 
-    /// When the next step is to be taken, if there is one.
+    /// When to index the next blocks. `None` if the index is complete or paused.
     pub(crate) fn due(&self, sealed: &Anchor) -> Option<Monotonic> {
-        (!self.is_waiting && self.indexed != sealed.checkpoint.height).then_some(self.next_step)
+        (!self.is_paused && self.indexed != sealed.checkpoint.height).then_some(self.next_step)
     }
 
-    /// The index grows only at its end, so it waits while older records are being fetched.
-    pub(crate) fn set_waiting(&mut self, is_waiting: bool) {
-        self.is_waiting = is_waiting;
+    /// Pauses or resumes indexing. The index grows only at its end, so it must wait while older
+    /// records are being fetched.
+    pub(crate) fn set_waiting(&mut self, is_paused: bool) {
+        self.is_paused = is_paused;
     }
 
-    /// Takes a step towards the newest seal.
+    /// Indexes a few more sealed blocks, if that is due.
     pub(crate) fn tick(
         &mut self,
         db: &mut Overlay,
@@ -103,11 +104,11 @@ impl RecordIndex {
         let (end, newest) = (sealed.checkpoint.height, self.newest);
         let records = sealed.state.writers.iter().map(|writer| writer.last).sum();
         if self.indexed > end {
-            self.cut_back(db, end);
+            self.truncate(db, end);
         } else if records == 0 || self.records == Some(records) {
             self.indexed = end;
         } else {
-            self.read_on(db, network, end);
+            self.index_next_blocks(db, network, end);
             self.next_step = now.plus(PAUSE_MS);
         }
         self.records = (self.indexed == end).then_some(records);
@@ -118,7 +119,7 @@ impl RecordIndex {
         }
     }
 
-    fn read_on(&mut self, db: &mut Overlay, network: &Network, end: Height) {
+    fn index_next_blocks(&mut self, db: &mut Overlay, network: &Network, end: Height) {
         let mut read = 0;
         for _ in 0..STEP_BLOCKS {
             let Some(point) =
@@ -142,13 +143,13 @@ impl RecordIndex {
         }
     }
 
-    /// Takes out a block that is being deleted.
+    /// Removes a block from the index before it is deleted.
     pub(crate) fn remove(&mut self, db: &mut Overlay, height: Height, messages: &[Tx]) {
         if db.get(Table::OwnRecords, &key_of(height)).is_none() {
             return;
         }
         terms_of(messages).iter().for_each(|term| term.remove(db, height));
-        let before = before(db, height);
+        let before = previous_indexed(db, height);
         db.delete(Table::OwnRecords, key_of(height));
         match db.next(Table::OwnRecords, &key_of(height)) {
             Some((next, _)) => db.put(Table::OwnRecords, next, &before),
@@ -156,10 +157,10 @@ impl RecordIndex {
         }
     }
 
-    /// A checkpoint in the network file has taken seals back.
-    fn cut_back(&mut self, db: &mut Overlay, end: Height) {
+    /// Removes the blocks above `end`, after a checkpoint in the network file has undone seals.
+    fn truncate(&mut self, db: &mut Overlay, end: Height) {
         while self.newest > end {
-            let before = before(db, self.newest);
+            let before = previous_indexed(db, self.newest);
             db.delete(Table::OwnRecords, key_of(self.newest));
             self.newest = before;
         }
@@ -169,7 +170,7 @@ impl RecordIndex {
     /// The lowest height from `from` on whose block may hold records.
     pub fn at_or_above(&self, db: &dyn Reader, from: Height) -> Height {
         let next = (from <= self.indexed).then(|| db.next(Table::OwnRecords, &key_of(from)));
-        let next = next.flatten().and_then(|(key, _)| height_in(&key));
+        let next = next.flatten().and_then(|(key, _)| height_from_key(&key));
         next.unwrap_or_else(|| self.unindexed_from(db, from))
     }
 
@@ -186,7 +187,7 @@ impl RecordIndex {
         }
         let found = match self.at_or_above(db, limit) {
             next if next > self.indexed => self.newest,
-            next => before(db, next),
+            next => previous_indexed(db, next),
         };
         (found > Height(0)).then_some(found)
     }
@@ -199,18 +200,18 @@ impl RecordIndex {
 }
 
 impl Selection {
-    /// The lowest height from `from` on whose block may hold such records.
+    /// The lowest height from `from` on whose block may hold matching records.
     pub fn at_or_above(&self, db: &dyn Reader, from: Height) -> Height {
         let beyond = self.index.indexed.next();
         if self.terms.is_empty() || from >= beyond {
             return self.index.at_or_above(db, from);
         }
         let step = |at, group: &[Term]| group.iter().filter_map(|it| it.at_or_above(db, at)).min();
-        let found = self.common(from, step).filter(|found| *found < beyond);
+        let found = self.nearest_in_all_groups(from, step).filter(|found| *found < beyond);
         found.unwrap_or_else(|| self.index.unindexed_from(db, beyond))
     }
 
-    /// The highest height below `limit` whose block may hold such records.
+    /// The highest height below `limit` whose block may hold matching records.
     pub fn below(&self, db: &dyn Reader, limit: Height) -> Option<Height> {
         if self.terms.is_empty() || self.index.unindexed_below(db, limit).is_some() {
             return self.index.below(db, limit);
@@ -219,11 +220,12 @@ impl Selection {
         let step = |at: Height, group: &[Term]| {
             group.iter().filter_map(|it| it.below(db, at.next())).max()
         };
-        self.common(Height(limit.0.checked_sub(1)?), step)
+        self.nearest_in_all_groups(Height(limit.0.checked_sub(1)?), step)
     }
 
-    /// Goes from a height to the nearest that every group has. `step` gives the nearest of one group.
-    fn common(
+    /// Finds the nearest height that is listed in every group of terms, giving up after
+    /// [`HOPS_MAX`] tries. `step` finds the nearest in one group.
+    fn nearest_in_all_groups(
         &self,
         mut at: Height,
         step: impl Fn(Height, &[Term]) -> Option<Height>,
@@ -253,12 +255,12 @@ fn key_of(height: Height) -> Vec<u8> {
     Extra::RecordBlock.key(&height.0.to_be_bytes())
 }
 
-fn height_in(key: &[u8]) -> Option<Height> {
+fn height_from_key(key: &[u8]) -> Option<Height> {
     Some(Height(u64::from_be_bytes(Extra::RecordBlock.rest(key)?.try_into().ok()?)))
 }
 
-/// The block with records before one that is in the index.
-fn before(db: &dyn Reader, height: Height) -> Height {
+/// The height of the indexed block before this one, or 0 if there is none.
+fn previous_indexed(db: &dyn Reader, height: Height) -> Height {
     let value = db.get(Table::OwnRecords, &key_of(height));
     value.and_then(|value| tables::parse(&value)).filter(|it| *it < height).unwrap_or_default()
 }

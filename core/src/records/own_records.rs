@@ -1,4 +1,5 @@
-//! What clients of this node want to have written, until the chain has it for good (`docs/protocol.md` §7).
+//! Keeps the records that our clients have submitted until a seal covers them (`docs/protocol.md`
+//! §7).
 //!
 //! A client is told the number of its record as soon as that is on disk. From then on the record must get into the chain once, and not
 //! twice, whatever happens: blocks are undone, messages get lost, the power goes. So we keep it until a seal covers it, and sign it
@@ -8,18 +9,21 @@
 //! may bring a record that the node had signed before. Then our own record gets a new number, the next free one. And a number
 //! whose content is lost for good gets an empty record, because blocks take no record before that.
 //!
-//! A client that gets no answer, because one of the two had to start again, repeats its order. It can do so in two ways. With the same
-//! *key*, which we remember for a day; or with the number that the record is to have, and that has no limit in time.
+//! A client that gets no answer, because it or the node has restarted, repeats its request. There
+//! are two ways to do that safely: with the same *idempotency key*, which we remember for a day, or
+//! with the number that the record is to have, which works for ever.
 //!
-//! Keys must outlive the database: it may be fetched anew, or the node moved. So the signature of a record is *marked* with the key of its
-//! order (`Verifier::sign_marked`). Records of ours that the chain has and the database does not know are *found*, and an order with an
-//! unknown key is first compared with their marks.
+//! Idempotency keys must outlive the database, which may be fetched anew. So the signature of a
+//! record is *marked* with its key (`Verifier::sign_marked`). Our records that are in the chain but
+//! unknown to the database are *recovered*, and a request with an unknown key is first compared
+//! with their marks.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
 
 use serde::{Deserialize, Serialize};
 
+use crate::types::network::RuleSet;
 use crate::contract::event::{WriteOrder, WriteRefusal};
 use crate::contract::event_context::EventContext;
 use crate::contract::tables::{self, Reader, Table};
@@ -30,60 +34,63 @@ use crate::types::key::PublicKey;
 use crate::types::record::Record;
 use crate::types::tx::{Body, Tx};
 
-/// How long the key of an order is remembered.
+/// How long the idempotency key of a write is remembered.
 const KEY_LIFETIME_MS: u64 = DAY_MS;
-/// How many keys are remembered at most. With more, the oldest is forgotten before its day is over.
+/// The most idempotency keys that are remembered. Beyond that, the oldest is forgotten early.
 const KEYS_MAX: usize = 65_536;
-/// How many found records are compared with an order, the newest first: those with its text, and others. Each takes a signature.
+/// How many recovered records with the same text, and with other texts, are tested for a write's
+/// idempotency key. Each test costs a signature.
 const SAME_TEXTS_MAX: usize = 256;
 const OTHER_TEXTS_MAX: usize = 16;
 /// What a record takes in a block beside topic and content, in bytes: the signature, the sender, and some numbers.
 const OVERHEAD_BYTES: u64 = 128;
-/// What may wait for a seal, however large the share: it is in memory.
+/// The most bytes of our records that may wait in memory for a seal, however large our share is.
 const WAITING_BYTES_MAX: u64 = 8 * 1024 * 1024;
 
-/// A record that a client has ordered.
+/// A record that a client has submitted to this node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct OrderedRecord {
-    /// Topic and content; nothing once a seal covers the record.
+    /// The record's topic and content. They are dropped once a seal covers the record.
     text: Option<(String, String)>,
     /// H("record", topic and content).
     digest: Hash,
-    /// The key of the order.
+    /// The idempotency key that the client gave.
     key: Option<Hash>,
     at: Timestamp,
     /// Whether the chain has another record of ours under this number. Until that is sealed a better chain may still have this one.
     is_displaced: bool,
 }
 
-/// Keeps the records that clients have ordered.
+/// Keeps the records that our clients have submitted, so that each gets into the chain exactly
+/// once.
 pub struct OwnRecords {
     records: BTreeMap<u64, OrderedRecord>,
+    /// The number of the record that was submitted with each idempotency key.
     keys: BTreeMap<Hash, u64>,
-    /// Found records of the last day: their digests and times. The database has them as orders without text and key.
-    found: BTreeMap<u64, (Hash, Timestamp)>,
-    /// The round, and our last number in the chain, when all that could be sent was last sent.
+    /// The digests and times of our records of the last day that we know only from the chain. They
+    /// are stored without text and key. No number is both here and in `records`.
+    recovered: BTreeMap<u64, (Hash, Timestamp)>,
+    /// The round, and our last record number in the chain, at which we last sent all that we could.
     sent: Option<(Round, u64)>,
-    /// Of the records that no seal covers yet: their bytes in blocks, and a number that none is below.
+    /// The sum of [`OrderedRecord::waiting_bytes`] over `records`.
     waiting_bytes: u64,
+    /// No record below this number waits for a seal.
     waiting_from: u64,
-    /// Whether orders may be as long as rules 2 allow.
-    pub(crate) has_rules_2: bool,
 }
 
 impl OrderedRecord {
-    /// The bytes that it will take in a block; 0 once a seal covers it.
+    /// The bytes that the record will take in a block, or 0 once a seal covers it.
     fn waiting_bytes(&self) -> u64 {
         self.text.as_ref().map_or(0, |(topic, content)| size(topic, content))
     }
 }
 
-/// How many bytes may wait for a seal, with this share of a round.
+/// How many bytes of our records may wait for a seal, if we may write `share` bytes per round.
 pub fn waiting_max(share: u64) -> u64 {
     (2 * share).min(WAITING_BYTES_MAX)
 }
 
-/// The bytes that a record is taken to have in a block.
+/// The estimated size of a record in a block, in bytes.
 pub fn size(topic: &str, content: &str) -> u64 {
     (topic.len() + content.len()) as u64 + OVERHEAD_BYTES
 }
@@ -101,7 +108,7 @@ fn key_of(number: u64) -> Vec<u8> {
 }
 
 impl OwnRecords {
-    /// The records as they were before a restart.
+    /// Reads our records from the database.
     pub fn open(db: &dyn Reader) -> OwnRecords {
         let stored = tables::entries(db, Table::Outbox, Vec::new());
         let records: BTreeMap<u64, OrderedRecord> = stored
@@ -109,24 +116,25 @@ impl OwnRecords {
                 Some((u64::from_be_bytes(key.try_into().ok()?), tables::parse(&value)?))
             })
             .collect();
-        let (found, records): (BTreeMap<_, _>, BTreeMap<_, _>) =
+        let (recovered, records): (BTreeMap<_, _>, BTreeMap<_, _>) =
             records.into_iter().partition(|(_, it)| it.text.is_none() && it.key.is_none());
-        let found = found.into_iter().map(|(number, it)| (number, (it.digest, it.at))).collect();
+        let recovered =
+            recovered.into_iter().map(|(number, it)| (number, (it.digest, it.at))).collect();
         let keys = records.iter().filter_map(|(number, record)| Some((record.key?, *number)));
         let (keys, waiting_bytes) =
             (keys.collect(), records.values().map(OrderedRecord::waiting_bytes).sum());
         OwnRecords {
             keys,
             records,
-            found,
+            recovered,
             sent: None,
             waiting_bytes,
             waiting_from: 0,
-            has_rules_2: false,
+            
         }
     }
 
-    /// The answer to an order whose key we know.
+    /// The answer to a repeated write. `None` if we do not know its idempotency key.
     pub(crate) fn repeated(&self, order: &WriteOrder) -> Option<Result<u64, WriteRefusal>> {
         let number = *self.keys.get(&order.key?)?;
         let digest = digest(&order.topic, &order.content);
@@ -134,48 +142,50 @@ impl OwnRecords {
         Some(if is_same { Ok(number) } else { Err(WriteRefusal::KeyUsed) })
     }
 
-    /// The numbers of found records that may have been written for this order.
+    /// The numbers of recovered records that an earlier try of this write may have made.
     pub(crate) fn candidates(&self, order: &WriteOrder) -> Vec<u64> {
         let wanted = digest(&order.topic, &order.content);
         let newest = |is_same: bool, most: usize| {
-            let all = self.found.iter().rev();
+            let all = self.recovered.iter().rev();
             let alike = all.filter(move |(_, (digest, _))| (*digest == wanted) == is_same);
             alike.map(|(number, _)| *number).take(most)
         };
         newest(true, SAME_TEXTS_MAX).chain(newest(false, OTHER_TEXTS_MAX)).collect()
     }
 
-    /// A found record has the mark of this key.
+    /// Restores the idempotency key of a recovered record whose signature is marked with it.
     pub(crate) fn recognised(&mut self, ctx: &mut EventContext, record: Record, key: Hash) {
-        let Some((digest, at)) = self.found.get(&record.number).copied() else { return };
+        let Some((digest, at)) = self.recovered.get(&record.number).copied() else { return };
         let (text, key) = (Some((record.topic, record.content)), Some(key));
         self.put(ctx, record.number, OrderedRecord { text, digest, key, at, is_displaced: false });
     }
 
-    /// The key with which a record was ordered.
+    /// The idempotency key with which a record was submitted.
     pub(crate) fn order_key(&self, number: u64) -> Option<Hash> {
         self.records.get(&number)?.key
     }
 
-    /// Takes an order. `last` is our last number in the chain, and `share` what we may write in a round.
+    /// Accepts a write and returns its record's number. `last` is our last number in the chain, and
+    /// `share` is how many bytes we may write in a round.
     pub fn order(
         &mut self,
         ctx: &mut EventContext,
         order: WriteOrder,
         (last, share): (u64, u64),
     ) -> Result<u64, WriteRefusal> {
-        Ok(self.order_all(ctx, vec![order], (last, share))?[0])
+        Ok(self.order_all(ctx, vec![order], last, share, RuleSet::V1)?[0])
     }
 
-    /// Takes all of these orders, or none.
+    /// Accepts all of these writes or none, and returns their numbers. See [`OwnRecords::order`].
     pub(crate) fn order_all(
         &mut self,
         ctx: &mut EventContext,
         orders: Vec<WriteOrder>,
-        (last, share): (u64, u64),
+        last: u64,
+        share: u64, rules: RuleSet,
     ) -> Result<Vec<u64>, WriteRefusal> {
         let (mut numbers, mut new) = (Vec::new(), Vec::new());
-        let (mut next, mut waiting) = (self.next(last), self.waiting_bytes);
+        let (mut next, mut waiting) = (self.next_number(last), self.waiting_bytes);
         for order in orders {
             let known = self.repeated(&order).transpose()?;
             if let Some(number) = known.or(order.number.filter(|number| *number < next)) {
@@ -186,7 +196,7 @@ impl OwnRecords {
                 return Err(WriteRefusal::Gap { next });
             }
             let record = Record { number: next, topic: order.topic, content: order.content };
-            if !record.is_valid_by(self.has_rules_2) || record.content.is_empty() {
+            if !record.is_valid_by(rules) || record.content.is_empty() {
                 return Err(WriteRefusal::Invalid);
             }
             let bytes = size(&record.topic, &record.content);
@@ -216,7 +226,8 @@ impl OwnRecords {
         self.sent != Some((round, last)) && self.records.keys().next_back() > Some(&last)
     }
 
-    /// All that could be sent at present is sent.
+    /// Notes that we have sent all records that we can, until the round or our `last` number in the
+    /// chain changes.
     pub fn sent(&mut self, round: Round, last: u64) {
         self.sent = Some((round, last));
     }
@@ -226,7 +237,7 @@ impl OwnRecords {
         self.numbers_after(last).map(|number| self.record(number))
     }
 
-    /// Their numbers.
+    /// The numbers of our records that come after `last`.
     pub(crate) fn numbers_after(&self, last: u64) -> RangeInclusive<u64> {
         last + 1..=self.records.keys().next_back().copied().unwrap_or(0)
     }
@@ -237,12 +248,14 @@ impl OwnRecords {
         Record { number, topic, content }
     }
 
-    /// Looks for records of our key in a block of the best chain, of this height and time.
+    /// Registers our own records in a block that has joined the best chain. `at` is the block's
+    /// time.
     pub(crate) fn look_into(
         &mut self,
         ctx: &mut EventContext,
         own: &PublicKey,
-        (height, at): (Height, Timestamp),
+        height: Height,
+        at: Timestamp,
         messages: &[Tx],
     ) {
         for message in messages.iter().filter(|message| message.sender == *own) {
@@ -253,7 +266,8 @@ impl OwnRecords {
         }
     }
 
-    /// A block of the best chain holds a record of ours.
+    /// Stores the height at which one of our records has joined the best chain, and notes if it has
+    /// displaced a different record with the same number.
     pub fn joined(&mut self, ctx: &mut EventContext, record: &Record, height: Height) {
         ctx.db.put(Table::OwnRecords, key_of(record.number), &height);
         let Some(ordered) = self.records.get(&record.number) else { return };
@@ -264,39 +278,41 @@ impl OwnRecords {
         }
     }
 
-    /// Remembers a record of ours from a block of this time, if nobody has ordered it from this database.
+    /// Remembers one of our records that is in the chain but was not submitted to this database.
+    /// `at` is the time of its block.
     pub(crate) fn find(&mut self, ctx: &mut EventContext, record: &Record, at: Timestamp) {
         if self.records.contains_key(&record.number) || is_expired(at, ctx.now.wall) {
             return;
         }
         let digest = digest(&record.topic, &record.content);
-        let found = OrderedRecord { text: None, digest, key: None, at, is_displaced: false };
-        ctx.db.put(Table::Outbox, key_of(record.number), &found);
-        self.found.insert(record.number, (digest, at));
-        self.forget_found(ctx);
+        let recovered = OrderedRecord { text: None, digest, key: None, at, is_displaced: false };
+        ctx.db.put(Table::Outbox, key_of(record.number), &recovered);
+        self.recovered.insert(record.number, (digest, at));
+        self.expire_recovered(ctx);
     }
 
-    fn forget_found(&mut self, ctx: &mut EventContext) {
-        while let Some((&number, &(_, at))) = self.found.first_key_value() {
-            if self.found.len() <= KEYS_MAX && !is_expired(at, ctx.now.wall) {
+    fn expire_recovered(&mut self, ctx: &mut EventContext) {
+        while let Some((&number, &(_, at))) = self.recovered.first_key_value() {
+            if self.recovered.len() <= KEYS_MAX && !is_expired(at, ctx.now.wall) {
                 return;
             }
-            self.found.remove(&number);
+            self.recovered.remove(&number);
             ctx.db.delete(Table::Outbox, key_of(number));
         }
     }
 
-    /// Forgets what a seal covers, up to this number of ours. Keys are remembered for a day. A record whose number another one has for good
-    /// gets the next free number. `in_chain` is our last number in the chain, sealed or not.
+    /// Forgets our records up to the number `last`, which a seal now covers, but keeps their
+    /// idempotency keys for a day. A displaced record gets the next free number. `in_chain` is our
+    /// last number in the chain, sealed or not.
     pub fn sealed(&mut self, ctx: &mut EventContext, last: u64, in_chain: u64) {
-        self.forget_found(ctx);
+        self.expire_recovered(ctx);
         let waiting = self.records.range(self.waiting_from..).map(|(number, _)| *number);
         let covered: Vec<u64> = waiting.take_while(|number| *number <= last).collect();
         self.waiting_from = self.waiting_from.max(last.saturating_add(1));
         for number in covered {
             let record = &self.records[&number];
             if record.is_displaced && record.text.is_some() {
-                let next = self.next(in_chain);
+                let next = self.next_number(in_chain);
                 let displaced = self.remove(ctx, number).expect("it is there");
                 self.put(ctx, next, OrderedRecord { is_displaced: false, ..displaced });
             } else if record.key.is_none() {
@@ -315,14 +331,14 @@ impl OwnRecords {
         }
     }
 
-    fn next(&self, last: u64) -> u64 {
+    fn next_number(&self, last: u64) -> u64 {
         self.records.keys().next_back().copied().unwrap_or(0).max(last) + 1
     }
 
     fn put(&mut self, ctx: &mut EventContext, number: u64, record: OrderedRecord) {
         ctx.db.put(Table::Outbox, key_of(number), &record);
         self.keys.extend(record.key.map(|key| (key, number)));
-        self.found.remove(&number);
+        self.recovered.remove(&number);
         if record.text.is_some() {
             self.waiting_from = self.waiting_from.min(number);
         }
@@ -336,6 +352,7 @@ impl OwnRecords {
         ctx.db.delete(Table::Outbox, key_of(number));
         let record = self.records.remove(&number)?;
         self.waiting_bytes -= record.waiting_bytes();
+        debug_assert!(!self.records.is_empty() || self.waiting_bytes == 0);
         if let Some(key) = record.key {
             self.keys.remove(&key);
         }

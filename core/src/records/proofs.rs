@@ -1,4 +1,5 @@
-//! Makes proofs from the database. What they are, and why they need few seals, says `core/src/rules/proof.rs`.
+//! Builds proofs from the database. `core/src/rules/proof.rs` explains what they are, and why they
+//! need few seals.
 
 use crate::blocks::history;
 use crate::contract::pruned;
@@ -15,7 +16,7 @@ use crate::types::network::Network;
 use crate::types::point::{Point, SealRef};
 use crate::types::tx::Tx;
 
-/// Proves that a message is in the block of this height. `sealed` is the newest seal that the node has adopted. Nothing when the message
+/// Proves that a message is in the block of this height. `sealed` is the newest seal that the node has adopted. `None` when the message
 /// is not there, when no seal covers the block yet, or when the seals in between are too many or lack their certificates.
 pub fn prove(
     db: &dyn Reader,
@@ -45,7 +46,7 @@ pub fn prove(
     })
 }
 
-/// The first seal that is here and covers a height, up to the index `last`.
+/// The first stored seal that covers a height, among those up to the index `last`.
 pub(crate) fn first_seal_over(db: &dyn Reader, height: Height, last: u64) -> Option<Checkpoint> {
     let (mut low, mut high) = (1, last);
     while low < high {

@@ -1,7 +1,7 @@
 //! Counts how many bytes of records each member has stored lately.
 //!
 //! Only a node that is short of disk space needs this, so nothing is kept on disk. The count goes back from the final block in
-//! small steps, and also takes in each block that becomes final later.
+//! small steps, and also counts each block that becomes final later.
 
 use std::collections::BTreeMap;
 
@@ -13,14 +13,14 @@ use crate::types::clock::Height;
 use crate::types::key::PublicKey;
 use crate::types::tx::Body;
 
-/// One step reads so many blocks at most.
+/// The most blocks that one step reads.
 const STEP_BLOCKS: usize = 4;
-/// The count goes back until it has seen so many bytes of records, or so many blocks.
+/// Counting old blocks stops after this many bytes of records, or after `PAST_BLOCKS_MAX` blocks.
 const PAST_BYTES_MAX: u64 = 256 << 20;
 const PAST_BLOCKS_MAX: u32 = 20_000;
 
-/// The count so far.
-#[derive(Debug)]
+/// A running count of the bytes of records that each member has stored.
+#[derive(Debug, Default)]
 pub(crate) struct StoredBytes {
     by_writer: BTreeMap<PublicKey, u64>,
     /// The lowest height that is counted, or `None` when the count goes back no further.
@@ -34,13 +34,8 @@ pub(crate) struct StoredBytes {
 impl StoredBytes {
     /// A count that begins at the final block.
     pub fn new(final_height: Height) -> StoredBytes {
-        StoredBytes {
-            by_writer: BTreeMap::new(),
-            lowest: Some(final_height.next()),
-            highest: final_height,
-            past_bytes: 0,
-            past_blocks: 0,
-        }
+        let lowest = Some(final_height.next());
+        StoredBytes { lowest, highest: final_height, ..StoredBytes::default() }
     }
 
     /// The member that has stored most, as far as the count has come.
@@ -73,7 +68,7 @@ impl StoredBytes {
         }
     }
 
-    /// Returns the bytes of the block's records.
+    /// Adds a block's records to their writers' counts, and returns their total size.
     fn count_block(&mut self, db: &dyn Reader, height: Height) -> u64 {
         let block = pruned::block_from(db, height).filter(|it| it.height == height);
         let mut total = 0;

@@ -183,7 +183,7 @@ impl Backfill {
         peers: &mut Peers,
         index: &mut RecordIndex,
     ) {
-        self.may_have_holes = sealed.state.has_rules_2() && network.source == Source::Members;
+        self.may_have_holes = sealed.state.rule_set().has_program_records() && network.source == Source::Members;
         let Some(gap) = self.gap.as_mut().filter(|gap| gap.from > gap.until) else {
             return self.ask(ctx, &sealed.checkpoint, peers);
         };

@@ -201,7 +201,8 @@ impl Import {
             own_records.look_into(
                 ctx,
                 key,
-                (point.height, block.header.header.timestamp),
+                point.height,
+                block.header.header.timestamp,
                 &block.messages,
             );
         }
@@ -427,7 +428,7 @@ impl Import {
             for block in &change.applied {
                 let at = pruned::header_at(&ctx.db, block.point.height)
                     .map_or(ctx.now.wall, |it| it.header.header.timestamp);
-                own_records.look_into(ctx, key, (block.point.height, at), &block.body.messages);
+                own_records.look_into(ctx, key, block.point.height, at, &block.body.messages);
             }
         }
         chain.breach().is_none().then_some(())

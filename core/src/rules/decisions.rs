@@ -24,7 +24,7 @@ use crate::types::clock::{DAY_MS, Round};
 use crate::types::decision::Decision;
 use crate::types::key::PublicKey;
 use crate::types::network::{
-    LATER_PARAMETERS_MAX, Network, Parameter, Parameters, Setting, Source, has_rules_2,
+    LATER_PARAMETERS_MAX, Network, Parameter, Parameters, Setting, Source, RuleSet,
 };
 
 /// How long a vote counts.
@@ -129,8 +129,9 @@ pub fn decide(
     ballots.values_mut().for_each(|choices| choices.retain(is_fresh));
     let tallies = tally(&ballots, voters, &before, network).into_iter();
     let enough = tallies.filter(|it| is_two_thirds(it.weight, it.total)).map(|it| it.decision);
-    let is_setting =
-        |it: &Decision| has_rules_2(&before.later_parameters) && matches!(it, Decision::Set(_));
+    let rules = RuleSet::from_settings(&before.later_parameters);
+let is_setting =
+        |it: &Decision| rules.decides_settings_together() && matches!(it, Decision::Set(_));
     let (mut settings, others): (Vec<Decision>, Vec<Decision>) = enough.partition(is_setting);
     settings.sort_unstable();
     let (mut decided, mut made) = (before, Vec::new());
@@ -240,7 +241,8 @@ impl Decided {
 
     /// The values that a parameter of rules 1 can be given at present.
     pub fn range(&self, parameter: Parameter, network: &Network) -> RangeInclusive<u64> {
-        match parameter == Parameter::RecordBytes && has_rules_2(&self.later_parameters) {
+        let rules = RuleSet::from_settings(&self.later_parameters);
+match parameter == Parameter::RecordBytes && rules.has_program_records() {
             true => 0..=RULES_2_RECORD_BYTES_MAX,
             false => parameter.range(&self.parameters, &network.constants, self.registry.len()),
         }

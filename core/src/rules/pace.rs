@@ -1,7 +1,7 @@
 //! The parameters of rules 2 in the sealed state, and the limits of quick seals (§19).
 
 use crate::rules::sealed::SealedState;
-use crate::types::network::{BEAT_ROUNDS, PACE_MS, has_rules_2};
+use crate::types::network::{BEAT_ROUNDS, PACE_MS, RuleSet};
 
 /// The first *late* view under rules 2, in which a seal may add at most one block.
 pub(crate) const LATE_VIEW: u32 = 3;
@@ -11,12 +11,14 @@ pub(crate) const BOUND_ROUNDS: u64 = 3;
 impl SealedState {
     /// Whether the members have decided on rules 2.
     pub fn has_rules_2(&self) -> bool {
-        has_rules_2(&self.later_parameters)
-    }
+        self.rule_set() >= RuleSet::V2 }
+
+/// The rules that hold after this seal.
+pub(crate) fn rule_set(&self) -> RuleSet { RuleSet::from_settings(&self.later_parameters) }
 
     /// The shortest time between two blocks of one slot, if records are sealed at once.
     pub(crate) fn pace_ms(&self) -> Option<u64> {
-        self.later_parameter(PACE_MS).filter(|pace| *pace > 0 && self.has_rules_2())
+        self.later_parameter(PACE_MS).filter(|pace| *pace > 0 && self.rule_set().has_quick_seals())
     }
 
     /// The value of a parameter that was added after rules 1, if the members have decided on one.

@@ -347,7 +347,7 @@ impl SealedState {
 
     /// Whether the members have decided that records are served only to members.
     pub(crate) fn is_private(&self) -> bool {
-        self.has_rules_2() && self.later_parameter(PRIVATE).is_some_and(|value| value > 0)
+        self.rule_set().can_be_private() && self.later_parameter(PRIVATE).is_some_and(|value| value > 0)
     }
 
     /// Whether a key may read on a private network: it is registered, or still a voter.

@@ -103,7 +103,7 @@ impl SealedStateBuilder {
             history: state.history.clone(),
             // The round seal before the last can be hundreds of indices older, and blocks may still name it.
             named_seal: SealRef {
-                index: if state.has_rules_2() { 0 } else { before.seal.index },
+                index: if state.rule_set().has_quick_seals() { 0 } else { before.seal.index },
                 ..before.seal
             },
             first_round: None,

@@ -115,7 +115,7 @@ impl Rules<'_> {
         if (is_further || !clock.is_forging(header.slot)) && anchor.state.pace_ms().is_none() {
             return Err(Refusal::Slot);
         }
-        if header.is_further() && !is_further && anchor.state.has_rules_2() {
+        if header.is_further() && !is_further && anchor.state.rule_set().has_further_blocks() {
             return Err(Refusal::Reveal);
         }
         let plan = self.plans.of(&anchor, header.round);
@@ -196,7 +196,7 @@ impl Rules<'_> {
             return Err(Refusal::Order);
         }
         let anchor = self.anchor(&state.anchor_of(header.round));
-        if !(header.is_further() && anchor.as_ref().is_ok_and(|it| it.state.has_rules_2())) {
+        if !(header.is_further() && anchor.as_ref().is_ok_and(|it| it.state.rule_set().has_further_blocks())) {
             self.check_reveal(header, state)?;
         }
         let anchor = anchor?;
@@ -287,9 +287,8 @@ impl Rules<'_> {
             Body::Equivocation(evidence) => {
                 self.check_evidence(evidence, block, &anchor)?;
                 // Use the rules of the block's round: the headers may be later than the message.
-                let has_rules_2 =
-                    || Ok(self.anchor(&state.anchor_of(block.round))?.state.has_rules_2());
-                if evidence.is_of_two_places() && has_rules_2()? {
+                let rules = || Ok(self.anchor(&state.anchor_of(block.round))?.state.rule_set());
+                if evidence.is_of_two_places() && rules()?.has_further_blocks() {
                     // `Evidence` would blame the peer, which may honestly still be under rules 1.
                     return Err(Refusal::Expired);
                 }
@@ -300,7 +299,7 @@ impl Rules<'_> {
                 }
             }
             Body::Record(record) => {
-                if !record.is_valid_by(anchor.state.has_rules_2()) {
+                if !record.is_valid_by(anchor.state.rule_set()) {
                     return Err(Refusal::Record);
                 }
             }

@@ -19,13 +19,15 @@ mod file;
 mod listed;
 mod parameter;
 mod profile;
+mod rule_set;
 
 pub use file::{NetworkError, is_name};
 pub use listed::Listed;
 pub use parameter::{
     BEAT_ROUNDS, LATER_PARAMETERS_MAX, PACE_MS, PRIVATE, Parameter, SWITCH, Setting,
 };
-pub(crate) use parameter::{RECORD_BYTES_MAX, SWITCH_HEIGHT, has_rules_2};
+pub(crate) use parameter::{RECORD_BYTES_MAX, SWITCH_HEIGHT};
+pub(crate) use rule_set::RuleSet;
 pub use profile::Profile;
 
 /// The most that `depth` and `step` of the PoW ledger may be together. A node can take back twice as many blocks.

@@ -5,6 +5,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::types::network::RuleSet;
+
 /// The longest content of a record under rules 1, in bytes.
 pub const CONTENT_MAX: usize = 1024;
 /// The longest content of a record under rules 2, in bytes.
@@ -30,13 +32,13 @@ impl Record {
     }
 
     /// Whether the record is valid. Rules 2 allow a longer content, and a colon in the topic.
-    pub(crate) fn is_valid_by(&self, has_rules_2: bool) -> bool {
+    pub(crate) fn is_valid_by(&self, rules: RuleSet) -> bool {
         let is_long_one = || {
             self.number > 0
                 && is_topic_of_rules_2(&self.topic)
                 && self.content.len() <= LONG_CONTENT_MAX
         };
-        self.is_valid() || has_rules_2 && is_long_one()
+        self.is_valid() || rules.has_program_records() && is_long_one()
     }
 }
 

@@ -20,12 +20,10 @@
 //! ([`ProtectionState::New`]), and one that may lack signatures, when the operator asks to go on with it
 //! ([`ProtectionState::Waiting`]). In both cases the node first listens for two full rounds, and signs after that.
 //!
-//! Not here: what a sign state allows ([`SignState::admit`]), its file (`shell/disk/sign_state_file.rs`), and which messages and
-//! records are searched (`node/double_sign.rs`). Read first: `docs/protocol/13-storage.md`, which lists the states and
-//! what ends each.
+//! Not here: what a sign state allows ([`SignState::admit`]), its file
+//! (`shell/disk/sign_state_file.rs`), and which messages and records are searched, which the node
+//! decides. Read first: `docs/protocol/13-storage.md`, which lists the states and what ends each.
 
-mod database;
-mod listening;
 #[cfg(test)]
 mod tests;
 
@@ -33,16 +31,16 @@ use std::rc::Rc;
 
 use crate::contract::event::StopReason;
 use crate::contract::event_context::{Consumer, EventContext, SIGNATURES_PER_EVENT_MAX};
-use crate::contract::note::{ForeignSignature, Note};
+use crate::contract::note::{ClockDistrust, ForeignSignature, Note};
 use crate::contract::status::{SignProtection, SignStatus};
-use crate::contract::tables::Reader;
+use crate::contract::tables::{self, DutyRecord, Reader, Table};
 use crate::rules::beats::Beats;
 use crate::rules::quorum::Electorate;
-use crate::types::clock::{Round, Slot, Timestamp};
+use crate::types::clock::{Height, Now, Round, Slot, Timestamp};
 use crate::types::header::SignedHeader;
 use crate::types::key::{PublicKey, Verifier};
 use crate::types::message::Message;
-use crate::types::network::Network;
+use crate::types::network::{ClockSource, Network};
 use crate::types::point::Point;
 use crate::types::seal::{Quorum, Step, Vote};
 use crate::types::sign::{
@@ -51,50 +49,67 @@ use crate::types::sign::{
 };
 use crate::types::tx::{Body, Tx};
 
-pub use listening::ListeningInputs;
-
-/// At the start we search the blocks of so many rounds below the tip for our own.
+/// At the start we search this many rounds below the tip for our own blocks.
 const ROUNDS_READ: u64 = 4;
-/// So many signatures under our key are verified in one message: the share that double-sign protection has of an event's budget.
-/// We skip the others in that message. This is enough, because the first one that the sign state lacks already keeps us from
-/// signing; and votes are sent again anyway.
+/// The most signatures under our key that are verified in one message, which is our share of an
+/// event's budget. Skipping the rest is safe: the first one that the sign state lacks already stops
+/// us from signing, and votes are sent again anyway.
 const SIGNATURES_MAX: usize = SIGNATURES_PER_EVENT_MAX - Consumer::DoubleSign as usize;
+/// Full rounds of listening before a new or waiting sign state is trusted. By then the slots that were open at the start are
+/// over, and every voter has sent its votes again.
+const LISTEN_ROUNDS: u64 = 2;
 
 /// Compares the signatures of our key that others hold with the sign state.
 pub struct DoubleSignProtection {
     own: PublicKey,
     network: Rc<Network>,
     verifier: Verifier,
-    /// Nothing has been looked at since the start.
-    begins: bool,
+    /// Whether the database has yet to be searched for our votes after the start.
+    is_first_event: bool,
     /// The moment at which we began to watch, by a trusted clock, and its round. What our key signed for a later slot without us
     /// is from another node.
-    since: Option<(Round, Timestamp)>,
+    watching_since: Option<(Round, Timestamp)>,
     /// The round in which we began to listen; a break starts it over. We heard only a part of this round, so it does not count.
-    listening: Option<Round>,
+    listening_since: Option<Round>,
     beats: Beats,
     /// Whether seal slots have jurors.
     is_paced: bool,
-    /// The sign state has changed here and is not on disk yet.
-    changed: bool,
-    /// The state that the last note told.
-    told: ProtectionState,
-    /// The signature that has changed that state since then, for the next note.
-    shown: Option<SignRecord>,
+    /// Whether we have changed the sign state and not written it to disk yet.
+    is_dirty: bool,
+    /// The protection state that we last reported in a note.
+    reported: ProtectionState,
+    /// The signature that has changed the protection state, to be named in the next note.
+    cause: Option<SignRecord>,
     /// The first signature that another node has made with our key. The process ends because of it.
-    elsewhere: Option<ForeignSignature>,
+    foreign_signature: Option<ForeignSignature>,
 }
 
 /// What we found when we looked at one block, vote or heartbeat.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum SignatureCheck {
-    /// Its signature was not verified, because it would tell us nothing: it is not under our key, or the sign state covers it
-    /// already, or it is of a time still to come, or it is a heartbeat that we may have sent ourselves.
+    /// The signature was not verified, because it would tell us nothing: it is not under our key,
+    /// the sign state covers it already, it is dated in the future, or it is a heartbeat that we
+    /// may have sent ourselves.
     Skipped,
-    /// Our key has signed it.
+    /// The signature is valid, and made with our key.
     Ours,
-    /// It names our key, and the signature is invalid.
+    /// The message names our key, but its signature is invalid.
     Forged,
+}
+
+/// Whether this node can hear signatures of its key at present: a round of listening counts only while it can.
+#[derive(Debug, Clone, Copy)]
+pub struct ListeningInputs {
+    /// The date on which this software was built. A clock that shows an earlier time is wrong.
+    pub built: Timestamp,
+    pub distrust: Option<ClockDistrust>,
+    /// Whether a masternode of our dial list is connected, or the list is empty.
+    pub is_listening: bool,
+    /// Whether we are still catching up (`Chain::is_behind`): blocks and votes of ours may be among what is to come.
+    ///
+    /// Missing bodies of unsealed blocks do not count. A block's signature is in its header, which we have searched already, and a
+    /// juror that keeps bodies back could make us wait for ever.
+    pub is_behind: bool,
 }
 
 impl DoubleSignProtection {
@@ -105,34 +120,38 @@ impl DoubleSignProtection {
         network: Rc<Network>,
         verifier: Verifier,
         tip: &Point,
-        (signed, seen): (&mut SignState, &SignState),
+        signed: &mut SignState,
+        seen: &SignState,
         db: &dyn Reader,
     ) -> DoubleSignProtection {
         let mut protection = DoubleSignProtection {
             own,
             network,
             verifier,
-            begins: true,
-            since: None,
-            listening: None,
+            is_first_event: true,
+            watching_since: None,
+            listening_since: None,
             beats: Beats::ALWAYS,
             is_paced: false,
-            changed: false,
-            told: ProtectionState::Proven,
-            shown: None,
-            elsewhere: None,
+            is_dirty: false,
+            reported: ProtectionState::Proven,
+            cause: None,
+            foreign_signature: None,
         };
         let from = signed.block.map_or((Round(0), Slot(0)), |block| (block.round, block.slot));
         let heights = ROUNDS_READ * u64::from(protection.network.clock.slots);
-        let duty = database::newest_duty(from, db);
-        let stored = database::newest_block(own, heights, tip, db);
+        let duty = newest_duty(from, db);
+        let stored = newest_block(own, heights, tip, db);
         let blocks = [duty, stored, seen.block].into_iter().flatten().map(SignRecord::Block);
         for record in blocks.chain(seen.vote.map(SignRecord::Vote)) {
             match signed.compare(&record) {
                 Comparison::New => protection.add_lost(&record, signed),
                 Comparison::Conflicting => {
-                    protection.shown = Some(record);
-                    protection.set(ProtectionState::Unproven(UnprovenReason::Elsewhere), signed);
+                    protection.cause = Some(record);
+                    protection.set_protection(
+                        ProtectionState::Unproven(UnprovenReason::Elsewhere),
+                        signed,
+                    );
                 }
                 Comparison::AlreadySigned | Comparison::Identical => {}
             }
@@ -143,7 +162,7 @@ impl DoubleSignProtection {
             // signed a block for a slot far in the future, and now signs in the gap before it (`types/sign/gaps.rs`). The old
             // state lacks these later signatures, and takes their slots for free. `seen` knows better.
             *signed = known;
-            protection.changed = true;
+            protection.is_dirty = true;
             protection.mark_incomplete(None, signed);
         }
         protection
@@ -176,43 +195,12 @@ impl DoubleSignProtection {
                 let votes = message.votes().iter();
                 any_forged(votes.map(|vote| self.check_vote(ctx, vote, signed)))
             }
-            Message::Hello(_)
-            | Message::Ping { .. }
-            | Message::Pong { .. }
-            | Message::Tip(_)
-            | Message::Have(_)
-            | Message::Want(_)
-            | Message::WantBodies { .. }
-            | Message::Bodies { .. }
-            | Message::Find { .. }
-            | Message::Intersect { .. }
-            | Message::WantHeaders { .. }
-            | Message::WantAncestors { .. }
-            | Message::Gone { .. }
-            | Message::WantVotes { .. }
-            | Message::Prepared(_)
-            | Message::WantSeals { .. }
-            | Message::Seals { .. }
-            | Message::WantState { .. }
-            | Message::State { .. }
-            | Message::Addresses(_)
-            | Message::Join(_)
-            | Message::Joined { .. }
-            | Message::Sending(_)
-            | Message::Revoked(_)
-            | Message::Recoveries(_)
-            | Message::Floor(_)
-            | Message::Space(_)
-            | Message::Cold(_)
-            | Message::Past { .. }
-            | Message::WantPast { .. }
-            | Message::Watch(_)
-            | Message::Test(_)
-            | Message::Bye(_) => false,
+            _ => false,
         }
     }
 
-    /// Looks at a header of any fork, whether it is valid on its chain or not.
+    /// Checks whether a header has a signature of our key that the sign state lacks. The header may
+    /// be of any fork, and need not be valid there.
     pub fn check_block(
         &mut self,
         ctx: &mut EventContext,
@@ -220,7 +208,7 @@ impl DoubleSignProtection {
         signed: &mut SignState,
     ) -> SignatureCheck {
         let fields = &header.header;
-        // The first block of a slot stands for the further ones.
+        // The sign state records only the first block of a slot.
         if fields.forger != self.own || fields.is_further() {
             return SignatureCheck::Skipped;
         }
@@ -240,13 +228,13 @@ impl DoubleSignProtection {
         if !header.is_signed(&self.network, &self.verifier) {
             return SignatureCheck::Forged;
         }
-        // Whether the slot began when we were watching already.
-        let since = self.since.is_some_and(|(_, at)| clock.start_of(round, slot) >= at);
-        self.judge(ctx, record, since, signed);
+        let was_watching =
+            self.watching_since.is_some_and(|(_, at)| clock.start_of(round, slot) >= at);
+        self.on_unknown_signature(ctx, record, was_watching, signed);
         SignatureCheck::Ours
     }
 
-    /// Looks at a vote or a proposal.
+    /// Checks whether a vote or proposal has a signature of our key that the sign state lacks.
     pub fn check_vote(
         &mut self,
         ctx: &mut EventContext,
@@ -256,12 +244,13 @@ impl DoubleSignProtection {
         if vote.voter != self.own {
             return SignatureCheck::Skipped;
         }
-        let &Vote { index, view: of, step, value, .. } = vote;
+        let &Vote { index, view, step, value, .. } = vote;
         // A commit for a value shows the lock under which it was cast.
-        let lock = value.filter(|_| step == Step::Commit).map(|value| Lock { view: of, value });
-        let record = VoteRecord { index, view: of, step, value, lock };
+        let lock = value.filter(|_| step == Step::Commit).map(|value| Lock { view, value });
+        let record = VoteRecord { index, view, step, value, lock };
         let compared = signed.compare(&SignRecord::Vote(record));
-        let is_lost = compared == Comparison::AlreadySigned && self.is_lost(&record, signed);
+        let is_lost =
+            compared == Comparison::AlreadySigned && self.shows_lost_lock(&record, signed);
         let is_new = is_lost || matches!(compared, Comparison::Conflicting | Comparison::New);
         if !is_new {
             return SignatureCheck::Skipped;
@@ -274,12 +263,13 @@ impl DoubleSignProtection {
         // rounds of listening we have heard all that we voted before the start. A vote that is new to us then is from another
         // node.
         let now = self.network.clock.at(ctx.now.wall);
-        let since = now.is_some_and(|(round, _)| self.has_listened(round));
-        self.judge(ctx, SignRecord::Vote(record), since, signed);
+        let was_watching = now.is_some_and(|(round, _)| self.has_listened(round));
+        self.on_unknown_signature(ctx, SignRecord::Vote(record), was_watching, signed);
         SignatureCheck::Ours
     }
 
-    /// Looks at our vote in a certificate or a prepare quorum, if we are among its voters.
+    /// Checks our vote in a certificate or a prepare quorum against the sign state, if we are among
+    /// its voters.
     pub fn check_quorum(
         &mut self,
         ctx: &mut EventContext,
@@ -294,7 +284,8 @@ impl DoubleSignProtection {
         vote.map_or(SignatureCheck::Skipped, |vote| self.check_vote(ctx, &vote, signed))
     }
 
-    /// Looks at a message for the mempool. A heartbeat under our key that we did not send shows that another node runs with it.
+    /// Checks a message for the mempool. A heartbeat under our key that we did not send shows that
+    /// another node runs with that key.
     fn check_heartbeat(
         &mut self,
         ctx: &mut EventContext,
@@ -304,26 +295,27 @@ impl DoubleSignProtection {
         if tx.sender != self.own || !matches!(tx.body, Body::Heartbeat { .. }) {
             return SignatureCheck::Skipped;
         }
-        // Whether its round began when we were watching already. The next round is left out: before the restart our clock may
-        // have been a little ahead, so that we sent that heartbeat ourselves.
-        let since = self.since.is_some_and(|(round, _)| tx.round > round.next());
+        // Only a round that began while we were watching counts, and not the first such round:
+        // before the restart our clock may have been a little ahead, so that we sent that heartbeat
+        // ourselves.
+        let was_watching = self.watching_since.is_some_and(|(round, _)| tx.round > round.next());
         let is_sent = signed.heartbeat.is_some_and(|sent| tx.round <= sent);
         let now = self.network.clock.at(ctx.now.wall).map_or(Round(0), |(round, _)| round);
         let is_due = tx.round <= now.next();
-        if !since || !is_due || is_sent {
+        if !was_watching || !is_due || is_sent {
             return SignatureCheck::Skipped;
         }
         ctx.budget.spend(1);
         if !tx.is_signed(&self.network, &self.verifier) {
             return SignatureCheck::Forged;
         }
-        self.found_elsewhere(ctx, ForeignSignature::Heartbeat(tx.round), signed);
+        self.on_foreign_signature(ctx, ForeignSignature::Heartbeat(tx.round), signed);
         SignatureCheck::Ours
     }
 
     /// True at the first call only: the caller then searches the database for our votes.
     pub fn begins(&mut self) -> bool {
-        std::mem::take(&mut self.begins)
+        std::mem::take(&mut self.is_first_event)
     }
 
     /// Counts the rounds of listening, and has a changed sign state written. Call it once per event, after everything that came
@@ -335,27 +327,28 @@ impl DoubleSignProtection {
         signed: &mut SignState,
     ) {
         if let Some((round, _)) = self.network.clock.at(ctx.now.wall) {
-            // When the clock was ahead and is set right, `since` lies in the future. Then it starts anew: otherwise we would take
-            // what another node signs now for our own past.
-            let begins = self.since.is_none_or(|(since, _)| since > round);
+            // When a clock that was ahead is set right, `watching_since` lies in the future. It is
+            // then reset, or we would take what another node signs now for our own past.
+            let begins = self.watching_since.is_none_or(|(since, _)| since > round);
             if inputs.distrust.is_none() && begins {
-                self.since = Some((round, ctx.now.wall));
+                self.watching_since = Some((round, ctx.now.wall));
             }
-            self.listen(round, inputs, signed);
+            self.update_listening(round, inputs, signed);
         }
-        if signed.protection == ProtectionState::New && self.is_before_all(ctx.now, inputs) {
-            self.set(ProtectionState::Proven, signed);
+        if signed.protection == ProtectionState::New && self.is_before_first_round(ctx.now, inputs)
+        {
+            self.set_protection(ProtectionState::Proven, signed);
         }
-        if signed.protection != self.told {
-            self.told = signed.protection;
-            let record = self.shown.take();
+        if signed.protection != self.reported {
+            self.reported = signed.protection;
+            let record = self.cause.take();
             ctx.out.note(Note::SignState { protection: signed.protection, record });
         }
-        if self.changed && !ctx.out.is_guarded() {
-            self.changed = false;
+        if self.is_dirty && !ctx.out.is_guarded() {
+            self.is_dirty = false;
             ctx.out.guard(SignRecord::Correction(*signed));
         }
-        if self.elsewhere.is_some() {
+        if self.foreign_signature.is_some() {
             ctx.out.stop(StopReason::KeyElsewhere);
         }
     }
@@ -373,24 +366,25 @@ impl DoubleSignProtection {
         SignStatus { proven, protection, reason, ready_in, block, vote }
     }
 
-    /// Judges a valid signature of our key that is new to the sign state. Another node has made it if it was made after we began
-    /// to watch (`since`), or if it contradicts the one that we hold. Otherwise we have made it and lost the record.
-    fn judge(
+    /// Handles a valid signature of our key that is new to the sign state. Another node has made it
+    /// if it was made while we were watching, or if it contradicts the one that we hold. Otherwise
+    /// we have made it and lost the record.
+    fn on_unknown_signature(
         &mut self,
         ctx: &mut EventContext,
         record: SignRecord,
-        since: bool,
+        was_watching: bool,
         signed: &mut SignState,
     ) {
         let conflicts = signed.compare(&record) == Comparison::Conflicting;
-        if conflicts && !since && signed.protection == ProtectionState::Waiting {
+        if conflicts && !was_watching && signed.protection == ProtectionState::Waiting {
             // The operator knows of the other node, and has ended it.
-            (*signed, self.changed) = (signed.past_conflict(), true);
+            (*signed, self.is_dirty) = (signed.past_conflict(), true);
             return;
         }
-        if since || conflicts {
+        if was_watching || conflicts {
             self.add(&record, signed);
-            self.found_elsewhere(ctx, ForeignSignature::Record(record), signed);
+            self.on_foreign_signature(ctx, ForeignSignature::Record(record), signed);
             return;
         }
         self.add_lost(&record, signed);
@@ -402,38 +396,39 @@ impl DoubleSignProtection {
         self.mark_incomplete(Some(*record), signed);
     }
 
-    /// The sign state was incomplete. `record` is the signature that was missing, where we know it.
+    /// Stops trusting a sign state that has turned out to be incomplete. `record` is the missing
+    /// signature, if we know it.
     fn mark_incomplete(&mut self, record: Option<SignRecord>, signed: &mut SignState) {
         match signed.protection {
             ProtectionState::Proven => {
-                self.shown = record;
-                self.set(ProtectionState::Unproven(UnprovenReason::Older), signed);
+                self.cause = record;
+                self.set_protection(ProtectionState::Unproven(UnprovenReason::Older), signed);
             }
             ProtectionState::New => {
-                self.shown = record;
-                self.set(ProtectionState::Unproven(UnprovenReason::Missing), signed);
+                self.cause = record;
+                self.set_protection(ProtectionState::Unproven(UnprovenReason::Missing), signed);
             }
             // The operator knows already that signatures may be missing. While we wait, the listening is there to find them.
             ProtectionState::Waiting | ProtectionState::Unproven(_) => {}
         }
     }
 
-    fn found_elsewhere(
+    fn on_foreign_signature(
         &mut self,
         ctx: &mut EventContext,
         signature: ForeignSignature,
         signed: &mut SignState,
     ) {
-        if self.elsewhere.is_none() {
-            self.elsewhere = Some(signature);
-            self.set(ProtectionState::Unproven(UnprovenReason::Elsewhere), signed);
+        if self.foreign_signature.is_none() {
+            self.foreign_signature = Some(signature);
+            self.set_protection(ProtectionState::Unproven(UnprovenReason::Elsewhere), signed);
             ctx.out.note(Note::KeyElsewhere { signature });
         }
     }
 
-    fn set(&mut self, protection: ProtectionState, signed: &mut SignState) {
+    fn set_protection(&mut self, protection: ProtectionState, signed: &mut SignState) {
         signed.protection = protection;
-        self.changed = true;
+        self.is_dirty = true;
     }
 
     /// Adds a signature to the sign state, so that its position is never signed again. A commit brings its lock with it.
@@ -445,18 +440,63 @@ impl DoubleSignProtection {
             SignRecord::Heartbeat(_) | SignRecord::Correction(_) => {}
         }
         let merged = signed.merged(&shown);
-        self.changed |= merged != *signed;
+        self.is_dirty |= merged != *signed;
         *signed = merged;
     }
 
     /// Whether this vote shows a lock that we have lost. Votes before the last one say nothing new, as a rule. But an incomplete
     /// sign state may lack the lock, and then we might vote against a checkpoint to which we have committed. An earlier commit of
     /// the same instance brings the lock back.
-    fn is_lost(&self, vote: &VoteRecord, signed: &SignState) -> bool {
+    fn shows_lost_lock(&self, vote: &VoteRecord, signed: &SignState) -> bool {
         let held = signed.vote.filter(|held| held.index == vote.index);
         let known = held.and_then(|held| held.lock).map(|lock| lock.view);
         let is_later = vote.lock.is_some_and(|lock| known.is_none_or(|known| known < lock.view));
         signed.protection != ProtectionState::Proven && held.is_some() && is_later
+    }
+
+    /// The first round in which we have listened long enough; `None` while we do not listen. A node that begins in round 100
+    /// hears rounds 101 and 102 in full, and is ready in 103. The first of the two must be a beat, since a second node signs nothing between beats.
+    fn ready_in(&self) -> Option<Round> {
+        self.listening_since.map(|round| Round(self.beats.from(round.next()).0 + LISTEN_ROUNDS))
+    }
+
+    /// Sets which rounds are beats, and whether seal slots have jurors.
+    pub(crate) fn set_rules(&mut self, beats: Beats, is_paced: bool) {
+        (self.beats, self.is_paced) = (beats, is_paced);
+    }
+
+    /// Whether we have listened for two full rounds without a break.
+    fn has_listened(&self, now: Round) -> bool {
+        self.ready_in().is_some_and(|ready| now >= ready)
+    }
+
+    /// Takes note of whether we can listen now, and trusts a new or waiting sign state when we have listened long enough.
+    fn update_listening(&mut self, round: Round, inputs: &ListeningInputs, signed: &mut SignState) {
+        if inputs.distrust.is_some() || !inputs.is_listening {
+            self.listening_since = None;
+            return;
+        }
+        // `watching_since` may be earlier than this round, because a break does not reset it.
+        let since = *self.listening_since.get_or_insert(round);
+        let waits = matches!(signed.protection, ProtectionState::New | ProtectionState::Waiting);
+        if waits && !inputs.is_behind && self.has_listened(round) {
+            // We cannot know whether this key signed slots before we began to listen. So these slots stay closed, whatever
+            // the clock says later.
+            let clock = &self.network.clock;
+            *signed = signed.closed(since, Slot(clock.slots + clock.seal_slots.saturating_sub(1)));
+            self.set_protection(ProtectionState::Proven, signed);
+        }
+    }
+
+    /// Whether the network's first round has not begun, by a clock that we may believe. Then nobody can have signed anything.
+    fn is_before_first_round(&self, now: Now, inputs: &ListeningInputs) -> bool {
+        let first = self.network.first_round;
+        let is_synchronised = match self.network.constants.clock {
+            ClockSource::Synchronised => now.synchronised,
+            ClockSource::Local => true,
+        };
+        let start = self.network.clock.start_of(first, Slot(0));
+        is_synchronised && now.wall >= inputs.built && now.wall < start
     }
 }
 
@@ -465,4 +505,33 @@ impl DoubleSignProtection {
 fn any_forged(checks: impl Iterator<Item = SignatureCheck>) -> bool {
     let looked_at = checks.filter(|check| *check != SignatureCheck::Skipped);
     looked_at.take(SIGNATURES_MAX).any(|check| check == SignatureCheck::Forged)
+}
+
+/// Our newest block among the stored headers, on all forks, from `heights` below the tip upwards.
+fn newest_block(own: PublicKey, heights: u64, tip: &Point, db: &dyn Reader) -> Option<BlockRecord> {
+    let from = Height(tip.height.0.saturating_sub(heights));
+    let mut newest: Option<BlockRecord> = None;
+    for (_, stored) in tables::headers(db, from) {
+        let header = &stored.header.header;
+        let (round, slot) = (header.round, header.slot);
+        let is_newer = newest.is_none_or(|newest| (newest.round, newest.slot) < (round, slot));
+        if header.forger == own && !header.is_further() && is_newer {
+            newest = Some(BlockRecord { round, slot, hash: stored.header.hash() });
+        }
+    }
+    newest
+}
+
+/// The newest block that we forged in the slot `from` or later, by the record of our duties. It tells of blocks that the
+/// database no longer holds.
+fn newest_duty(from: (Round, Slot), db: &dyn Reader) -> Option<BlockRecord> {
+    let duties = tables::entries(db, Table::Duties, tables::duty_key(from.0, from.1));
+    let forged = duties.filter_map(|(key, value)| {
+        let (round, slot) = tables::parse_duty_key(&key)?;
+        match tables::parse(&value)? {
+            DutyRecord::Forged(hash) => Some(BlockRecord { round, slot, hash }),
+            DutyRecord::Missed(_) => None,
+        }
+    });
+    forged.last()
 }

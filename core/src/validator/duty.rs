@@ -13,18 +13,16 @@
 //! - *Forged*, or our key has signed a block there: we do nothing. A second block would be a second signature for the slot.
 //! - *Missed* for any other reason: we still can forge, and do. The new record replaces the old one.
 //!
-//! Not here: who is the juror (`rules/plan.rs`), what is in the block (`rules/validity.rs`), and its way into the chain
-//! (`own_block` in `node/blocks.rs`).
+//! Not here: who is the juror (`rules/plan.rs`), what is in the block (`rules/validity.rs`), and
+//! how the node adds it to the chain.
 
 mod expected;
-mod further;
 mod needed;
 #[cfg(test)]
 mod tests;
 
 use std::collections::VecDeque;
 
-use super::evidence::EvidenceKeeper;
 use crate::blocks::chain::Chain;
 use crate::blocks::mempool::Mempool;
 use crate::contract::event_context::EventContext;
@@ -36,6 +34,7 @@ use crate::rules::quorum::is_two_thirds;
 use crate::rules::refusal::Refusal;
 use crate::rules::sealed::SealedState;
 use crate::rules::validity::IdentifiedTx;
+use crate::rules::written::number_of;
 use crate::types::address::Address;
 use crate::types::block::Block;
 use crate::types::checkpoint::Voter;
@@ -47,23 +46,25 @@ use crate::types::point::Point;
 use crate::types::sign::{BlockRecord, SignRecord, SignState};
 use crate::types::tx::{Body, Tx};
 
-use expected::Expected;
+use super::evidence::EvidenceKeeper;
+use expected::UpcomingSlots;
 use needed::NeededBlocks;
 
-/// We try to forge from the first of these parts of our slot until the second, in percent (§8).
+/// We forge between `FROM_PERCENT` and `UNTIL_PERCENT` of our slot (§8).
 const FROM_PERCENT: u64 = 10;
 pub(crate) const UNTIL_PERCENT: u64 = 80;
-/// The same with a pace, for a record. The block still has to reach the next juror.
+/// The part of our slot in which we forge if the network has a pace and a record is waiting. The
+/// rest is left for the block to reach the next juror.
 const PACED_PERCENT: (u64, u64) = (0, 97);
 /// Up to this part of our slot, and no longer, we wait for the bodies of a better chain, and for peers to share our tip. A hostile
 /// juror can see to it that neither ever happens (`docs/protocol/08-blocks.md`).
-const PATIENCE_PERCENT: u64 = 50;
-/// A try that failed is repeated after this part of the slot.
+const WAIT_PERCENT: u64 = 50;
+/// A failed attempt to forge is repeated after this percentage of a slot.
 const RETRY_PERCENT: u64 = 5;
 /// Heartbeats are sent within this first part of a round, in percent of a slot: early enough for the first block, and not all
 /// at the same moment.
 const HEARTBEAT_PERCENT: u64 = 8;
-/// So many of the latest duties are shown in `status`.
+/// How many of our latest duties `status` shows.
 const RECENT_MAX: usize = 64;
 /// Rounds whose duties are read back at start.
 const ROUNDS_READ: u64 = 48;
@@ -99,19 +100,19 @@ pub struct Forged {
 pub struct DutyKeeper {
     own: Address,
     /// The present slot, while it is ours and has no record yet.
-    open: Option<(Round, Slot)>,
-    /// Why the last try to forge in it failed.
-    why: Option<MissReason>,
-    expected: Expected,
+    open_slot: Option<(Round, Slot)>,
+    /// Why the last attempt to forge in the open slot failed. `None` if no slot is open.
+    last_failure: Option<MissReason>,
+    upcoming: UpcomingSlots,
     needed: NeededBlocks,
     /// Our last block since the start, and when we may try to forge a further one on it.
-    last: Option<(Point, Timestamp)>,
+    last_block: Option<(Point, Timestamp)>,
     heartbeat_sent: Option<Round>,
     recent: VecDeque<Duty>,
     forged: u64,
     missed: u64,
     refused_signature: u64,
-    /// The wall time of the next thing to do.
+    /// The wall time at which `tick` next has work.
     due: Timestamp,
 }
 
@@ -120,11 +121,11 @@ impl DutyKeeper {
     pub fn open(own: Address, network: &Network, now: Now, db: &dyn Reader) -> DutyKeeper {
         let mut keeper = DutyKeeper {
             own,
-            open: None,
-            why: None,
-            expected: Expected::default(),
+            open_slot: None,
+            last_failure: None,
+            upcoming: UpcomingSlots::default(),
             needed: NeededBlocks::default(),
-            last: None,
+            last_block: None,
             heartbeat_sent: None,
             recent: VecDeque::new(),
             forged: 0,
@@ -138,7 +139,7 @@ impl DutyKeeper {
             if let (Some((round, slot)), Some(record)) =
                 (tables::parse_duty_key(&key), tables::parse(&value))
             {
-                keeper.remember(round, slot, &record);
+                keeper.push_recent(round, slot, &record);
             }
         }
         keeper
@@ -164,8 +165,9 @@ impl DutyKeeper {
         self.heartbeat_sent == Some(round)
     }
 
-    /// Whether the heartbeat of this round is due. If so, it counts as sent, and the caller has to send it. Not in an event that `is_guarded`:
-    /// it has written to the sign state already, and the next event is soon enough.
+    /// Whether the heartbeat of this round is due. If so, it counts as sent, and the caller must
+    /// send it. `is_guarded` means that this event has already written to the sign state, so the
+    /// heartbeat waits for the next one.
     pub fn heartbeat(
         &mut self,
         now: Now,
@@ -173,7 +175,7 @@ impl DutyKeeper {
         network: &Network,
         is_guarded: bool,
     ) -> bool {
-        // Each HN draws its own moment.
+        // Each member sends at its own pseudo-random moment.
         let draw = hash("heartbeat", &[&self.own.0, &round.0.to_be_bytes()]).leading_u64();
         let within = (network.clock.slot_ms * HEARTBEAT_PERCENT / 100).max(1);
         let at = network.clock.start_of(round, Slot(0)).plus(draw % within);
@@ -189,8 +191,8 @@ impl DutyKeeper {
         true
     }
 
-    /// Looks at the present slot, and forges if the slot is ours, its time has come and nothing stands against it. The caller
-    /// takes the block into the chain and then calls [`DutyKeeper::settled`].
+    /// Forges a block if the current slot is ours, its time has come and nothing prevents it. The
+    /// caller adds the block to the chain and then calls [`DutyKeeper::record_forged`].
     pub fn tick(
         &mut self,
         ctx: &mut EventContext,
@@ -199,72 +201,70 @@ impl DutyKeeper {
     ) -> Option<Forged> {
         let clock = &inputs.network.clock;
         let at = clock.at(ctx.now.wall);
-        self.needed.look(ctx.now.wall, inputs);
-        if self.open.is_some() && self.open != at {
-            let (round, slot) = self.open.expect("just looked");
-            self.finish(ctx, round, slot, DutyRecord::Missed(self.reason()));
+        self.needed.update(ctx.now.wall, inputs);
+        debug_assert!(self.open_slot.is_some() || self.last_failure.is_none());
+        if let Some((round, slot)) = self.open_slot.filter(|open| Some(*open) != at) {
+            self.record_outcome(ctx, round, slot, DutyRecord::Missed(self.miss_reason()));
         }
         self.due = at.map_or(clock.origin, |(round, slot)| clock.end_of(round, slot));
         let (round, slot) = at?;
         if inputs.distrust.is_none() {
-            self.record_passed(ctx, inputs, (round, slot));
+            self.record_skipped_slots(ctx, inputs, (round, slot));
         }
         let plan = inputs.chain.plan(round);
         if plan.juror(slot) != Some(&self.own) || round < inputs.network.first_round {
             // The slot may have been ours a moment ago. A late block of the round before can name another seal, and then this
             // round has other jurors. Such a slot does not count as missed.
-            (self.open, self.why) = (None, None);
+            (self.open_slot, self.last_failure) = (None, None);
             return None;
         }
         let start = clock.start_of(round, slot);
-        let pace_ms = inputs
-            .chain
-            .anchor_of(round)
-            .state
-            .pace_ms()
-            .filter(|_| inputs.mempool.has_waiting_record());
+        let pace_ms = inputs.chain.anchor_of(round).state.pace_ms();
+        let pace_ms = pace_ms.filter(|_| inputs.mempool.has_waiting_record());
         let (from, until) = pace_ms.map_or((FROM_PERCENT, UNTIL_PERCENT), |_| PACED_PERCENT);
         let [from, until] = [from, until].map(|it| start.plus(clock.slot_ms * it / 100));
-        if let Some(pace_ms) = pace_ms.filter(|_| self.may_go_on(inputs.chain, (round, slot))) {
-            return self.forge_further(ctx, inputs, signed, (pace_ms, until));
+        if let Some(pace_ms) =
+            pace_ms.filter(|_| self.may_forge_further(inputs.chain, (round, slot)))
+        {
+            return self.forge_further(ctx, inputs, signed, pace_ms, until);
         }
         // Between beats a slot is a duty only if a block is needed while there is time to forge it. A seal slot is for records.
-        let is_in_time = ctx.now.wall < until || self.open.is_some();
+        let is_in_time = ctx.now.wall < until || self.open_slot.is_some();
         let is_duty = match clock.is_forging(slot) {
             true => {
                 inputs.chain.beats(round).has(round)
-                    || is_in_time && is_needed(inputs, round, &ctx.db)
+                    || is_in_time && is_block_needed(inputs, round, &ctx.db)
             }
             false => is_in_time && pace_ms.is_some(),
         };
         if !is_duty {
-            (self.open, self.why) = (None, None);
+            (self.open_slot, self.last_failure) = (None, None);
             return None;
         }
         // We ask about this very slot. If our clock was ahead for a while, later ones may be over already, which says nothing
         // about this one.
-        if self.open != Some((round, slot)) && is_over(ctx, (round, slot), until) {
+        if self.open_slot != Some((round, slot)) && is_outcome_final(ctx, round, slot, until) {
             return None;
         }
-        self.open = Some((round, slot));
+        self.open_slot = Some((round, slot));
         if ctx.now.wall < from {
             self.due = from;
             return None;
         }
         if ctx.now.wall >= until {
-            self.finish(ctx, round, slot, DutyRecord::Missed(self.reason()));
+            self.record_outcome(ctx, round, slot, DutyRecord::Missed(self.miss_reason()));
             return None;
         }
-        match self.forge(ctx, inputs, signed, (round, slot)) {
+        match self.forge(ctx, inputs, signed, round, slot) {
             Ok(forged) => Some(forged),
             Err(why) => {
-                self.why = Some(why);
+                self.last_failure = Some(why);
                 // Try again soon even if nothing else happens. Some reasons pass with time alone, such as a header whose body
                 // never comes.
                 let again = (clock.slot_ms * RETRY_PERCENT / 100).max(1);
                 self.due = ctx.now.wall.plus(again).min(until);
                 if why == MissReason::AlreadySigned {
-                    self.finish(ctx, round, slot, DutyRecord::Missed(why));
+                    self.record_outcome(ctx, round, slot, DutyRecord::Missed(why));
                 }
                 None
             }
@@ -276,7 +276,7 @@ impl DutyKeeper {
         let Forged { block, point, .. } = forged;
         let header = &block.header.header;
         let (round, slot) = (header.round, header.slot);
-        self.last = Some((*point, header.timestamp));
+        self.last_block = Some((*point, header.timestamp));
         let mut record = DutyRecord::Missed(MissReason::Refused);
         if accepted {
             let messages = u32::try_from(block.messages.len()).expect("bounded");
@@ -284,7 +284,7 @@ impl DutyKeeper {
             record = DutyRecord::Forged(point.hash);
         }
         if !header.is_further() {
-            self.finish(ctx, round, slot, record);
+            self.record_outcome(ctx, round, slot, record);
         }
     }
 
@@ -307,17 +307,22 @@ impl DutyKeeper {
 
     /// Records as missed those slots of ours that the clock has passed since we last looked, and that have no record. The process
     /// was frozen, or the machine slept; or the clock has jumped ahead, which looks the same from here.
-    fn record_passed(&mut self, ctx: &mut EventContext, inputs: &ForgeInputs, now: (Round, Slot)) {
-        for (round, slot) in self.expected.look(now, &self.own, inputs.network, inputs.chain) {
+    fn record_skipped_slots(
+        &mut self,
+        ctx: &mut EventContext,
+        inputs: &ForgeInputs,
+        now: (Round, Slot),
+    ) {
+        for (round, slot) in self.upcoming.update(now, &self.own, inputs.network, inputs.chain) {
             if ctx.db.get(Table::Duties, &tables::duty_key(round, slot)).is_none() {
-                self.finish(ctx, round, slot, DutyRecord::Missed(MissReason::NotRunning));
+                self.record_outcome(ctx, round, slot, DutyRecord::Missed(MissReason::NotRunning));
             }
         }
     }
 
-    /// Why the last try failed; *not running* when there was none.
-    fn reason(&self) -> MissReason {
-        self.why.unwrap_or(MissReason::NotRunning)
+    /// Why the last attempt to forge failed, or `NotRunning` if there was none.
+    fn miss_reason(&self) -> MissReason {
+        self.last_failure.unwrap_or(MissReason::NotRunning)
     }
 
     fn forge(
@@ -325,10 +330,11 @@ impl DutyKeeper {
         ctx: &mut EventContext,
         inputs: &ForgeInputs,
         signed: &SignState,
-        (round, slot): (Round, Slot),
+        round: Round,
+        slot: Slot,
     ) -> Result<Forged, MissReason> {
         may_forge(ctx.now, inputs, (round, slot))?;
-        let (block, left_out) = build(ctx.now, inputs, round)?;
+        let (block, left_out) = build_block(ctx.now, inputs, round)?;
         let point = block.header.point();
         let record = SignRecord::Block(BlockRecord { round, slot, hash: point.hash });
         let Ok(signed) = signed.admit(record) else {
@@ -341,14 +347,20 @@ impl DutyKeeper {
     }
 
     /// Records how a slot of ours has ended.
-    fn finish(&mut self, ctx: &mut EventContext, round: Round, slot: Slot, record: DutyRecord) {
-        self.open = None;
-        self.why = None;
+    fn record_outcome(
+        &mut self,
+        ctx: &mut EventContext,
+        round: Round,
+        slot: Slot,
+        record: DutyRecord,
+    ) {
+        self.open_slot = None;
+        self.last_failure = None;
         if let DutyRecord::Missed(why) = record {
             ctx.out.note(Note::SlotMissed { round, slot, why });
         }
         ctx.db.put(Table::Duties, tables::duty_key(round, slot), &record);
-        self.remember(round, slot, &record);
+        self.push_recent(round, slot, &record);
         match record {
             DutyRecord::Forged(_) => self.forged += 1,
             DutyRecord::Missed(_) => self.missed += 1,
@@ -356,7 +368,7 @@ impl DutyKeeper {
     }
 
     /// Adds a duty to those that `status` shows.
-    fn remember(&mut self, round: Round, slot: Slot, record: &DutyRecord) {
+    fn push_recent(&mut self, round: Round, slot: Slot, record: &DutyRecord) {
         let (forged, missed) = match record {
             DutyRecord::Forged(hash) => (Some(*hash), None),
             DutyRecord::Missed(why) => (None, Some(*why)),
@@ -366,10 +378,52 @@ impl DutyKeeper {
             self.recent.pop_front();
         }
     }
+
+    /// Whether our chain ends with our last block, which is of this slot and final.
+    fn may_forge_further(&self, chain: &Chain, at: (Round, Slot)) -> bool {
+        let tip = chain.tip();
+        let is_last = self.last_block.is_some_and(|(point, _)| point == tip.point);
+        is_last && tip.at == Some(at) && tip.point == chain.adopted().point() && !chain.is_behind()
+    }
+
+    /// Forges another block in our slot, on our own sealed block, if the pace allows it and the
+    /// block would hold a record (`docs/protocol/19-rules-2.md`).
+    ///
+    /// Further blocks are not written to the sign state. We remember our last block only in memory,
+    /// so after a restart we forge no more in its slot, and never twice on one parent.
+    fn forge_further(
+        &mut self,
+        ctx: &EventContext,
+        inputs: &ForgeInputs,
+        signed: &SignState,
+        pace_ms: u64,
+        until: Timestamp,
+    ) -> Option<Forged> {
+        let (now, (_, since)) = (ctx.now.wall, self.last_block.as_mut()?);
+        if now >= until || inputs.distrust.is_some() {
+            return None;
+        }
+        let from = since.plus(pace_ms);
+        if now < from || inputs.signing_blocked.is_some() {
+            self.due = self.due.min(if now < from { from } else { now.plus(pace_ms) });
+            return None;
+        }
+        let built = build_block(ctx.now, inputs, inputs.chain.tip().at?.0).ok();
+        let Some((block, left_out)) =
+            built.filter(|(block, _)| block.messages.iter().any(|it| number_of(it).is_some()))
+        else {
+            // No waiting record fits: its writer's share is used up, or the record before it is
+            // missing.
+            *since = now.plus(inputs.network.clock.slot_ms * RETRY_PERCENT / 100);
+            self.due = self.due.min(since.plus(pace_ms));
+            return None;
+        };
+        Some(Forged { point: block.header.point(), block, signed: *signed, left_out })
+    }
 }
 
 /// Builds and signs a block on our tip.
-fn build(
+fn build_block(
     now: Now,
     inputs: &ForgeInputs,
     round: Round,
@@ -395,10 +449,10 @@ fn build(
     })
 }
 
-/// Whether the present slot has its final record. A slot is recorded as missed when its time to forge is over. If that time has
-/// not come yet, our clock was ahead when we wrote this, and we can still forge. Only where our key has signed a block already, it
-/// stays so.
-fn is_over(ctx: &EventContext, (round, slot): (Round, Slot), until: Timestamp) -> bool {
+/// Whether the outcome of the current slot is recorded for good. A miss that is on record before
+/// the deadline `until` was written while our clock was ahead. We may then still forge, unless our
+/// key has already signed a block for the slot.
+fn is_outcome_final(ctx: &EventContext, round: Round, slot: Slot, until: Timestamp) -> bool {
     let Some(record) = ctx.db.get(Table::Duties, &tables::duty_key(round, slot)) else {
         return false;
     };
@@ -412,7 +466,7 @@ fn is_over(ctx: &EventContext, (round, slot): (Round, Slot), until: Timestamp) -
 }
 
 /// Whether there is a reason for a block outside a beat.
-fn is_needed(inputs: &ForgeInputs, round: Round, db: &dyn Reader) -> bool {
+fn is_block_needed(inputs: &ForgeInputs, round: Round, db: &dyn Reader) -> bool {
     let chain = inputs.chain;
     inputs.mempool.waiting().next().is_some()
         || inputs.evidence.due(chain.state(), round, chain.sealed().seal).next().is_some()
@@ -435,8 +489,7 @@ fn may_forge(now: Now, inputs: &ForgeInputs, at: (Round, Slot)) -> Result<(), Mi
     let clock = &inputs.network.clock;
     // We wait for the bodies of a better chain in the first half of the slot only. A seal that is not adopted yet holds us up in
     // both halves.
-    let patient =
-        now.wall < clock.start_of(at.0, at.1).plus(clock.slot_ms * PATIENCE_PERCENT / 100);
+    let patient = now.wall < clock.start_of(at.0, at.1).plus(clock.slot_ms * WAIT_PERCENT / 100);
     let waits_for_seal = inputs.chain.is_beyond_bound(best.point.height.next());
     if inputs.chain.is_behind()
         || waits_for_seal

@@ -18,13 +18,13 @@ use crate::types::evidence::{Evidence, Offence, OffenceKind};
 use crate::types::point::SealRef;
 use crate::types::tx::TxKey;
 
-/// So many pieces are kept of each kind, 600 KiB at most: one for every fourth HN of the largest registry. The oldest leave
-/// first.
+/// How many pieces of evidence are kept of each kind: one for every fourth member of the largest
+/// registry, 600 KiB at most. The oldest is evicted first.
 const KEPT_MAX: usize = 1_024;
-/// So many pieces go into one block of ours. The rest comes with later blocks.
+/// The most pieces of evidence that we put into one block. The rest wait for later blocks.
 const PER_BLOCK_MAX: usize = 32;
 
-/// Keeps the evidence, in memory and on disk.
+/// Keeps evidence of double signing, in memory and on disk.
 #[derive(Debug, Default)]
 pub struct EvidenceKeeper {
     kept: BTreeMap<Offence, Evidence>,
@@ -47,7 +47,7 @@ impl EvidenceKeeper {
         }
         ctx.db.put(Table::Evidence, tables::evidence_key(&offence), &evidence);
         self.kept.insert(offence, evidence);
-        while let Some(oldest) = self.surplus(&offence.kind) {
+        while let Some(oldest) = self.next_to_evict(&offence.kind) {
             ctx.db.delete(Table::Evidence, tables::evidence_key(&oldest));
             self.kept.remove(&oldest);
         }
@@ -68,7 +68,7 @@ impl EvidenceKeeper {
         due.take(PER_BLOCK_MAX).map(|(_, evidence)| evidence)
     }
 
-    /// How many pieces are kept.
+    /// How many pieces of evidence are kept.
     pub fn count(&self) -> usize {
         self.kept.len()
     }
@@ -93,8 +93,8 @@ impl EvidenceKeeper {
         status.collect()
     }
 
-    /// The oldest piece of this kind, if there are too many of the kind.
-    fn surplus(&self, kind: &OffenceKind) -> Option<Offence> {
+    /// The oldest evidence of this kind, if there are too many of the kind.
+    fn next_to_evict(&self, kind: &OffenceKind) -> Option<Offence> {
         let alike = |offence: &&Offence| {
             std::mem::discriminant(&offence.kind) == std::mem::discriminant(kind)
         };

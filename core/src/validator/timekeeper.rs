@@ -16,16 +16,16 @@ use crate::types::sign::SignState;
 
 /// When the wall clock moves by more than this against the monotonic clock, somebody has set it.
 const STEP_MS: u64 = 500;
-/// A clock that nobody has set may still gain or lose so many milliseconds in a second: it drifts, and NTP corrects it at
-/// half this rate.
+/// A clock that nobody has set may still gain or lose this many milliseconds per second: it drifts,
+/// and NTP corrects it at half this rate.
 const SLEW_PER_MILLE: u64 = 1;
 
-/// Watches both clocks, event by event.
+/// Decides at each event whether the wall clock can be trusted for signing.
 #[derive(Debug, Default)]
 pub struct Timekeeper {
     /// By how much the wall clock should be ahead of the monotonic one, and when we last adapted this to slow drift.
-    expected: Option<(i128, Monotonic)>,
-    /// The clock was set: it is trusted again from this moment on.
+    expected_offset: Option<(i128, Monotonic)>,
+    /// When the wall clock is trusted again after somebody has set it.
     untrusted_until: Option<Monotonic>,
     distrust: Option<ClockDistrust>,
 }
@@ -47,7 +47,7 @@ impl Timekeeper {
         ahead: bool,
     ) -> Vec<Note> {
         let mut notes = Vec::new();
-        if let Some(ms) = self.step(now) {
+        if let Some(ms) = self.detect_step(now) {
             self.untrusted_until = Some(now.mono.plus(network.clock.slot_ms));
             notes.push(Note::ClockStepped { ms });
         }
@@ -55,7 +55,7 @@ impl Timekeeper {
             self.untrusted_until = None;
         }
         let ahead = ahead.then_some(ClockDistrust::AheadOfPeers);
-        let distrust = self.judge(now, network, built, signed).or(ahead);
+        let distrust = self.local_distrust(now, network, built, signed).or(ahead);
         if distrust != self.distrust {
             self.distrust = distrust;
             notes.push(Note::ClockTrust { distrust });
@@ -64,27 +64,27 @@ impl Timekeeper {
     }
 
     /// By how many milliseconds somebody has set the wall clock since the last event, if it was set.
-    fn step(&mut self, now: Now) -> Option<i64> {
+    fn detect_step(&mut self, now: Now) -> Option<i64> {
         let offset = now.wall_less_mono();
-        let Some((expected, since)) = self.expected else {
-            self.expected = Some((offset, now.mono));
+        let Some((expected, since)) = self.expected_offset else {
+            self.expected_offset = Some((offset, now.mono));
             return None;
         };
         let moved = offset - expected;
         if moved.unsigned_abs() > u128::from(STEP_MS) {
-            self.expected = Some((offset, now.mono));
+            self.expected_offset = Some((offset, now.mono));
             return Some(i64::try_from(moved).unwrap_or(i64::MAX));
         }
         // Follow a slow drift. Events may be so close that the allowance between them is less than a millisecond: then wait
         // until it is a whole one, or rounding would swallow it.
         let allowance = i128::from(now.mono.since(since) * SLEW_PER_MILLE / 1000);
         if allowance > 0 {
-            self.expected = Some((expected + moved.clamp(-allowance, allowance), now.mono));
+            self.expected_offset = Some((expected + moved.clamp(-allowance, allowance), now.mono));
         }
         None
     }
 
-    fn judge(
+    fn local_distrust(
         &self,
         now: Now,
         network: &Network,

@@ -6,26 +6,29 @@ use crate::types::hash::Hash;
 use crate::types::key::PublicKey;
 use crate::types::sign::VoteRecord;
 
-/// The reasons for such a heartbeat.
+/// Decides when we send an extra heartbeat, which makes an idle network seal a round.
 pub(crate) struct Waking {
-    /// Whether the next one is wanted. The first after a start is.
+    /// Whether we should send an extra heartbeat. True after a start and after the members have
+    /// changed.
     pub is_wanted: bool,
     /// Our last vote before the start, as long as we have been a voter ever since.
     vote_before: Option<Option<VoteRecord>>,
     /// The digest of the registry and the active members at the last seal.
     members: (Hash, Vec<PublicKey>),
-    /// The first round in which those can be heard whom the last change of the registry has brought.
+    /// The first round in which the members that were last added to the registry can send
+    /// heartbeats.
     newcomers_round: Option<Round>,
 }
 
 impl Waking {
-    /// At a start with this seal and this last vote.
+    /// Starts from the newest seal and the last vote in our sign state.
     pub fn new(sealed: &Anchor, own: &PublicKey, vote: Option<VoteRecord>) -> Waking {
         let vote_before = is_voter(sealed, own).then_some(vote);
         Waking { is_wanted: true, vote_before, members: members(sealed), newcomers_round: None }
     }
 
-    /// A round seal is adopted. Voters change only when enough are heard in one round, so all answer a change of the members.
+    /// Asks for a heartbeat if a new round seal has changed the members. All members send one,
+    /// because the voters change only when enough are heard in one round.
     pub fn adopted(&mut self, sealed: &Anchor, own: &PublicKey) {
         self.vote_before.take_if(|_| !is_voter(sealed, own));
         let before = std::mem::replace(&mut self.members, members(sealed));
@@ -41,7 +44,8 @@ impl Waking {
         self.newcomers_round == Some(round)
     }
 
-    /// Whether we are a voter, and have signed no vote since the start. Until then nothing shows that this program can.
+    /// Whether we are a voter and have signed no vote since the start, so that nothing shows yet
+    /// that this version can vote.
     pub fn awaits_vote(&self, last: Option<VoteRecord>) -> bool {
         self.vote_before == Some(last)
     }

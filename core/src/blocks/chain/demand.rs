@@ -1,5 +1,6 @@
 //! Which rounds are beats, and when other rounds need blocks (`docs/protocol/19-rules-2.md`).
 
+use crate::types::network::RuleSet;
 use super::Chain;
 use crate::contract::tables::Reader;
 use crate::rules::beats::{Beats, BlockBeats};
@@ -20,14 +21,16 @@ impl Chain {
 
     /// Whether a round with this anchor is a beat. `None` if the anchor's state is gone, since the members can change the beats.
     pub(crate) fn is_beat(&self, anchor: &SealRef, round: Round) -> Option<bool> {
-        let is_known = !self.has_rules_2() || self.plans.anchor(anchor).is_some();
+        let is_known = !self.rule_set().has_idle_rounds() || self.plans.anchor(anchor).is_some();
         is_known.then(|| self.beats_by(anchor).has(round))
     }
 
     /// Whether the newest adopted seal has rules 2.
     pub fn has_rules_2(&self) -> bool {
-        self.sealed().state.has_rules_2()
-    }
+        self.sealed().state.has_rules_2() }
+
+/// The rules that hold after the newest adopted seal.
+pub(crate) fn rule_set(&self) -> RuleSet { self.sealed().state.rule_set() }
 
     /// The schedules of beats for a block of `round` that is our tip or follows it.
     pub(super) fn block_beats(&self, round: Round) -> BlockBeats {

@@ -35,7 +35,7 @@ impl Chain {
     /// Whether a block of this height is too far above the newest certified seal to be forged or taken.
     pub(crate) fn is_beyond_bound(&self, height: Height) -> bool {
         let blocks = BOUND_ROUNDS * u64::from(self.network.clock.slots);
-        self.has_rules_2() && height.0 > self.newest_certified().height.0.saturating_add(blocks)
+        self.rule_set().bounds_unsealed_blocks() && height.0 > self.newest_certified().height.0.saturating_add(blocks)
     }
 
     /// Checks a further block, one in the same slot as its parent. `None` means no objection.
@@ -71,7 +71,7 @@ impl Chain {
             || self.is_main(point, db) && self.first_open(db)?.at?.0 == round;
         let history = history::inclusion(db, point.height, point.height.0)?.root(point.hash.0)?;
         let seal = last.quick_after((round, *point), history, time);
-        (self.has_rules_2() && is_of_one_round && last.may_precede(&seal)).then_some(seal)
+        (self.rule_set().has_quick_seals() && is_of_one_round && last.may_precede(&seal)).then_some(seal)
     }
 
     /// The first block of the best chain that is not final.

@@ -88,7 +88,7 @@ impl Chain {
     /// The slot that a header occupies. A juror may sign only one header for each.
     pub(super) fn forged_slot(&self, header: &Header) -> ForgedSlot {
         let (round, slot, height) = header.place();
-        (round, slot, header.forger, height.filter(|_| self.has_rules_2()))
+        (round, slot, header.forger, height.filter(|_| self.rule_set().has_further_blocks()))
     }
 
     /// Whether we have taken two other headers of the same juror for the same slot before this one.

@@ -133,7 +133,7 @@ impl Sync {
         }
         search.ask_at = ctx.now.mono;
         let is_step =
-            |it: &&Entry| chain.has_rules_2() && it.point.height == chain.adopted().height.next();
+            |it: &&Entry| chain.rule_set().has_late_views() && it.point.height == chain.adopted().height.next();
         let step = chain.wanted_entry().filter(is_step).filter(|it| !it.stored);
         if let Some(step) = step.filter(|_| !self.bodies.contains_key(&from)) {
             self.request_bodies(ctx, from, vec![step.point], Purpose::OtherChain);

@@ -15,14 +15,14 @@ use crate::types::key::PublicKey;
 /// The most endings that are kept. The oldest is evicted for a new one.
 const ENDINGS_MAX: usize = 64;
 
-/// Why a request is over.
+/// Why a request to join has ended without an admission.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) enum Ending {
-    /// Our operator has declined it. The other members still have it.
+    /// Our operator has declined the request. The other members can still grant it.
     Declined,
     /// The member who had invited has revoked the invitation.
     Revoked { by: PublicKey },
-    /// It was not decided in time, or the member who had invited has left.
+    /// The request was not decided in time, or the inviter has left.
     Expired,
 }
 
@@ -30,7 +30,6 @@ pub(crate) enum Ending {
 pub(super) struct Endings(BTreeMap<PublicKey, (Ending, Timestamp)>);
 
 impl Endings {
-    /// The endings that the database has.
     pub fn open(db: &dyn Reader) -> Endings {
         let read = |(key, until): (Vec<u8>, Timestamp)| {
             let (applicant, ending) = codec::decode(&key, key.len()).ok()?;
@@ -40,11 +39,11 @@ impl Endings {
     }
 
     /// How the last request of an applicant ended.
-    pub fn of(&self, applicant: &PublicKey) -> Option<Ending> {
+    pub fn get(&self, applicant: &PublicKey) -> Option<Ending> {
         self.0.get(applicant).map(|(ending, _)| *ending)
     }
 
-    /// Records an ending. The invitation was good `until` then.
+    /// Records how an applicant's request has ended. `until` is when its invitation expires.
     pub fn add(
         &mut self,
         db: &mut Overlay,
@@ -69,7 +68,6 @@ impl Endings {
         }
     }
 
-    /// Forgets the endings of those who have become members after all.
     pub fn remove_members(&mut self, db: &mut Overlay, is_member: impl Fn(&PublicKey) -> bool) {
         let members: Vec<PublicKey> = self.0.keys().copied().filter(is_member).collect();
         members.iter().for_each(|key| self.remove(db, key));
@@ -97,6 +95,6 @@ mod tests {
         disk.write(batch);
         let endings = Endings::open(&disk);
         assert_eq!(endings.0.len(), ENDINGS_MAX);
-        assert_eq!([0, 1].map(|it| endings.of(&PublicKey([it; 32]))), [None, Some(revoked)]);
+        assert_eq!([0, 1].map(|it| endings.get(&PublicKey([it; 32]))), [None, Some(revoked)]);
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of requests to join: which are accepted, and which one gives way when there are too many.
+//! Tests of requests to join: which are accepted, and which is evicted when there are too many.
 
 use super::*;
 use crate::contract::event::PeerId;
@@ -9,8 +9,8 @@ use crate::types::invitation::Voucher;
 use crate::types::key::SecretKey;
 use crate::types::name::Name;
 
-/// The verdict on a request of dora.
-fn stands() -> JoinVerdict {
+/// The verdict that accepts dora's request.
+fn pending_verdict() -> JoinVerdict {
     JoinVerdict::Stands { name: Name::parse("dora").expect("a name"), is_taken: false }
 }
 
@@ -60,8 +60,8 @@ impl Fixture {
 fn invitation_serves_one_applicant() {
     let mut test = Fixture::new();
     let request = test.request(3, 50, 60);
-    assert_eq!(test.receive(0, 9, &request), (stands(), vec![2]), "founder 2 is told");
-    assert_eq!(test.receive(0, 9, &request), (stands(), vec![]), "the same again");
+    assert_eq!(test.receive(0, 9, &request), (pending_verdict(), vec![2]), "founder 2 is told");
+    assert_eq!(test.receive(0, 9, &request), (pending_verdict(), vec![]), "the same again");
     let other = test.request(3, 50, 61);
     assert_eq!(test.receive(0, 9, &other), (JoinVerdict::Used, vec![]));
     let member = test.request(3, 51, 4);
@@ -92,7 +92,7 @@ fn old_invitation_is_refused_but_members_pass_on_what_came_in_time() {
     let mut test = Fixture::new();
     let request = test.request(3, 50, 60);
     assert_eq!(test.receive(8, 9, &request).0, JoinVerdict::Expired);
-    assert_eq!(test.receive(8, 2, &request).0, stands());
+    assert_eq!(test.receive(8, 2, &request).0, pending_verdict());
     let mut forget = |day: u64| {
         let network = &test.builder.network;
         let mut ctx = fixture::event_context(network, day * DAY_MS, &test.disk);
@@ -109,7 +109,7 @@ fn member_that_fills_the_list_loses_places_to_others_until_they_have_as_many() {
     let full = u8::try_from(REQUESTS_MAX).expect("few");
     for number in 0..full {
         let request = test.request(2, 100 + number, 60 + number);
-        assert_eq!(test.receive(0, 2, &request).0, stands());
+        assert_eq!(test.receive(0, 2, &request).0, pending_verdict());
     }
     let one_more = test.request(2, 99, 59);
     assert_eq!(test.receive(0, 2, &one_more).0, JoinVerdict::Full);
@@ -120,7 +120,7 @@ fn member_that_fills_the_list_loses_places_to_others_until_they_have_as_many() {
         })
         .collect();
     let half = REQUESTS_MAX / 2;
-    assert!(verdicts[..half].iter().all(|verdict| *verdict == stands()));
+    assert!(verdicts[..half].iter().all(|verdict| *verdict == pending_verdict()));
     assert!(verdicts[half..].iter().all(|verdict| *verdict == JoinVerdict::Full));
     assert_eq!(test.requests.list().count(), REQUESTS_MAX);
 }
@@ -147,7 +147,7 @@ fn requests_outlive_a_restart() {
 fn invitation_stays_used_when_its_guest_is_a_member() {
     let mut test = Fixture::new();
     let request = test.request(3, 50, 60);
-    assert_eq!(test.receive(0, 9, &request).0, stands());
+    assert_eq!(test.receive(0, 9, &request).0, pending_verdict());
     let network = test.builder.network.clone();
     let mut state = test.builder.anchor.state.clone();
     let guest = Registered::member(network.address_of(&key(60).public()), None, 1);

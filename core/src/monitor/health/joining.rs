@@ -15,7 +15,7 @@ impl Verdict {
     /// Adds where the admission of a node stands. `status` is the one that was judged.
     pub fn with_admission(self, status: &Status, admission: Option<&Admission>) -> Verdict {
         let Some(admission) = admission else { return self };
-        let Some(reason) = reason(status, admission) else { return self };
+        let Some(reason) = admission_reason(status, admission) else { return self };
         let mut reasons = self.reasons;
         // The new reason says all that the hint for observers would guess at.
         for hint in reasons.iter_mut().filter(|it| it.code == "observer") {
@@ -31,8 +31,9 @@ impl Verdict {
     }
 }
 
-/// Nothing if the node may be an observer on purpose, or if it has been dropped and has not asked again.
-fn reason(status: &Status, admission: &Admission) -> Option<Reason> {
+/// Describes how far this node's admission has come. `None` if it may be an observer on purpose, or
+/// if it has been dropped and has not asked again.
+fn admission_reason(status: &Status, admission: &Admission) -> Option<Reason> {
     // On a network that anybody may read, a node that is no member still does the work of an observer.
     let is_refused = status.sync.refused;
     let [waiting, failed] = [Health::Starting, Health::Degraded]
@@ -43,7 +44,7 @@ fn reason(status: &Status, admission: &Admission) -> Option<Reason> {
     let (code, health, text) = match admission.stage {
         JoinStage::Unknown | JoinStage::NotAsked if is_former => return None,
         JoinStage::NotAsked if !is_refused => return None,
-        JoinStage::Unknown => ("join_unknown", waiting, unknown(status)),
+        JoinStage::Unknown => ("join_unknown", waiting, unknown_text(status)),
         JoinStage::NotAsked => (
             "join_not_asked",
             waiting,
@@ -81,7 +82,7 @@ fn reason(status: &Status, admission: &Admission) -> Option<Reason> {
                  Who said no can still run `hypernode members admit {name} KEY`, with the key from your `hypernode key show`"
             ),
         ),
-        JoinStage::Accepted => ("join_accepted", waiting, accepted(admission, status.time)),
+        JoinStage::Accepted => ("join_accepted", waiting, accepted_text(admission, status.time)),
         JoinStage::Admitted => (
             "join_admitted",
             waiting,
@@ -91,7 +92,7 @@ fn reason(status: &Status, admission: &Admission) -> Option<Reason> {
     Some(Reason::new(code, health, text))
 }
 
-fn unknown(status: &Status) -> String {
+fn unknown_text(status: &Status) -> String {
     let why = match status.peers.dialled + status.peers.accepted {
         0 => "no member is connected",
         _ => "no member has answered, and those of version 0.2.0 never do",
@@ -101,7 +102,7 @@ fn unknown(status: &Status) -> String {
     )
 }
 
-fn accepted(admission: &Admission, now: Timestamp) -> String {
+fn accepted_text(admission: &Admission, now: Timestamp) -> String {
     let yes = list(&admission.yes);
     match admission.time_in_words(now) {
         Some(time) => format!("{yes} said yes, you are in {time}"),

@@ -4,7 +4,7 @@ use super::{Health, Reason};
 use crate::contract::status::{Standing, Status};
 
 /// Why a node that was a member is not one any more.
-pub fn lost(status: &Status) -> Option<Reason> {
+pub fn lost_membership(status: &Status) -> Option<Reason> {
     let (what, way_back) = match status.ledger {
         Some(_) => (
             "this node has lost its registration",
@@ -35,11 +35,11 @@ pub fn lost(status: &Status) -> Option<Reason> {
 
 /// Whether the node was a member of a private network, and is refused blocks now.
 pub(super) fn is_shut_out(status: &Status) -> bool {
-    status.standing == Some(Standing::Former) && status.sync.refused
+    status.standing.is_some_and(|it| it.is_shut_out(status.sync.refused))
 }
 
-/// For the other members: seals depend on somebody who has left.
-pub fn leaving(status: &Status) -> Option<Reason> {
+/// A hint for the remaining members that seals still depend on voters who have left.
+pub fn leaving_voters_hint(status: &Status) -> Option<Reason> {
     let is_news = !status.leaving.is_empty() && status.standing != Some(Standing::StillNeeded);
     let text = || {
         format!(

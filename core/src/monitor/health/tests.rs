@@ -1,7 +1,7 @@
-//! Facts in, health and reasons out.
+//! Checks which health and which reasons follow from a node's status.
 
 use super::Health::{self, Degraded, Halted, Healthy, Starting, Syncing};
-use super::{SETTLE_MS, Verdict, judge, seal_age, why_unsigned};
+use super::{STARTUP_GRACE_MS, Verdict, judge, seal_age, why_unsigned};
 use crate::contract::note::ClockDistrust;
 use crate::contract::status::{HaltStatus, OpenSeal, RulesStatus, Standing, Status, UpdateStatus};
 use crate::fixture;
@@ -10,12 +10,12 @@ use crate::types::name::Name;
 use crate::types::seal::Step;
 use crate::types::sign::UnprovenReason;
 
-/// As in the status to begin with.
+/// The timing that the fixture's status has.
 const SLOT_MS: u64 = 2_000;
 const ROUND_MS: u64 = 12_000;
 
-/// A masternode of four in round 30 whose network does its work: the round before is sealed.
-fn well() -> Status {
+/// The status of a healthy masternode, one of four, in round 30. The round before is sealed.
+fn healthy_status() -> Status {
     let mut status = fixture::status();
     (status.masternode, status.uptime_ms) = (true, 3_600_000);
     status.round = Some(Round(30));
@@ -27,7 +27,7 @@ fn well() -> Status {
     status
 }
 
-fn open(voted_percent: u8, late: bool) -> Option<OpenSeal> {
+fn open_seal(voted_percent: u8, late: bool) -> Option<OpenSeal> {
     Some(OpenSeal {
         index: 30,
         view: 1,
@@ -44,10 +44,10 @@ fn open(voted_percent: u8, late: bool) -> Option<OpenSeal> {
 }
 
 fn prepared(round: Round) -> Option<OpenSeal> {
-    open(100, false).map(|open| OpenSeal { prepared_round: Some(round), ..open })
+    open_seal(100, false).map(|open| OpenSeal { prepared_round: Some(round), ..open })
 }
 
-fn nobody(status: &mut Status) {
+fn disconnect_all(status: &mut Status) {
     let peers = &mut status.peers;
     (peers.dialled, peers.accepted, peers.masternodes) = (0, 0, 0);
     (peers.dial_list, peers.sharing_tip) = (0, 0);
@@ -95,12 +95,12 @@ const CASES: [(&str, Change, Health, &[&str]); 42] = [
     ),
     ("an observer", |it| it.masternode = false, Healthy, &["observer"]),
     // Peers.
-    ("nobody is connected", nobody, Degraded, &["no_peers"]),
+    ("nobody is connected", disconnect_all, Degraded, &["no_peers"]),
     (
         "nobody is connected, just started",
         |it| {
-            nobody(it);
-            it.uptime_ms = SETTLE_MS - 1;
+            disconnect_all(it);
+            it.uptime_ms = STARTUP_GRACE_MS - 1;
         },
         Starting,
         &["no_peers"],
@@ -109,7 +109,7 @@ const CASES: [(&str, Change, Health, &[&str]); 42] = [
     (
         "the only member of a network",
         |it| {
-            nobody(it);
+            disconnect_all(it);
             it.peers.to_dial = 0;
         },
         Healthy,
@@ -118,7 +118,7 @@ const CASES: [(&str, Change, Health, &[&str]); 42] = [
     (
         "an observer with nobody to dial",
         |it| {
-            nobody(it);
+            disconnect_all(it);
             (it.peers.to_dial, it.masternode) = (0, false);
         },
         Degraded,
@@ -148,12 +148,12 @@ const CASES: [(&str, Change, Health, &[&str]); 42] = [
         Degraded,
         &["no_blocks"],
     ),
-    ("a view has failed, all vote", |it| it.seal.open = open(80, true), Healthy, &[]),
-    ("votes come in", |it| it.seal.open = open(60, false), Healthy, &[]),
-    ("too few voters", |it| it.seal.open = open(60, true), Degraded, &["votes_missing"]),
+    ("a view has failed, all vote", |it| it.seal.open = open_seal(80, true), Healthy, &[]),
+    ("votes come in", |it| it.seal.open = open_seal(60, false), Healthy, &[]),
+    ("too few voters", |it| it.seal.open = open_seal(60, true), Degraded, &["votes_missing"]),
     (
         "an observer, who hears no votes",
-        |it| (it.seal.open, it.masternode) = (open(0, true), false),
+        |it| (it.seal.open, it.masternode) = (open_seal(0, true), false),
         Healthy,
         &["observer"],
     ),
@@ -288,7 +288,7 @@ const CASES: [(&str, Change, Health, &[&str]); 42] = [
     (
         "halted, and nobody is connected",
         |it| {
-            nobody(it);
+            disconnect_all(it);
             let (code, message) = ("rival_seal".to_owned(), "two certificates".to_owned());
             it.halt = Some(HaltStatus { code, message, at: Timestamp(1), index: 9 });
         },
@@ -300,7 +300,7 @@ const CASES: [(&str, Change, Health, &[&str]); 42] = [
 #[test]
 fn health_follows_from_facts() {
     for (name, change, health, codes) in CASES {
-        let mut status = well();
+        let mut status = healthy_status();
         change(&mut status);
         let verdict = judge(&status);
         let found: Vec<&str> = verdict.reasons.iter().map(|reason| reason.code.as_str()).collect();
@@ -320,8 +320,8 @@ fn failed_storage_is_the_worst_and_names_health_as_json_does() {
 
 #[test]
 fn reason_not_to_sign_is_given_only_to_masternodes_that_cannot_sign() {
-    let mut status = well();
-    nobody(&mut status);
+    let mut status = healthy_status();
+    disconnect_all(&mut status);
     assert_eq!(why_unsigned(&status), None);
     status.clock.distrust = Some(ClockDistrust::Stepped);
     assert!(why_unsigned(&status).is_some_and(|why| why.starts_with("nothing is signed: ")));
@@ -331,8 +331,8 @@ fn reason_not_to_sign_is_given_only_to_masternodes_that_cannot_sign() {
 
 #[test]
 fn silent_voters_are_named_and_the_node_itself_before_others() {
-    let mut status = well();
-    let mut late = open(60, true);
+    let mut status = healthy_status();
+    let mut late = open_seal(60, true);
     if let Some(late) = &mut late {
         (late.missing, late.missing_count) = (vec!["tB".to_owned(), "tC".to_owned()], 3);
         late.missing_names = vec![None, Name::parse("cleo").ok()];
@@ -350,9 +350,9 @@ fn silent_voters_are_named_and_the_node_itself_before_others() {
 #[test]
 fn wrong_clock_is_the_only_reason_given() {
     let said = |distrust, offset_ms, late| {
-        let mut status = well();
+        let mut status = healthy_status();
         (status.clock.distrust, status.clock.peers_offset_ms) = (Some(distrust), Some(offset_ms));
-        (status.seal.open, status.seal.age_rounds) = (open(0, late), Some(9));
+        (status.seal.open, status.seal.age_rounds) = (open_seal(0, late), Some(9));
         let Verdict { health, reasons } = judge(&status);
         assert_eq!((health, reasons.len()), (Degraded, 1), "{reasons:?}");
         reasons[0].text.clone()
@@ -369,8 +369,8 @@ fn wrong_clock_is_the_only_reason_given() {
 
 #[test]
 fn different_network_file_is_named_instead_of_line_and_firewall() {
-    let mut status = well();
-    nobody(&mut status);
+    let mut status = healthy_status();
+    disconnect_all(&mut status);
     assert!(judge(&status).reasons[0].text.contains("firewall"));
     status.peers.other_network = true;
     let said = judge(&status).reasons.remove(0).text;
@@ -380,7 +380,7 @@ fn different_network_file_is_named_instead_of_line_and_firewall() {
 #[test]
 fn seal_of_a_network_with_a_pace_may_come_in_the_first_slot_of_the_next_round() {
     let age = |pace_ms, slot, age_rounds| {
-        let mut status = well();
+        let mut status = healthy_status();
         status.rules = Some(RulesStatus { version: 2, pace_ms, private: false, upgrade: None });
         (status.slot, status.seal.age_rounds) = (Some(Slot(slot)), Some(age_rounds));
         seal_age(&status).expect("the network has begun")

@@ -4,44 +4,49 @@
 
 use std::collections::{BTreeMap, VecDeque};
 
-use super::horizon;
+use super::retention_start;
 use crate::types::address::Address;
 use crate::types::clock::{Monotonic, Now, Timestamp};
 use crate::types::extension::outage::{ENTRIES_MAX, Entry, Fact, LINKS_MAX, Log};
 
 /// A node without connections is alone when it has heard no member for this long. Less is an ordinary reconnect.
 const ALONE_MS: u64 = 30_000;
-/// Connections that fail for one cause have all been silent since about the same time, give or take this.
-const TOGETHER_MS: u64 = 45_000;
-/// A member that has said goodbye is recorded as missed after this time. Its own log has shorter stops.
+/// Connections count as lost together if their last frames arrived within this time of each other.
+const SIMULTANEOUS_MS: u64 = 45_000;
+/// A member that has said goodbye is recorded as missed after this time. Shorter stops appear only in its own log.
 const GOODBYE_MS: u64 = 5_000;
-/// Presence decides sooner than this. If it has not, we record that we do not know.
+/// If a missing member is neither found nor declared away within this time, we record that we are
+/// unsure.
 const UNSURE_MS: u64 = 2 * 60_000;
-/// Looks are much more frequent than this, unless the machine was suspended or its clock was set or not trusted.
+/// A longer gap between two updates is logged as unrecorded time: the machine was suspended, or its
+/// clock was set or not trusted.
 const GAP_MS: u64 = 90_000;
-/// A power cut that is longer than this is noticed by presence.
-const SHORT_CUT_MS: u64 = 2 * 60_000;
-/// A node that still runs so long after it was told to stop goes on: its driver wanted to replace it, and could not.
+/// Power cuts up to this length may be over before the member is declared away.
+const SHORT_POWER_CUT_MS: u64 = 2 * 60_000;
+/// Recording resumes if the node still runs this long after it was told to stop. That happens when
+/// the driver has failed to replace it.
 const STOPPING_MS: u64 = 10_000;
 /// How many ended connections are remembered.
 const LOSSES_MAX: usize = 64;
 
-/// What presence says about each other member.
+/// The current observation of each other member.
 pub(crate) type Sights = BTreeMap<Address, Sight>;
 
-/// What presence says about a member.
+/// Whether a member is online now, according to `Presence`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Sight {
     There,
-    /// It should be there and is not. `is_away` says that nobody has found it either.
+    /// The member should be connected and is not. `is_away` means that the search for it has failed
+    /// too.
     Missing {
         since: Timestamp,
         said_goodbye: bool,
         is_away: bool,
     },
-    /// We have no connection to it, and none of those who should have one misses it. That is usual in a large network.
+    /// We have no connection to the member, and nobody who should have one misses it. That is usual
+    /// in a large network.
     NotMissed,
-    /// Presence is not looking at the moment.
+    /// This node is not tracking who is online at the moment.
     Unwatched,
 }
 
@@ -49,33 +54,34 @@ pub(crate) enum Sight {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Loss {
     pub member: Address,
-    /// When its last frame came.
+    /// When the last frame arrived on the connection.
     pub heard_at: Timestamp,
-    /// Whether it was direct, and was not closed to make room for another.
+    /// Whether the connection was direct, and was not closed to make room for another.
     pub was_link: bool,
 }
 
-/// Our log, and what may yet become an entry.
+/// Writes our own log of outages, and holds the observations that may become entries.
 pub(super) struct Recorder {
     /// At most one entry about each member is open, and at most one about ourselves.
     log: Log,
     phase: Phase,
     members: BTreeMap<Address, Member>,
-    /// The newest last.
+    /// Recently lost connections, oldest first. There are at most [`LOSSES_MAX`].
     losses: VecDeque<Loss>,
     /// When we were last connected with a member.
-    in_touch_at: Timestamp,
+    connected_at: Timestamp,
     due: Option<Monotonic>,
 }
 
 enum Phase {
-    /// We have not looked yet, perhaps because the clock is not set. `ran_until` is nothing if there was no log.
+    /// No update has run yet, perhaps because the clock is not set. `ran_until` is the last time at
+    /// which the node is known to have run, if it had a log.
     Opened {
         at: Monotonic,
         ran_until: Option<Timestamp>,
     },
     Running {
-        looked_at: Timestamp,
+        updated_at: Timestamp,
     },
     Stopped {
         at: Timestamp,
@@ -85,11 +91,11 @@ enum Phase {
 /// What we know about a member since our start.
 #[derive(Debug, Default)]
 struct Member {
-    was_there: bool,
-    /// Since when we have not found it.
+    was_online: bool,
+    /// Since when the member has been missing.
     missing_since: Option<Timestamp>,
-    /// Since when presence has been searching for it while we had somebody to ask.
-    sought_since: Option<Monotonic>,
+    /// Since when we have been searching for the member while we had somebody to ask.
+    searching_since: Option<Monotonic>,
 }
 
 impl Recorder {
@@ -101,7 +107,7 @@ impl Recorder {
             phase: Phase::Opened { at: now, ran_until },
             members: BTreeMap::new(),
             losses: VecDeque::new(),
-            in_touch_at: Timestamp(0),
+            connected_at: Timestamp(0),
             due: None,
         }
     }
@@ -114,12 +120,12 @@ impl Recorder {
     pub fn until(&self, now: Timestamp) -> Timestamp {
         match self.phase {
             Phase::Opened { ran_until, .. } => ran_until.unwrap_or_default().min(now),
-            Phase::Running { looked_at } if now.since(looked_at) > GAP_MS => looked_at,
+            Phase::Running { updated_at } if now.since(updated_at) > GAP_MS => updated_at,
             Phase::Running { .. } | Phase::Stopped { .. } => now,
         }
     }
 
-    /// Whether any event may change the log.
+    /// Whether some member is missing, so that any event may change the log.
     pub fn misses_somebody(&self) -> bool {
         self.members.values().any(|member| member.missing_since.is_some())
     }
@@ -129,56 +135,58 @@ impl Recorder {
         self.due
     }
 
-    pub fn lost(&mut self, loss: Loss) {
+    pub fn on_connection_lost(&mut self, loss: Loss) {
         if self.losses.len() == LOSSES_MAX {
             self.losses.pop_front();
         }
         self.losses.push_back(loss);
     }
 
-    /// Brings the log up to date. `is_in_touch` says that some member is connected.
-    pub fn look(&mut self, now: Now, sights: &Sights, is_in_touch: bool) {
-        let looked_at = match self.phase {
+    /// Brings the log up to date. `is_connected` says that some member is connected.
+    pub fn update(&mut self, now: Now, sights: &Sights, is_connected: bool) {
+        let updated_at = match self.phase {
             Phase::Opened { at, ran_until } => {
                 let started = Timestamp(now.wall.0.saturating_sub(now.mono.since(at)));
-                self.begin(started, ran_until);
+                self.record_downtime(started, ran_until);
                 started
             }
-            Phase::Running { looked_at } => looked_at,
+            Phase::Running { updated_at } => updated_at,
             Phase::Stopped { at } if now.wall.since(at) < STOPPING_MS => return,
             Phase::Stopped { at } => {
                 self.close(None, at);
                 at
             }
         };
-        (self.phase, self.due) = (Phase::Running { looked_at: now.wall }, None);
+        (self.phase, self.due) = (Phase::Running { updated_at: now.wall }, None);
         let before = self.log.entries.len();
-        if now.wall.since(looked_at) > GAP_MS {
-            self.add(looked_at, Some(now.wall), Fact::Unrecorded);
+        if now.wall.since(updated_at) > GAP_MS {
+            self.add(updated_at, Some(now.wall), Fact::Unrecorded);
         }
-        self.look_at_own_line(now, is_in_touch || sights.is_empty());
+        self.update_own_connection(now, is_connected || sights.is_empty());
         self.members.retain(|member, _| sights.contains_key(member));
         for (member, sight) in sights {
             self.members
                 .entry(*member)
-                .or_insert_with(|| Member { missing_since: Some(looked_at), ..Member::default() });
-            self.look_at_member(now, *member, *sight, is_in_touch);
+                .or_insert_with(|| Member { missing_since: Some(updated_at), ..Member::default() });
+            self.update_member(now, *member, *sight, is_connected);
         }
         // Old entries go only when one is added, so that their age alone causes no write.
         if self.log.entries.len() != before {
-            self.forget(horizon(now.wall), sights);
+            self.prune(retention_start(now.wall), sights);
         }
-        self.tidy();
+        self.compact();
     }
 
     /// If the member's log shows a power cut that was too short for presence, records when we last heard it. The member itself
     /// cannot know that time.
-    pub fn date_power_cut(&mut self, member: &Address, log: &Log) {
+    pub fn record_short_power_cut(&mut self, member: &Address, log: &Log) {
         let starts = log.entries.iter().filter(|it| it.fact == Fact::Off).filter_map(|it| it.to);
         let Some(started) = starts.max() else { return };
         let losses = self.losses.iter().filter(|loss| loss.member == *member);
         let last = losses.map(|loss| loss.heard_at).filter(|at| *at <= started).max();
-        let Some(heard_at) = last.filter(|at| started.since(*at) <= SHORT_CUT_MS) else { return };
+        let Some(heard_at) = last.filter(|at| started.since(*at) <= SHORT_POWER_CUT_MS) else {
+            return;
+        };
         let is_recorded = |entry: &Entry| {
             matches!(entry.fact, Fact::Missed { member: it, .. } if it == *member)
                 && entry.to.is_none_or(|to| to > heard_at)
@@ -186,26 +194,26 @@ impl Recorder {
         if !self.log.entries.iter().any(is_recorded) {
             let fact = Fact::Missed { member: *member, was_heard: true, said_goodbye: false };
             self.add(heard_at, Some(started.max(heard_at.plus(1))), fact);
-            self.tidy();
+            self.compact();
         }
     }
 
-    /// Records that the node stops in order. Returns false if it has not begun to record.
+    /// Records that the node shuts down cleanly. Returns false if it is not recording.
     pub fn stop(&mut self, now: Now) -> bool {
-        let Phase::Running { looked_at } = self.phase else { return false };
+        let Phase::Running { updated_at } = self.phase else { return false };
         (self.phase, self.due) = (Phase::Stopped { at: now.wall }, None);
         self.close(None, now.wall);
-        if now.wall.since(looked_at) > GAP_MS {
-            self.add(looked_at, Some(now.wall), Fact::Unrecorded);
+        if now.wall.since(updated_at) > GAP_MS {
+            self.add(updated_at, Some(now.wall), Fact::Unrecorded);
         }
         self.add(now.wall, None, Fact::Stopped);
-        self.tidy();
+        self.compact();
         true
     }
 
     /// Records the time since the last run. Entries about others stay open: those members may still be away.
-    fn begin(&mut self, started: Timestamp, ran_until: Option<Timestamp>) {
-        self.in_touch_at = started;
+    fn record_downtime(&mut self, started: Timestamp, ran_until: Option<Timestamp>) {
+        self.connected_at = started;
         let Some(ran_until) = ran_until.map(|at| at.min(started)) else {
             self.log.since = started;
             return;
@@ -225,22 +233,23 @@ impl Recorder {
         }
     }
 
-    fn look_at_own_line(&mut self, now: Now, is_in_touch: bool) {
-        if is_in_touch {
-            self.in_touch_at = now.wall;
+    fn update_own_connection(&mut self, now: Now, is_connected: bool) {
+        if is_connected {
+            self.connected_at = now.wall;
             return self.close(None, now.wall);
         }
         if self.open_entry(None).is_some() {
             return;
         }
-        // A dead connection stays open until it times out, so its last frame says more than our last look.
+        // A dead connection stays open until it times out, so the time of its last frame is more
+        // exact than that of our last update.
         let heard_at = self.losses.iter().map(|loss| loss.heard_at).max();
-        let heard_at = heard_at.filter(|at| self.in_touch_at.since(*at) <= TOGETHER_MS);
-        let from = heard_at.unwrap_or(self.in_touch_at);
+        let heard_at = heard_at.filter(|at| self.connected_at.since(*at) <= SIMULTANEOUS_MS);
+        let from = heard_at.unwrap_or(self.connected_at);
         if let left @ 1.. = from.plus(ALONE_MS).since(now.wall) {
             return self.wake_at(now.mono.plus(left));
         }
-        let is_last = |loss: &&Loss| loss.was_link && from.since(loss.heard_at) <= TOGETHER_MS;
+        let is_last = |loss: &&Loss| loss.was_link && from.since(loss.heard_at) <= SIMULTANEOUS_MS;
         let mut links: Vec<_> = self.losses.iter().filter(is_last).map(|it| it.member).collect();
         links.sort();
         links.dedup();
@@ -248,13 +257,13 @@ impl Recorder {
         self.add(from, None, Fact::Alone { links });
     }
 
-    fn look_at_member(&mut self, now: Now, address: Address, sight: Sight, is_in_touch: bool) {
+    fn update_member(&mut self, now: Now, address: Address, sight: Sight, is_connected: bool) {
         let has_entry = self.open_entry(Some(address)).map(|entry| entry.fact.clone());
         let Some(member) = self.members.get_mut(&address) else { return };
         let (since, said_goodbye, is_away) = match sight {
             Sight::There | Sight::NotMissed => {
-                let was_there = member.was_there || sight == Sight::There;
-                *member = Member { was_there, ..Member::default() };
+                let was_online = member.was_online || sight == Sight::There;
+                *member = Member { was_online, ..Member::default() };
                 return self.close(Some(address), now.wall);
             }
             Sight::Unwatched => return,
@@ -263,13 +272,13 @@ impl Recorder {
         // Presence may have begun to miss the member before it learnt when the last frame came.
         let heard = self.losses.iter().filter(|loss| loss.member == address).map(|it| it.heard_at);
         let from = *member.missing_since.get_or_insert_with(|| heard.fold(since, Ord::max));
-        if !is_in_touch && !said_goodbye {
-            member.sought_since = None;
+        if !is_connected && !said_goodbye {
+            member.searching_since = None;
         }
         let wait_ms = if said_goodbye { GOODBYE_MS } else { UNSURE_MS };
-        let record_at = member.sought_since.get_or_insert(now.mono).plus(wait_ms);
+        let record_at = member.searching_since.get_or_insert(now.mono).plus(wait_ms);
         let fact = match is_away || said_goodbye {
-            true => Fact::Missed { member: address, was_heard: member.was_there, said_goodbye },
+            true => Fact::Missed { member: address, was_heard: member.was_online, said_goodbye },
             false => Fact::Unsure { member: address },
         };
         match has_entry {
@@ -283,7 +292,7 @@ impl Recorder {
     }
 
     /// Drops entries that are too old, or are about former members.
-    fn forget(&mut self, horizon: Timestamp, members: &Sights) {
+    fn prune(&mut self, horizon: Timestamp, members: &Sights) {
         self.log.since = self.log.since.max(horizon);
         self.log.entries.retain(|entry| {
             entry.to.is_none_or(|to| to >= horizon)
@@ -295,19 +304,19 @@ impl Recorder {
     ///
     /// The member with the most entries loses its oldest, so one that keeps coming and going pushes out only its own past. Two of its
     /// entries become one that says "unknown", because no entry would mean that all was well.
-    fn tidy(&mut self) {
+    fn compact(&mut self) {
         let entries = &mut self.log.entries;
         entries.sort();
         entries.dedup();
         while entries.len() > ENTRIES_MAX {
-            let mut places: BTreeMap<Option<Address>, Vec<usize>> = BTreeMap::new();
-            for (place, entry) in entries.iter().enumerate().filter(|(_, it)| it.to.is_some()) {
-                places.entry(entry.fact.subject()).or_default().push(place);
+            let mut indexes: BTreeMap<Option<Address>, Vec<usize>> = BTreeMap::new();
+            for (index, entry) in entries.iter().enumerate().filter(|(_, it)| it.to.is_some()) {
+                indexes.entry(entry.fact.subject()).or_default().push(index);
             }
-            match places.iter().max_by_key(|(_, places)| places.len()) {
-                Some((subject, places)) if places.len() >= 2 => {
-                    let second = entries.remove(places[1]);
-                    let first = &mut entries[places[0]];
+            match indexes.iter().max_by_key(|(_, indexes)| indexes.len()) {
+                Some((subject, indexes)) if indexes.len() >= 2 => {
+                    let second = entries.remove(indexes[1]);
+                    let first = &mut entries[indexes[0]];
                     first.to = first.to.max(second.to);
                     first.fact = subject.map_or(Fact::Unrecorded, |member| Fact::Unsure { member });
                 }

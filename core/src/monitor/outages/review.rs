@@ -1,10 +1,11 @@
-//! Weighs the members' logs against each other, and finds out how each member was at each moment (`docs/protocol.md` §21).
+//! Compares the members' logs to find out when each member was online (`docs/protocol.md` §21).
 //!
-//! In this order, the first that knows decides:
+//! The first of these sources that has an answer decides:
 //!
 //! 1. The member itself, if it admits that it did not run or reached nobody. It can harm only its own record with that.
 //! 2. This node, if it ran and reached some member.
-//! 3. The member itself, if it says that all was well. So nobody can blacken a member that keeps a log.
+//! 3. The member itself, if it says that all was well. So nobody can frame a member that keeps a
+//!    log.
 //! 4. The other members. What only one of them says is marked, and does not count against the member.
 //!
 //! A member that reached nobody is not always to blame: the only member that it was connected with may have failed. See
@@ -13,41 +14,42 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::history::{Cause, History, Source, State};
-use super::horizon;
-use super::timeline::{Piece, Timeline};
+use super::retention_start;
+use super::timeline::{Span, Timeline};
 use crate::types::address::Address;
 use crate::types::clock::Timestamp;
 use crate::types::extension::outage::{Entry, Fact, Log};
 
 /// Two members date the same loss up to this far apart, because each has last heard the other at a different ping.
-const PING_MS: u64 = 45_000;
+const PING_SKEW_MS: u64 = 45_000;
 /// When a member is back, it takes up to this long until all connections are there again. That time is nobody's outage.
 const RECONNECT_MS: u64 = 2 * 60_000;
 
-/// The logs of all members, as far as this node holds them.
+/// Computes each member's outages from all the logs that this node holds.
 pub(crate) struct Review<'a> {
     own: Address,
-    writers: BTreeMap<Address, Writer<'a>>,
+    writers: BTreeMap<Address, MemberLog<'a>>,
     now: Timestamp,
 }
 
 /// A member that keeps a log.
-struct Writer<'a> {
+struct MemberLog<'a> {
     log: &'a Log,
     /// The log is complete up to this time.
     until: Timestamp,
-    account: Timeline<Account<'a>>,
+    report: Timeline<SelfReport<'a>>,
 }
 
 /// What a member says about itself.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Account<'a> {
+enum SelfReport<'a> {
     Unknown,
-    /// It ran, and was connected with some member.
-    InTouch,
-    /// It did not run.
+    /// The member was running and connected with another member.
+    Connected,
+    /// The member was not running.
     Down(Cause, Source),
-    /// It ran, and had lost its direct connections to these members, and all others.
+    /// The member was running without any connection. These are the members to which it had been
+    /// connected directly.
     Alone(&'a [Address]),
 }
 
@@ -55,7 +57,7 @@ enum Account<'a> {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Testimony {
     None,
-    There,
+    Online,
     Missing(Cause),
     /// The witness reached nobody. But the member had said goodbye, or was its only direct connection.
     Lost(Cause),
@@ -68,73 +70,77 @@ impl<'a> Review<'a> {
         logs: impl Iterator<Item = (Address, &'a Log, Timestamp)>,
         now: Timestamp,
     ) -> Review<'a> {
-        let writer = |log, until| Writer { log, until, account: Timeline::new(Account::Unknown) };
+        let writer =
+            |log, until| MemberLog { log, until, report: Timeline::new(SelfReport::Unknown) };
         let writers = logs.map(|(member, log, until)| (member, writer(log, until))).collect();
         let mut review = Review { own, writers, now };
-        let accounts: Vec<_> =
-            review.writers.iter().map(|(member, it)| review.account(member, it)).collect();
-        for (writer, account) in review.writers.values_mut().zip(accounts) {
-            writer.account = account;
+        let reports: Vec<_> =
+            review.writers.iter().map(|(member, it)| review.report(member, it)).collect();
+        for (writer, report) in review.writers.values_mut().zip(reports) {
+            writer.report = report;
         }
         review
     }
 
-    /// The past of a member. That nobody missed it before `joined` means nothing.
+    /// Computes when a member was online. It does not count as online before `joined`, although
+    /// nobody missed it then.
     pub fn history(&self, member: &Address, joined: Timestamp) -> History {
         let witnesses = self.writers.iter().filter(|(witness, _)| *witness != member);
         let testimonies: Vec<_> =
-            witnesses.map(|(it, writer)| (*it, writer.about(member))).collect();
-        let nothing = Timeline::new(Account::Unknown);
-        let account = self.writers.get(member).map_or(&nothing, |writer| &writer.account);
+            witnesses.map(|(it, writer)| (*it, writer.testimony_about(member))).collect();
+        let nothing = Timeline::new(SelfReport::Unknown);
+        let report = self.writers.get(member).map_or(&nothing, |writer| &writer.report);
         let changes = testimonies.iter().flat_map(|(_, it)| it.changes());
-        let changes = changes.chain(account.changes()).chain([joined]);
+        let changes = changes.chain(report.changes()).chain([joined]);
         let mut states = Timeline::new(State::Unknown);
-        for (from, to) in spans(changes, horizon(self.now), self.now) {
-            let state = match account.at(from) {
-                Account::Down(cause, source) => State::Out(cause, source),
-                Account::Alone(_) => State::Unknown,
-                account => self.weigh(account == Account::InTouch, &testimonies, from),
+        for (from, to) in split_at_times(changes, retention_start(self.now), self.now) {
+            let state = match report.at(from) {
+                SelfReport::Down(cause, source) => State::Out(cause, source),
+                SelfReport::Alone(_) => State::Unknown,
+                report => {
+                    self.state_from_witnesses(report == SelfReport::Connected, &testimonies, from)
+                }
             };
             let is_too_early = state == State::Present && from < joined;
             states.set(from, to, if is_too_early { State::Unknown } else { state });
         }
-        for piece in account.pieces(horizon(self.now), self.now) {
-            if let Account::Alone(links) = piece.value {
-                self.judge_alone(member, links, (piece.from, piece.to), &mut states);
+        for span in report.spans(retention_start(self.now), self.now) {
+            if let SelfReport::Alone(links) = span.value {
+                self.classify_isolation(member, links, span.from, span.to, &mut states);
             }
         }
-        drop_fringes(&mut states, account, self.now);
+        trim_outage_edges(&mut states, report, self.now);
         History { states, now: self.now }
     }
 
     /// What a log says about its writer.
-    fn account(&self, member: &Address, writer: &Writer<'a>) -> Timeline<Account<'a>> {
-        let mut account = Timeline::new(Account::Unknown);
-        account.set(writer.log.since, writer.until, Account::InTouch);
+    fn report(&self, member: &Address, writer: &MemberLog<'a>) -> Timeline<SelfReport<'a>> {
+        let mut report = Timeline::new(SelfReport::Unknown);
+        report.set(writer.log.since, writer.until, SelfReport::Connected);
         for (entry, to) in writer.entries() {
             match &entry.fact {
                 Fact::Stopped => {
-                    account.set(entry.from, to, Account::Down(Cause::Stopped, Source::Itself));
+                    report.set(entry.from, to, SelfReport::Down(Cause::Stopped, Source::OwnLog));
                 }
-                Fact::Alone { links } => account.set(entry.from, to, Account::Alone(links)),
+                Fact::Alone { links } => report.set(entry.from, to, SelfReport::Alone(links)),
                 Fact::Off => {
                     // Nobody heard the last moments of a member that was alone.
-                    let was_alone = matches!(account.before(entry.from), Account::Alone(_));
+                    let was_alone = matches!(report.before(entry.from), SelfReport::Alone(_));
                     let heard_at = self.last_heard(member, entry.from, to).filter(|_| !was_alone);
-                    let source = heard_at.map_or(Source::ItselfUndated, |_| Source::Itself);
+                    let source = heard_at.map_or(Source::OwnLogUndated, |_| Source::OwnLog);
                     let from = heard_at.unwrap_or(entry.from).max(entry.from);
-                    // What it saw between its last write and the power cut is lost.
-                    account.set(entry.from, from, Account::Unknown);
-                    account.set(from, to, Account::Down(Cause::Off, source));
+                    // What the member saw between its last write and the power cut is lost.
+                    report.set(entry.from, from, SelfReport::Unknown);
+                    report.set(from, to, SelfReport::Down(Cause::Off, source));
                 }
                 Fact::Unrecorded | Fact::Missed { .. } | Fact::Unsure { .. } => {}
             }
         }
-        // A process that was frozen finds its connections dead, and must not blame its line for that.
+        // A process that was frozen finds its connections dead, and must not blame its uplink for that.
         for (entry, to) in writer.entries().filter(|(it, _)| it.fact == Fact::Unrecorded) {
-            account.set(entry.from, to, Account::Unknown);
+            report.set(entry.from, to, SelfReport::Unknown);
         }
-        account
+        report
     }
 
     /// When a member that went off between these times was last heard by anybody. The latest time counts, so a liar can only shorten
@@ -148,14 +154,15 @@ impl<'a> Review<'a> {
         let entries = self.writers.values().flat_map(|witness| &witness.log.entries);
         let fitting = entries.filter(|entry| {
             matches!(entry.fact, Fact::Missed { member: it, was_heard: true, .. } if it == *member)
-                && (ran <= entry.from.plus(PING_MS) && entry.from < started)
-                && entry.to.is_none_or(|to| started <= to.plus(PING_MS))
+                && (ran <= entry.from.plus(PING_SKEW_MS) && entry.from < started)
+                && entry.to.is_none_or(|to| started <= to.plus(PING_SKEW_MS))
         });
         fitting.map(|entry| entry.from).max()
     }
 
-    /// How a member was at a time for which it admits nothing.
-    fn weigh(
+    /// Decides from witnesses whether a member was online at a time for which it admits no outage.
+    /// `denies` means that its own log says that it was connected.
+    fn state_from_witnesses(
         &self,
         denies: bool,
         testimonies: &[(Address, Timeline<Testimony>)],
@@ -164,7 +171,7 @@ impl<'a> Review<'a> {
         let own = testimonies.iter().find(|(witness, _)| *witness == self.own);
         let own = own.map_or(Testimony::None, |(_, testimony)| testimony.at(time));
         match own {
-            Testimony::There => return State::Present,
+            Testimony::Online => return State::Present,
             Testimony::Missing(cause) => return State::Out(cause, Source::Witnesses),
             Testimony::None | Testimony::Lost(_) if denies => return State::Present,
             Testimony::None | Testimony::Lost(_) => {}
@@ -173,7 +180,7 @@ impl<'a> Review<'a> {
         for testimony in testimonies.iter().map(|(_, it)| it.at(time)) {
             match testimony {
                 Testimony::None => {}
-                Testimony::There => there += 1,
+                Testimony::Online => there += 1,
                 Testimony::Missing(_) => missing += 1,
                 Testimony::Lost(_) => lost += 1,
             }
@@ -191,94 +198,97 @@ impl<'a> Review<'a> {
         } else if lost >= 2 || own == Testimony::Lost(Cause::Stopped) {
             State::Out(cause, Source::Witnesses)
         } else if missing == 1 {
-            State::Out(cause, Source::Hearsay)
+            State::Out(cause, Source::OneWitness)
         } else {
             State::Unknown
         }
     }
 
     /// Sets the states for a span in which a member reached nobody.
-    fn judge_alone(
+    fn classify_isolation(
         &self,
         member: &Address,
         links: &[Address],
-        (start, end): (Timestamp, Timestamp),
+        start: Timestamp,
+        end: Timestamp,
         states: &mut Timeline<State>,
     ) {
         let mut blames = Timeline::new(State::Unknown);
-        let changes = self.writers.values().flat_map(|writer| writer.account.changes());
-        for (from, to) in spans(changes, start, end) {
+        let changes = self.writers.values().flat_map(|writer| writer.report.changes());
+        for (from, to) in split_at_times(changes, start, end) {
             blames.set(from, to, self.blame(member, links, from));
         }
-        for piece in blames.pieces(start, end) {
+        for span in blames.spans(start, end) {
             // The logs disagree about the edges of what has happened to another member. That must not become an outage of this one.
-            let is_substantial = match piece.from == start && !links.is_empty() {
-                true => piece.to == end || piece.ms() >= PING_MS,
-                false => piece.ms() >= RECONNECT_MS,
+            let is_substantial = match span.from == start && !links.is_empty() {
+                true => span.to == end || span.ms() >= PING_SKEW_MS,
+                false => span.ms() >= RECONNECT_MS,
             };
-            match piece.value {
-                // Once its line is known to be dead, it stays dead until it reaches somebody, whatever happens to the others.
+            match span.value {
+                // Once the member's own connection is known to be down, the outage lasts until it
+                // reaches somebody, whatever happens to the others.
                 State::Out(..) if is_substantial => {
-                    return states.set(piece.from, end, piece.value);
+                    return states.set(span.from, end, span.value);
                 }
-                state if is_substantial => states.set(piece.from, piece.to, state),
-                _ => states.set(piece.from, piece.to, State::Present),
+                state if is_substantial => states.set(span.from, span.to, state),
+                _ => states.set(span.from, span.to, State::Present),
             }
         }
     }
 
     /// Whether it was a member's own fault that it reached nobody at this time. `links` are the direct connections that it had lost.
     ///
-    /// When the line of the only open port dies, all members say that they ran and reached nobody. The one that has lost several
+    /// When the uplink of the only open port dies, all members say that they ran and reached nobody. The one that has lost several
     /// direct connections at once is to blame, and those that had only the one to it are not.
     fn blame(&self, member: &Address, links: &[Address], time: Timestamp) -> State {
-        let cut_off = State::Out(Cause::CutOff, Source::Itself);
-        let running = self.running(member, links, time);
+        let cut_off = State::Out(Cause::CutOff, Source::OwnLog);
+        let running = self.running_links(member, links, time);
         let others = || self.writers.iter().filter(|(other, _)| *other != member);
-        let is_anybody_in_touch =
-            || others().any(|(_, it)| it.account.at(time) == Account::InTouch);
+        let is_anybody_connected =
+            || others().any(|(_, it)| it.report.at(time) == SelfReport::Connected);
         match running[..] {
             [] if !links.is_empty() => State::Present,
             [link] if self.is_failed_hub(&link, time) => State::Present,
             [_, _, ..] => cut_off,
-            _ if is_anybody_in_touch() || self.is_failed_hub(member, time) => cut_off,
+            _ if is_anybody_connected() || self.is_failed_hub(member, time) => cut_off,
             [link] => State::Undecided(link),
             [] => State::Unknown,
         }
     }
 
-    /// Whether a member has lost several direct connections and has no other, or several members have lost their only one, to it.
+    /// Whether `hub` is the likely cause of a shared outage: it has lost several direct connections
+    /// and has none left, or it was the only connection of several other members.
     fn is_failed_hub(&self, hub: &Address, time: Timestamp) -> bool {
-        let lost_by = |member: &Address| match self.account_at(member, time) {
-            Account::Alone(links) => self.running(member, links, time),
-            Account::Unknown | Account::InTouch | Account::Down(..) => Vec::new(),
+        let lost_by = |member: &Address| match self.report_at(member, time) {
+            SelfReport::Alone(links) => self.running_links(member, links, time),
+            SelfReport::Unknown | SelfReport::Connected | SelfReport::Down(..) => Vec::new(),
         };
         let dependants = || self.writers.keys().filter(|it| lost_by(it) == [*hub]).count();
-        self.account_at(hub, time) != Account::InTouch
+        self.report_at(hub, time) != SelfReport::Connected
             && (lost_by(hub).len() >= 2 || dependants() >= 2)
     }
 
     /// Those of a member's links that are not known to have been down at this time.
-    fn running(&self, member: &Address, links: &[Address], time: Timestamp) -> Vec<Address> {
+    fn running_links(&self, member: &Address, links: &[Address], time: Timestamp) -> Vec<Address> {
         let has_left = |link: &Address| {
             let mut goodbyes =
                 self.writers.get(member).into_iter().flat_map(|it| it.goodbyes(link));
-            goodbyes.any(|(from, to)| from <= time.plus(PING_MS) && time < to)
+            goodbyes.any(|(from, to)| from <= time.plus(PING_SKEW_MS) && time < to)
         };
-        let is_running = |link: &&Address| match self.account_at(link, time) {
-            Account::Down(..) => false,
-            Account::Unknown => !has_left(link),
-            Account::InTouch | Account::Alone(_) => true,
+        let is_running = |link: &&Address| match self.report_at(link, time) {
+            SelfReport::Down(..) => false,
+            SelfReport::Unknown => !has_left(link),
+            SelfReport::Connected | SelfReport::Alone(_) => true,
         };
         links.iter().filter(is_running).copied().collect()
     }
 
-    fn account_at(&self, member: &Address, time: Timestamp) -> Account<'a> {
-        self.writers.get(member).map_or(Account::Unknown, |writer| writer.account.at(time))
+    fn report_at(&self, member: &Address, time: Timestamp) -> SelfReport<'a> {
+        self.writers.get(member).map_or(SelfReport::Unknown, |writer| writer.report.at(time))
     }
 }
 
-impl<'a> Writer<'a> {
+impl<'a> MemberLog<'a> {
     /// The entries, each with its end. None reaches beyond the time that the log covers.
     fn entries(&self) -> impl Iterator<Item = (&'a Entry, Timestamp)> + use<'a> {
         let until = self.until;
@@ -294,9 +304,9 @@ impl<'a> Writer<'a> {
     }
 
     /// What this writer says about another member.
-    fn about(&self, member: &Address) -> Timeline<Testimony> {
+    fn testimony_about(&self, member: &Address) -> Timeline<Testimony> {
         let mut said = Timeline::new(Testimony::None);
-        said.set(self.log.since, self.until, Testimony::There);
+        said.set(self.log.since, self.until, Testimony::Online);
         for (entry, to) in self.entries().filter(|(it, _)| it.fact.subject() == Some(*member)) {
             let testimony = match entry.fact {
                 Fact::Missed { said_goodbye: true, .. } => Testimony::Missing(Cause::Stopped),
@@ -305,11 +315,11 @@ impl<'a> Writer<'a> {
             };
             said.set(entry.from, to, testimony);
         }
-        for Piece { from, to, value } in self.account.pieces(Timestamp(0), self.until) {
+        for Span { from, to, value } in self.report.spans(Timestamp(0), self.until) {
             match value {
-                Account::InTouch => {}
-                Account::Unknown | Account::Down(..) => said.set(from, to, Testimony::None),
-                Account::Alone(links) => {
+                SelfReport::Connected => {}
+                SelfReport::Unknown | SelfReport::Down(..) => said.set(from, to, Testimony::None),
+                SelfReport::Alone(links) => {
                     let is_only_link = links == [*member];
                     let lost = Testimony::Lost(Cause::Unknown);
                     said.set(from, to, if is_only_link { lost } else { Testimony::None });
@@ -320,34 +330,35 @@ impl<'a> Writer<'a> {
             }
         }
         // A witness that goes or comes back loses and finds the others one after another. They are not away in between.
-        for piece in said.pieces(Timestamp(0), self.until) {
-            let is_going = piece.to < self.until && self.account.at(piece.to) != Account::InTouch;
-            let is_coming = self.account.before(piece.from) != Account::InTouch;
-            let is_fringe =
-                is_going && piece.ms() < PING_MS || is_coming && piece.ms() < RECONNECT_MS;
-            if matches!(piece.value, Testimony::Missing(_)) && is_fringe {
-                said.set(piece.from, piece.to, Testimony::None);
+        for span in said.spans(Timestamp(0), self.until) {
+            let is_going = span.to < self.until && self.report.at(span.to) != SelfReport::Connected;
+            let is_coming = self.report.before(span.from) != SelfReport::Connected;
+            let is_edge =
+                is_going && span.ms() < PING_SKEW_MS || is_coming && span.ms() < RECONNECT_MS;
+            if matches!(span.value, Testimony::Missing(_)) && is_edge {
+                said.set(span.from, span.to, Testimony::None);
             }
         }
         said
     }
 }
 
-/// Witnesses miss a member a little before and after the times that it gives itself. Its own times are the better ones.
-fn drop_fringes(states: &mut Timeline<State>, account: &Timeline<Account>, now: Timestamp) {
-    let admits = |account: Account| matches!(account, Account::Down(..) | Account::Alone(_));
-    for piece in states.pieces(Timestamp(0), now) {
-        let is_seen = matches!(piece.value, State::Out(_, Source::Witnesses | Source::Hearsay));
-        let is_fringe = admits(account.at(piece.to)) && piece.ms() < PING_MS
-            || admits(account.before(piece.from)) && piece.ms() < RECONNECT_MS;
-        if is_seen && is_fringe {
-            states.set(piece.from, piece.to, State::Present);
+/// Removes the short outages that witnesses report just before and after one that the member
+/// reports itself. The member's own times are more exact.
+fn trim_outage_edges(states: &mut Timeline<State>, report: &Timeline<SelfReport>, now: Timestamp) {
+    let admits = |report: SelfReport| matches!(report, SelfReport::Down(..) | SelfReport::Alone(_));
+    for span in states.spans(Timestamp(0), now) {
+        let is_seen = matches!(span.value, State::Out(_, Source::Witnesses | Source::OneWitness));
+        let is_edge = admits(report.at(span.to)) && span.ms() < PING_SKEW_MS
+            || admits(report.before(span.from)) && span.ms() < RECONNECT_MS;
+        if is_seen && is_edge {
+            states.set(span.from, span.to, State::Present);
         }
     }
 }
 
 /// Cuts the time from `start` to `end` at each of these moments.
-fn spans(
+fn split_at_times(
     cuts: impl Iterator<Item = Timestamp>,
     start: Timestamp,
     end: Timestamp,

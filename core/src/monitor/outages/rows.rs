@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
-use super::HeldLog;
+use super::PeerLog;
 use crate::contract::tables::{self, Overlay, Reader, Table};
 use crate::monitor::watchers::Watched;
 use crate::types::address::Address;
@@ -30,8 +30,8 @@ enum Row {
 }
 
 /// All stored logs, by their writers.
-pub(super) fn load(db: &dyn Reader) -> BTreeMap<Address, HeldLog> {
-    let mut logs: BTreeMap<Address, HeldLog> = BTreeMap::new();
+pub(super) fn load(db: &dyn Reader) -> BTreeMap<Address, PeerLog> {
+    let mut logs: BTreeMap<Address, PeerLog> = BTreeMap::new();
     for (writer, row) in keys(db).filter_map(|key| tables::parse(&key[PREFIX.len()..])) {
         let held = logs.entry(writer).or_default();
         match row {

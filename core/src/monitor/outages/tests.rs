@@ -17,20 +17,20 @@ const AWAY: u64 = 90;
 /// The member with the open port.
 const HUB: usize = 0;
 
-/// The member, its times, and the cause.
+/// An outage as the tests compare it: the member, the start and end, and the cause.
 type Listed = (usize, u64, Option<u64>, Cause);
 
 #[derive(Default)]
 struct Board {
     disk: Disk,
-    /// Nothing while it is off, or runs release 0.2.0.
+    /// The node's record of outages. `None` while it is off, or runs release 0.2.0.
     outages: Option<Outages>,
     is_old: bool,
     runs: bool,
     is_line_dead: bool,
     has_said_goodbye: bool,
     started: u64,
-    /// When it has last heard each member, and whether their connection is open.
+    /// When the node last heard each member, and whether their connection is open.
     heard: BTreeMap<usize, (u64, bool)>,
     changes: u64,
     writes: usize,
@@ -62,7 +62,7 @@ fn missed(member: usize, from: u64, to: u64) -> Entry {
 }
 
 impl Homes {
-    /// They have run for 1,000 s.
+    /// Four members that have been running for 1,000 s.
     fn new(count: usize, old: &[usize], is_relayed: bool) -> Homes {
         let boards = (0..count).map(|it| Board { is_old: old.contains(&it), ..Board::default() });
         let mut homes = Homes { boards: boards.collect(), is_relayed, second: 0, frames: 0 };
@@ -82,7 +82,7 @@ impl Homes {
         board.heard.clear();
         let open = || Outages::open(address(member), mono, Timestamp(0), &board.disk);
         board.outages = (!board.is_old).then(open);
-        // What is left of its old connections is reset.
+        // The restart resets what is left of the member's old connections.
         self.others(member).for_each(|other| self.disconnect(other, member));
     }
 
@@ -91,7 +91,7 @@ impl Homes {
     }
 
     fn stop(&mut self, member: usize) {
-        self.give(member, Outages::stop);
+        self.run_event(member, Outages::stop);
         self.cut_power(member);
         self.boards[member].has_said_goodbye = true;
         self.others(member).for_each(|other| self.disconnect(other, member));
@@ -151,7 +151,7 @@ impl Homes {
             connected.extend(is_open.then_some((peer(other), address(other))));
         }
         let changes = board.changes;
-        self.give(member, |outages, ctx| {
+        self.run_event(member, |outages, ctx| {
             if outages.wants_look(ctx.now.mono, changes) {
                 outages.look(ctx, changes, &connected, &sights);
             }
@@ -159,7 +159,7 @@ impl Homes {
     }
 
     /// Gives a member an event, and carries out what follows.
-    fn give(&mut self, member: usize, event: impl FnOnce(&mut Outages, &mut EventContext)) {
+    fn run_event(&mut self, member: usize, event: impl FnOnce(&mut Outages, &mut EventContext)) {
         let now = self.now();
         let Board { outages: Some(outages), disk, .. } = &mut self.boards[member] else { return };
         let (db, out, budget) = (Overlay::new(disk), Outbox::default(), SignatureBudget::default());
@@ -181,12 +181,12 @@ impl Homes {
 
     fn deliver(&mut self, from: usize, to: usize, message: &OutageMessage) {
         if self.reach(from, to) {
-            self.give(to, |it, ctx| it.receive(ctx, (peer(from), Some(address(from))), message));
+            self.run_event(to, |it, ctx| it.receive(ctx, peer(from), Some(address(from)), message));
         }
     }
 
-    /// A member that keeps no honest log gives this one to all others.
-    fn lie(&mut self, liar: usize, entries: Vec<Entry>) {
+    /// Makes a member send a false log to all others.
+    fn send_false_log(&mut self, liar: usize, entries: Vec<Entry>) {
         let log = Log { since: time(0), entries };
         self.others(liar)
             .for_each(|it| self.deliver(liar, it, &OutageMessage::Offer(digest(&log))));
@@ -359,7 +359,7 @@ fn power_cut_that_nobody_saw_has_no_known_beginning() {
 }
 
 #[test]
-fn liar_cannot_blacken_or_clear_another_member() {
+fn false_log_cannot_add_or_hide_an_outage_of_another_member() {
     const LIAR: usize = 3;
     let mut homes = Homes::new(4, &[2, LIAR], false);
     homes.stop(0);
@@ -367,8 +367,8 @@ fn liar_cannot_blacken_or_clear_another_member() {
     homes.start(0);
     homes.run_until(3_000);
     homes.off_until(2, 3_400);
-    homes.lie(LIAR, vec![missed(1, 100, 2_900), missed(2, 100, 2_900)]);
-    assert!(homes.boards[0].outages.as_ref().unwrap().held.contains_key(&address(LIAR)));
+    homes.send_false_log(LIAR, vec![missed(1, 100, 2_900), missed(2, 100, 2_900)]);
+    assert!(homes.boards[0].outages.as_ref().unwrap().peer_logs.contains_key(&address(LIAR)));
     let expected =
         [(0, 1_000, Some(2_000), Cause::Stopped), (2, 3_000, Some(3_401), Cause::Unknown)];
     homes.assert_all_list(&expected);
@@ -381,7 +381,7 @@ fn word_of_a_single_witness_is_marked_and_does_not_count() {
     homes.run_until(2_000);
     homes.start(0);
     homes.run_until(2_010);
-    homes.lie(2, vec![missed(1, 1_200, 1_800)]);
+    homes.send_false_log(2, vec![missed(1, 1_200, 1_800)]);
     let [outage] = homes.history(0, 1).outages()[..] else { panic!("{:?}", homes.list(0)) };
     assert_eq!((outage.confirmed, homes.per_mille(0, 1)), (false, Some(1000)));
 }
@@ -396,9 +396,9 @@ fn member_that_keeps_coming_and_going_fills_no_disk_and_pushes_out_only_its_own_
         homes.run_until(homes.second + 8);
         homes.start(3);
         homes.run_until(homes.second + 1);
-        homes.lie(3, (0..200).map(|it| missed(1, turn + it, turn + it + 1)).collect());
+        homes.send_false_log(3, (0..200).map(|it| missed(1, turn + it, turn + it + 1)).collect());
     }
-    let allowed = 2 * (WRITES_AT_ONCE + (homes.second - began) * 1000 / WRITE_MS + 1);
+    let allowed = 2 * (WRITE_BURST + (homes.second - began) * 1000 / WRITE_MS + 1);
     assert!((homes.boards[0].writes - writes) as u64 <= allowed);
     assert!(homes.boards[0].disk.entries.len() <= 3 * (ENTRIES_MAX + 1));
     assert_eq!(homes.boards[0].outages.as_ref().unwrap().recorder.log().entries.len(), ENTRIES_MAX);
@@ -409,7 +409,7 @@ fn member_that_keeps_coming_and_going_fills_no_disk_and_pushes_out_only_its_own_
 fn log_that_was_not_asked_for_is_ignored_and_each_offer_is_answered_once() {
     let mut homes = Homes::new(3, &[2], false);
     homes.deliver(2, 0, &OutageMessage::Log(Log::default()));
-    assert!(!homes.boards[0].outages.as_ref().unwrap().held.contains_key(&address(2)));
+    assert!(!homes.boards[0].outages.as_ref().unwrap().peer_logs.contains_key(&address(2)));
     let before = homes.frames;
     (0..5).for_each(|_| homes.deliver(2, 0, &OutageMessage::Want));
     assert_eq!(homes.frames, before + 1);

@@ -2,23 +2,23 @@
 
 use crate::types::clock::Timestamp;
 
-/// A value for every moment.
+/// A step function of time: it has one value for every moment.
 #[derive(Debug, Clone)]
 pub(super) struct Timeline<T> {
     /// Each value holds from its time until that of the next one. The first time is 0, times ascend, and neighbours differ.
     steps: Vec<(Timestamp, T)>,
 }
 
-/// A longest span with one value. It includes `from` and not `to`.
+/// A stretch of a timeline in which the value does not change. It includes `from` and not `to`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Piece<T> {
+pub(super) struct Span<T> {
     pub from: Timestamp,
     pub to: Timestamp,
     pub value: T,
 }
 
 impl<T: Copy + PartialEq> Timeline<T> {
-    /// The same value at all times.
+    /// A timeline that has this value at all times.
     pub fn new(value: T) -> Timeline<T> {
         Timeline { steps: vec![(Timestamp(0), value)] }
     }
@@ -43,26 +43,26 @@ impl<T: Copy + PartialEq> Timeline<T> {
         let continues = first > 0 && self.steps[first - 1].1 == value;
         let new = [(!continues).then_some((from, value)), (after != value).then_some((to, after))];
         self.steps.splice(first..end, new.into_iter().flatten());
+        debug_assert!(self.steps.is_sorted_by(|a, b| a.0 < b.0 && a.1 != b.1));
     }
 
-    /// The times at which the value changes.
     pub fn changes(&self) -> impl Iterator<Item = Timestamp> {
         self.steps.iter().map(|(time, _)| *time)
     }
 
-    /// The pieces within a span, the oldest first. The first and the last are cut off at its ends.
-    pub fn pieces(&self, from: Timestamp, to: Timestamp) -> Vec<Piece<T>> {
+    /// The spans between two times, oldest first. The first and the last are clipped to fit.
+    pub fn spans(&self, from: Timestamp, to: Timestamp) -> Vec<Span<T>> {
         let ends = self.changes().skip(1).chain([to]);
-        let pieces = self.steps.iter().zip(ends).map(|(&(start, value), end)| Piece {
+        let spans = self.steps.iter().zip(ends).map(|(&(start, value), end)| Span {
             from: start.max(from),
             to: end.min(to),
             value,
         });
-        pieces.filter(|piece| piece.from < piece.to).collect()
+        spans.filter(|span| span.from < span.to).collect()
     }
 }
 
-impl<T> Piece<T> {
+impl<T> Span<T> {
     pub fn ms(&self) -> u64 {
         self.to.since(self.from)
     }
@@ -82,10 +82,10 @@ mod tests {
             let [from, to, value] = [21, 21, 3].map(|bound| rng.next_u64() % bound);
             timeline.set(Timestamp(from), Timestamp(to), value);
             (from..to).for_each(|at| array[usize::try_from(at).unwrap()] = value);
-            let pieces = timeline.pieces(Timestamp(0), Timestamp(20));
-            let values = pieces.iter().flat_map(|it| (0..it.ms()).map(|_| it.value));
+            let spans = timeline.spans(Timestamp(0), Timestamp(20));
+            let values = spans.iter().flat_map(|it| (0..it.ms()).map(|_| it.value));
             assert_eq!(values.collect::<Vec<_>>(), array);
-            assert_eq!(pieces.len(), array.chunk_by(|a, b| a == b).count());
+            assert_eq!(spans.len(), array.chunk_by(|a, b| a == b).count());
         }
     }
 }

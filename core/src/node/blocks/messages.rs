@@ -1,5 +1,6 @@
 //! Takes signed messages from peers, from clients and from this node into the mempool, where they wait for a block.
 
+use crate::types::network::RuleSet;
 use super::Blocks;
 use crate::contract::event::PeerId;
 use crate::contract::event_context::{Consumer, EventContext};
@@ -54,7 +55,7 @@ impl Blocks {
                 Err(why) => {
                     // We may be behind the switch to rules 2.
                     let is_of_rules_2 = why == Refusal::Record
-                        && matches!(&tx.body, Body::Record(it) if it.is_valid_by(true));
+                        && matches!(&tx.body, Body::Record(it) if it.is_valid_by(RuleSet::V2));
                     let is_provable = why.is_provable() && !is_of_rules_2;
                     if !is_provable {
                         self.relay.keep_for_blocks(id, tx);

@@ -56,8 +56,8 @@ impl OwnMembership {
 
     /// Looks for our key in the registries of the seals from `first` to `last`.
     pub(super) fn search_seals(&mut self, first: u64, last: u64, db: &dyn Reader) {
-        let seals = (first.saturating_sub(1), last);
-        self.was_member = self.was_member || past::was_registered(db, seals, &self.address);
+        let after = first.saturating_sub(1);
+        self.was_member = self.was_member || past::was_registered(db, after, last, &self.address);
     }
 
     /// Reads the registry of the newest certificate, if it has changed.

@@ -189,8 +189,8 @@ impl Joining {
         let forecast = Forecast::new(&replica.network, replica.sealed_state(), next, &coming);
         let can_seal = !monitoring.lacks_voters(replica);
         let sealed_at = |round| can_seal.then(|| replica.chain().finish_of(round));
-        let known = (&self.join_requests, &replica.key.public());
-        keys.iter().map(|key| forecast.report(key, known, sealed_at)).collect()
+        let own = replica.key.public();
+        keys.iter().map(|key| forecast.report(key, &self.join_requests, &own, sealed_at)).collect()
     }
 
     /// The ballots of the voters for this round and the one before, and what we will send next.

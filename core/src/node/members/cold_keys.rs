@@ -30,7 +30,7 @@ pub(super) struct ColdKeyReader {
     /// The blocks up to this height have been read.
     read: Height,
     /// Orders from the block read last whose signatures are not checked yet, each with its writer and round.
-    orders: VecDeque<(ColdOrder, (PublicKey, Round))>,
+    orders: VecDeque<(ColdOrder, PublicKey, Round)>,
     /// The index of the last seal up to which all records have been read.
     seal: Option<u64>,
     /// The cold key of each member at `seal`.
@@ -112,9 +112,9 @@ impl Members {
     /// Verifies and applies waiting orders as far as the event's budget allows. Returns whether all are done.
     fn apply_cold_orders(&mut self, ctx: &mut EventContext, replica: &Replica) -> bool {
         while ctx.budget.left_for(Consumer::Messages) >= 2 {
-            let Some((order, by)) = self.cold_keys.orders.pop_front() else { return true };
+            let Some((order, writer, round)) = self.cold_keys.orders.pop_front() else { return true };
             ctx.budget.spend(2);
-            self.cold_keys.keys.apply(&order, by, &replica.network, &replica.verifier);
+            self.cold_keys.keys.apply(&order, writer, round, &replica.network, &replica.verifier);
         }
         false
     }
@@ -128,7 +128,7 @@ impl Members {
         for tx in block.and_then(|it| tables::body(&ctx.db, &it)).unwrap_or_default() {
             let Body::Record(record) = &tx.body else { continue };
             let order = (record.topic == TOPIC).then(|| ColdOrder::parse(&record.content));
-            reader.orders.extend(order.flatten().map(|it| (it, (tx.sender, tx.round))));
+            reader.orders.extend(order.flatten().map(|it| (it, tx.sender, tx.round)));
         }
     }
 

@@ -15,14 +15,12 @@ use crate::types::endpoint::Endpoint;
 use crate::types::key::PublicKey;
 use crate::types::message::ByeReason;
 
-/// Bans kept at the same time.
+/// The most keys that are banned at the same time.
 const BANS_MAX: usize = 1024;
-/// How long a ban lasts.
 pub const BAN_MS: u64 = 5 * 60_000;
-/// So many bans are shown: the latest ones.
+/// The status shows this many of the latest bans.
 const SHOWN_MAX: usize = 64;
 
-/// The bans in force.
 #[derive(Debug, Default)]
 pub struct Bans {
     keys: BTreeMap<PublicKey, Ban>,
@@ -56,7 +54,6 @@ impl Bans {
         self.keys.len()
     }
 
-    /// Forgets the bans that are over.
     pub fn expire(&mut self, now: Monotonic) {
         self.keys.retain(|_, it| it.until > now);
     }

@@ -3,7 +3,7 @@
 
 use std::net::IpAddr;
 
-use super::dialler::{Connections, Ending, Target};
+use super::dialler::{Connections, DialOutcome, Target};
 use super::{Peer, Peers};
 use crate::contract::discovery::DialFailure;
 use crate::contract::event::PeerId;
@@ -20,26 +20,26 @@ use crate::types::point::Point;
 impl Peers {
     /// The masternodes on our dial list.
     pub fn dial_list(&self) -> impl Iterator<Item = PublicKey> {
-        self.dialler.list().iter().map(|target| target.key)
+        self.dialler.list.iter().map(|target| target.key)
     }
 
     /// Sets the hosts that our operator has named.
     pub(crate) fn set_entry_points(&mut self, hosts: Vec<HostPort>) {
-        self.dialler.set_named(hosts);
+        self.dialler.configured = hosts;
     }
 
     /// A round has begun: sets its dial list, and the members that we dial beside it.
     pub(crate) fn set_targets(
         &mut self,
         list: Vec<Target>,
-        absentees: Vec<Target>,
+        extra_targets: Vec<Target>,
         rotate_at: Monotonic,
     ) {
-        self.dialler.set_targets(list, absentees, rotate_at);
+        self.dialler.set_targets(list, extra_targets, rotate_at);
         for peer in self.peers.values_mut() {
-            peer.on_dial_list = peer.key.is_some_and(|key| self.dialler.has(&key));
+            peer.on_dial_list = peer.key.is_some_and(|key| self.dialler.is_on_list(&key));
         }
-        self.compare_clocks();
+        self.update_majority_clocks();
         self.changes += 1;
         self.due = Monotonic(0);
     }
@@ -50,31 +50,31 @@ impl Peers {
         self.due = Monotonic(0);
     }
 
-    /// Some members have moved: asks for each one that we dial where it is now.
+    /// Replaces the hosts of each member that we dial with those that `find` returns.
     pub(crate) fn update_targets(&mut self, find: impl Fn(PublicKey) -> Option<Target>) {
         self.dialler.update_targets(find);
         self.due = Monotonic(0);
     }
 
-    /// Takes the result of a lookup.
+    /// Handles the result of a DNS lookup.
     pub(crate) fn resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
         self.dialler.resolved(name, ips);
         self.due = Monotonic(0);
     }
 
-    /// A node has announced itself in the local network.
+    /// Remembers a node that has announced itself in the local network.
     pub(crate) fn add_neighbour(&mut self, endpoint: Endpoint, now: Monotonic) {
         self.dialler.add_neighbour(endpoint, now);
         self.due = Monotonic(0);
     }
 
-    /// Our own line has changed: tries all missing members at once.
+    /// Redials all missing members at once, because our own internet connection has changed.
     pub(crate) fn line_changed(&mut self) {
-        self.dialler.skip_waits();
+        self.dialler.reset_backoffs();
         self.due = Monotonic(0);
     }
 
-    /// Says whether the network is split. While it is, the dialler tries all addresses urgently.
+    /// Sets whether the network is split. While it is, the dialler tries all addresses urgently.
     pub(crate) fn set_split(&mut self, is_split: bool) {
         if std::mem::replace(&mut self.is_split, is_split) != is_split {
             self.due = Monotonic(0);
@@ -84,8 +84,8 @@ impl Peers {
     /// Begins the dials that are due. Returns when to call again.
     pub(super) fn dial(&mut self, ctx: &mut EventContext) -> Monotonic {
         let is_dialled =
-            |to: &Endpoint| self.peers.values().any(|it| it.is_of_dial() && it.endpoint == *to);
-        let present = Connections {
+            |to: &Endpoint| self.peers.values().any(|it| it.is_direct_dial() && it.endpoint == *to);
+        let connections = Connections {
             members: self.peers.values().filter(|peer| peer.masternode).count(),
             is_split: self.is_split,
             is_unwanted: &|key| {
@@ -94,12 +94,12 @@ impl Peers {
                     || self.bans.contains(key)
                     || *key == self.own
             },
-            is_in_use: &|endpoint| is_dialled(endpoint) || self.probes.has(endpoint),
+            is_in_use: &|endpoint| is_dialled(endpoint) || self.probes.is_probing(endpoint),
         };
-        self.dialler.dial(ctx.now.mono, &present, &mut ctx.out)
+        self.dialler.dial(ctx.now.mono, &connections, &mut ctx.out)
     }
 
-    /// A dial did not lead to a connection.
+    /// Handles a dial or probe that did not lead to a connection.
     pub(crate) fn dial_failed(
         &mut self,
         ctx: &mut EventContext,
@@ -107,10 +107,16 @@ impl Peers {
         why: DialFailure,
     ) {
         self.due = Monotonic(0);
-        if self.probes.has(&endpoint) {
-            self.probe_failed(ctx, endpoint, why);
+        if self.probes.is_probing(&endpoint) {
+            self.on_probe_failed(ctx, endpoint, why);
         } else {
-            self.dialler.ended(endpoint, Ending::Failed(why), ctx.now.mono, None, &mut self.rng);
+            self.dialler.on_dial_ended(
+                endpoint,
+                DialOutcome::Failed(why),
+                ctx.now.mono,
+                None,
+                &mut self.rng,
+            );
         }
     }
 
@@ -123,32 +129,29 @@ impl Peers {
     ) {
         if peer.is_probe {
             self.end_probe(ctx, peer.endpoint, |_| None);
-        } else if peer.is_of_dial() {
-            let (ending, ready) = (Ending::Closed(reason), peer.ready_since());
-            self.dialler.ended(peer.endpoint, ending, ctx.now.mono, ready, &mut self.rng);
+        } else if peer.is_direct_dial() {
+            let (ending, ready) = (DialOutcome::Closed(reason), peer.ready_since());
+            self.dialler.on_dial_ended(peer.endpoint, ending, ctx.now.mono, ready, &mut self.rng);
         }
     }
 
     /// The members that we dial in this round and are not connected with, and why not.
     pub(crate) fn unreached(&self, names: Names<'_>) -> Vec<UnreachedMember> {
-        let targets = self.dialler.list().iter().chain(self.dialler.absentees());
+        let targets = self.dialler.list.iter().chain(&self.dialler.extra_targets);
         let explain = |target: &Target| {
             let (address, name) = names.of(&target.key);
-            UnreachedMember {
-                address,
-                name,
-                tried: self.dialler.tried(&target.hosts, Some(target.key)),
-            }
+            let tried = self.dialler.explain_failures(&target.hosts, Some(target.key));
+            UnreachedMember { address, name, tried }
         };
         targets.filter(|target| !self.keys.contains_key(&target.key)).map(explain).collect()
     }
 
-    /// Why the hosts that our operator has named do not answer. Nothing once we have a peer.
+    /// Why the hosts that our operator has named do not answer. Empty once we have a peer.
     pub(crate) fn unreached_entry_points(&self) -> Vec<TriedHost> {
         if self.ready().any(|peer| peer.masternode || peer.dialled) {
             return Vec::new();
         }
-        self.dialler.tried(self.dialler.named(), None)
+        self.dialler.explain_failures(&self.dialler.configured, None)
     }
 
     /// Whether we have dialled a node of another network or protocol version.
@@ -156,17 +159,18 @@ impl Peers {
         self.dialler.has_met_incompatible()
     }
 
-    /// The connection of a member; nothing while it is not connected.
+    /// The connection of the member with this key, if it is connected.
     pub fn member(&self, key: &PublicKey) -> Option<PeerId> {
         let peer = self.peers.get(self.keys.get(key)?)?;
         peer.masternode.then_some(peer.id)
     }
 
-    /// Whether we hear what others know of our key: a masternode of our dial list is connected. A node without anybody to dial may be
-    /// the only one of its network. But if its operator has named others, it may also have lost its database, and needs one of them.
+    /// Whether we would hear of signatures that another node makes with our key. That needs a
+    /// connected masternode of our dial list. With an empty list we may be the only member. But if
+    /// the operator has named peers, we may have lost our database, and need some connection.
     pub(crate) fn is_listening(&self) -> bool {
-        match self.dialler.list().len() {
-            0 => self.dialler.named().is_empty() || self.ready().next().is_some(),
+        match self.dialler.list.len() {
+            0 => self.dialler.configured.is_empty() || self.ready().next().is_some(),
             _ => self.peers.values().any(|peer| peer.on_dial_list),
         }
     }
@@ -183,6 +187,6 @@ impl Peers {
 
     /// How many masternodes are on our dial list, also those whose endpoint we do not know.
     pub fn dial_list_len(&self) -> u32 {
-        u32::try_from(self.dialler.list().len()).unwrap_or(u32::MAX)
+        u32::try_from(self.dialler.list.len()).unwrap_or(u32::MAX)
     }
 }

@@ -6,7 +6,7 @@
 //!
 //! The simple way is to repeat each failed dial every half minute. But then a member that is away for weeks costs thousands of dials a day,
 //! at an address that has long gone to somebody else. And a hostile member could aim the whole network at a victim, by naming the victim's
-//! address as its own. To back off for hours is no answer either: when our own line comes back, we must be connected within a minute.
+//! address as its own. To back off for hours is no answer either: when our own uplink comes back, we must be connected within a minute.
 //!
 //! So the [`Pace`] depends on whether the endpoint is trusted, and on how likely it is that the fault is on our side:
 //!
@@ -14,20 +14,23 @@
 //! |---|---|---|---|
 //! | no member | eager | urgent | urgent |
 //! | some, and the network is split | urgent | urgent | urgent |
-//! | a minority | urgent | rationed | urgent |
-//! | a majority | fading | rationed | rationed |
+//! | a minority | urgent | limited | urgent |
+//! | a majority | backoff | limited | limited |
 //!
-//! *Eager* means every 10 s, and *urgent* about every 30 s. *Fading* begins like that, and slows down to four dials a day. *Rationed* means a few dials a day for all
-//! endpoints of a member together. An endpoint is *trusted* if it is in [`Target::trusted`], or if the member has answered there.
+//! *Eager* means every 10 s, and *urgent* about every 30 s. *Backoff* begins like urgent, and slows
+//! down to four dials a day. *Limited* means a quota of a few dials a day for all endpoints of a
+//! member together. An endpoint is *trusted* if it is in [`Target::trusted`], or if the member has
+//! answered there.
 //!
 //! The network is *split* if nobody whom we can ask reaches a third of the members. Having few connections does not show that: behind a
 //! closed port it is normal.
 //!
-//! Neighbours fade instead of being rationed. Dials to them stay in the house, and false announcements could use up a ration.
+//! Neighbours get backoff instead of a quota. Dials to them stay in the local network, and false
+//! announcements could use up a quota.
 
 mod attempt;
 mod lookups;
-mod ration;
+mod quota;
 #[cfg(test)]
 mod tests;
 
@@ -45,14 +48,14 @@ use crate::types::host_port::{HostName, HostPort};
 use crate::types::key::PublicKey;
 use crate::types::rng::Rng;
 
-pub use attempt::Ending;
-use attempt::{Attempt, Pace, WAIT_MAX_MS};
+pub use attempt::DialOutcome;
+use attempt::{DialHistory, Pace, WAIT_MAX_MS};
 use lookups::Lookups;
-use ration::{Owner, Rations};
+use quota::{DialQuotas, Owner};
 
 /// How many neighbours we remember, each at another IP address, and for how long after its last announcement.
 const NEIGHBOURS_MAX: usize = 8;
-const NEIGHBOUR_MS: u64 = 45_000;
+const NEIGHBOUR_TTL_MS: u64 = 45_000;
 /// The most entry points that are dialled at once. They must leave room for dials to targets.
 const ENTRY_DIALS_MAX: usize = 8;
 
@@ -92,24 +95,24 @@ pub struct Connections<'a> {
 #[derive(Debug, Default)]
 pub struct Dialler {
     /// The dial list of the round.
-    list: Vec<Target>,
+    pub list: Vec<Target>,
     /// Members with which we have a test in this slot.
     test_partners: Vec<Target>,
     /// Members that we dial beside the list. In a small network these are all others. In a large one they are some that have been away
     /// for so long that they are on no dial list: when one returns, it may know none of our addresses.
-    absentees: Vec<Target>,
+    pub extra_targets: Vec<Target>,
     /// The entry points that our operator has named.
-    named: Vec<HostPort>,
+    pub configured: Vec<HostPort>,
     /// The port of each neighbour, and when it was last announced.
     neighbours: BTreeMap<IpAddr, (u16, Monotonic)>,
-    attempts: BTreeMap<Endpoint, Attempt>,
+    attempts: BTreeMap<Endpoint, DialHistory>,
     lookups: Lookups,
-    rations: Rations,
-    /// From then on connections that we dialled and that are not in the list are closed, as others replace them.
+    quotas: DialQuotas,
+    /// From this time on, we close connections that we dialled for an earlier dial list.
     rotate_at: Option<Monotonic>,
 }
 
-/// A dial that is possible from some time on.
+/// An endpoint that could be dialled next, with the earliest time for that.
 struct Candidate {
     due: Monotonic,
     endpoint: Endpoint,
@@ -117,27 +120,10 @@ struct Candidate {
 }
 
 impl Dialler {
-    /// The dial list.
-    pub fn list(&self) -> &[Target] {
-        &self.list
-    }
-
-    /// The members that we dial although they are not on the dial list.
-    pub fn absentees(&self) -> &[Target] {
-        &self.absentees
-    }
-
-    /// The entry points that our operator has named.
-    pub fn named(&self) -> &[HostPort] {
-        &self.named
-    }
-
-    /// Whether a member is on the dial list.
-    pub fn has(&self, key: &PublicKey) -> bool {
+    pub fn is_on_list(&self, key: &PublicKey) -> bool {
         self.list.iter().any(|target| target.key == *key)
     }
 
-    /// The target with this key.
     pub fn target(&self, key: &PublicKey) -> Option<&Target> {
         self.targets().find(|target| target.key == *key)
     }
@@ -147,33 +133,34 @@ impl Dialler {
         self.target(key).into_iter().flat_map(|target| self.endpoints(&target.hosts))
     }
 
-    /// Has each endpoint of a target dialled once now, whatever its pace and its ration. The target is dialling us at this moment.
+    /// Schedules one immediate dial to each endpoint of a target, ignoring pace and quota. This is
+    /// for hole punching: the target is dialling us at the same moment.
     pub fn dial_at_once(&mut self, key: &PublicKey) {
         for endpoint in self.endpoints_of(key).collect::<Vec<_>>() {
-            self.attempts.entry(endpoint).or_default().is_agreed = true;
+            self.attempts.entry(endpoint).or_default().is_punch_due = true;
         }
     }
 
-    /// Sets the entry points that our operator has named.
-    pub fn set_named(&mut self, hosts: Vec<HostPort>) {
-        self.named = hosts;
-    }
-
-    /// Sets the dial list and the absentees of a round. Those of the round before stay connected until `rotate_at`.
-    pub fn set_targets(&mut self, list: Vec<Target>, absentees: Vec<Target>, rotate_at: Monotonic) {
-        (self.list, self.absentees, self.rotate_at) = (list, absentees, Some(rotate_at));
+    /// Sets the dial list and the extra targets of a round. Those of the round before stay connected until `rotate_at`.
+    pub fn set_targets(
+        &mut self,
+        list: Vec<Target>,
+        extra_targets: Vec<Target>,
+        rotate_at: Monotonic,
+    ) {
+        (self.list, self.extra_targets, self.rotate_at) = (list, extra_targets, Some(rotate_at));
         self.forget_unused();
     }
 
-    /// A slot has begun in which we have tests with these members.
     pub fn set_test_partners(&mut self, partners: Vec<Target>) {
         self.test_partners = partners;
         self.forget_unused();
     }
 
-    /// Asks for each target where it is now.
+    /// Replaces the hosts of each target with those that `find` returns.
     pub fn update_targets(&mut self, find: impl Fn(PublicKey) -> Option<Target>) {
-        for target in self.list.iter_mut().chain(&mut self.test_partners).chain(&mut self.absentees)
+        for target in
+            self.list.iter_mut().chain(&mut self.test_partners).chain(&mut self.extra_targets)
         {
             let Some(found) = find(target.key) else { continue };
             if found.signed_at > target.signed_at && found.hosts == target.hosts {
@@ -187,16 +174,16 @@ impl Dialler {
         self.forget_unused();
     }
 
-    /// Takes the result of a lookup.
+    /// Handles the result of a DNS lookup.
     pub fn resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
-        let hosts = self.targets().flat_map(|target| &target.hosts).chain(&self.named);
+        let hosts = self.targets().flat_map(|target| &target.hosts).chain(&self.configured);
         let hosts: Vec<HostPort> = hosts.filter(|it| it.name() == Some(name)).cloned().collect();
         // New addresses take over the backoff of the old ones. Otherwise a name server could reset it with each answer.
         let waits = self.endpoints(&hosts).filter_map(|it| Some(self.attempts.get(&it)?.wait_ms));
         let wait_ms = waits.max().unwrap_or(0);
         self.lookups.resolved(name, ips);
         for endpoint in hosts.iter().flat_map(|host| self.lookups.endpoints(host)) {
-            self.attempts.entry(endpoint).or_insert_with(|| Attempt::with_wait(wait_ms));
+            self.attempts.entry(endpoint).or_insert_with(|| DialHistory::with_wait(wait_ms));
         }
         self.forget_unused();
     }
@@ -210,9 +197,9 @@ impl Dialler {
         }
     }
 
-    /// Our own line has changed, so dials that have failed may work now.
-    pub fn skip_waits(&mut self) {
-        self.attempts.values_mut().for_each(Attempt::skip_wait);
+    /// Resets the backoff of all endpoints, for when our own internet connection has changed.
+    pub fn reset_backoffs(&mut self) {
+        self.attempts.values_mut().for_each(DialHistory::reset_backoff);
     }
 
     /// Whether we keep a connection that we have dialled, when this key answers. At the endpoint of a target it must be a target, or a
@@ -234,34 +221,34 @@ impl Dialler {
         self.targets().filter(move |target| self.endpoints(&target.hosts).any(|it| it == endpoint))
     }
 
-    /// Whether a dial to this endpoint is under way.
     pub fn is_dialling(&self, endpoint: &Endpoint, now: Monotonic) -> bool {
         self.attempts.get(endpoint).is_some_and(|attempt| attempt.is_dialling(now))
     }
 
-    /// The node at an endpoint that we have dialled has proven this key.
-    pub fn answered(&mut self, endpoint: Endpoint, key: PublicKey) {
-        self.attempts.entry(endpoint).or_default().answer(key);
-        self.rations.refund(endpoint, |owner| owner.is_none_or(|owner| owner == key));
+    /// Records which key has answered at an endpoint that we dialled.
+    pub fn on_answer(&mut self, endpoint: Endpoint, key: PublicKey) {
+        self.attempts.entry(endpoint).or_default().record_answer(key);
+        self.quotas.refund(endpoint, |owner| owner.is_none_or(|owner| owner == key));
     }
 
-    /// A dial has failed, or its connection has ended, which had been ready since `ready`.
-    pub fn ended(
+    /// Records that a dial has failed or its connection has ended. `ready` is when the peer proved
+    /// its key, if it did.
+    pub fn on_dial_ended(
         &mut self,
         endpoint: Endpoint,
-        ending: Ending,
+        outcome: DialOutcome,
         now: Monotonic,
         ready: Option<Monotonic>,
         rng: &mut Rng,
     ) {
-        self.attempts.entry(endpoint).or_default().end(now, ending, ready, rng);
-        if matches!(ending, Ending::Failed(DialFailure::NoRoute | DialFailure::Busy)) {
-            self.rations.refund(endpoint, |_| true);
+        self.attempts.entry(endpoint).or_default().end(now, outcome, ready, rng);
+        if matches!(outcome, DialOutcome::Failed(DialFailure::NoRoute | DialFailure::Busy)) {
+            self.quotas.refund(endpoint, |_| true);
         }
     }
 
-    /// The connection with a member has ended, whoever had dialled. Its absence counts from now.
-    pub fn lost(&mut self, key: &PublicKey, now: Monotonic) {
+    /// Restarts the long backoff for a member whose connection has just ended, whoever had dialled.
+    pub fn on_member_lost(&mut self, key: &PublicKey, now: Monotonic) {
         let Some(target) = self.target(key).cloned() else { return };
         for host in &target.hosts {
             for endpoint in self.lookups.endpoints(host) {
@@ -273,9 +260,10 @@ impl Dialler {
         }
     }
 
-    /// Connections to close because the round has others. For each of the list that we have not reached, one that we dialled
-    /// before stays, or a node that nobody lets in would close its last connections.
-    pub fn replaced(
+    /// The connections of earlier dial lists that should be closed now. One stays for each member
+    /// of the new list that we have not reached. Otherwise a node that nobody accepts would close
+    /// its last connections.
+    pub fn obsolete_connections(
         &self,
         now: Monotonic,
         peers: &BTreeMap<PeerId, Peer>,
@@ -297,22 +285,23 @@ impl Dialler {
     }
 
     /// Begins the dials and lookups that are due. Returns when to call again.
-    pub fn dial(&mut self, now: Monotonic, present: &Connections, out: &mut Outbox) -> Monotonic {
+    pub fn dial(
+        &mut self,
+        now: Monotonic,
+        connections: &Connections,
+        out: &mut Outbox,
+    ) -> Monotonic {
         let mut next = self.rotate_at.filter(|at| *at > now).unwrap_or(now.plus(WAIT_MAX_MS));
-        let missing = self.targets().filter(|target| !(present.is_unwanted)(&target.key));
+        let missing = self.targets().filter(|target| !(connections.is_unwanted)(&target.key));
         for target in missing.cloned().collect::<Vec<_>>() {
-            next = self.look_up(&target.hosts, Some(target.key), now, present, out).min(next);
+            next = self.look_up(&target.hosts, Some(target.key), now, connections, out).min(next);
             // If we dialled two endpoints of one member at once, we might close one connection as a duplicate, and the member the other.
             if self.endpoints(&target.hosts).any(|endpoint| self.is_dialling(&endpoint, now)) {
                 continue;
             }
             let candidates = self.endpoints(&target.hosts).filter_map(|endpoint| {
-                self.candidate(
-                    endpoint,
-                    Some(target.key),
-                    self.pace(&target, &endpoint, present),
-                    present,
-                )
+                let pace = self.pace(&target, &endpoint, connections);
+                self.candidate(endpoint, Some(target.key), pace, connections)
             });
             match candidates.min_by_key(|it| it.due) {
                 Some(first) if first.due <= now => self.begin(&first, Some(target.key), now, out),
@@ -320,10 +309,10 @@ impl Dialler {
                 None => {}
             }
         }
-        self.neighbours.retain(|_, (_, heard_at)| now < heard_at.plus(NEIGHBOUR_MS));
-        if self.needs_entry_points(present.is_unwanted) {
-            next = self.look_up(&self.named.clone(), None, now, present, out).min(next);
-            next = self.dial_entry_points(now, present, out).map_or(next, |due| next.min(due));
+        self.neighbours.retain(|_, (_, heard_at)| now < heard_at.plus(NEIGHBOUR_TTL_MS));
+        if self.needs_entry_points(connections.is_unwanted) {
+            next = self.look_up(&self.configured.clone(), None, now, connections, out).min(next);
+            next = self.dial_entry_points(now, connections, out).map_or(next, |due| next.min(due));
         }
         next
     }
@@ -332,35 +321,32 @@ impl Dialler {
     pub fn has_met_incompatible(&self) -> bool {
         self.attempts
             .values()
-            .any(|it| it.ending == Some(Ending::Failed(DialFailure::Incompatible)))
+            .any(|it| it.outcome == Some(DialOutcome::Failed(DialFailure::Incompatible)))
     }
 
     /// Says for each host why we are not connected there. `expected` is the member that should answer.
-    pub fn tried(&self, hosts: &[HostPort], expected: Option<PublicKey>) -> Vec<TriedHost> {
+    pub fn explain_failures(
+        &self,
+        hosts: &[HostPort],
+        expected: Option<PublicKey>,
+    ) -> Vec<TriedHost> {
+        let untried = DialHistory::default();
         let mut tried = Vec::new();
         for host in hosts {
             let mut add = |endpoint, (code, message): (&str, String)| {
-                tried.push(TriedHost {
-                    host: host.to_string(),
-                    endpoint,
-                    code: code.to_owned(),
-                    message,
-                });
+                let (host, code) = (host.to_string(), code.to_owned());
+                tried.push(TriedHost { host, endpoint, code, message });
             };
             for endpoint in self.lookups.endpoints(host) {
-                add(
-                    Some(endpoint),
-                    self.attempts.get(&endpoint).unwrap_or(&Attempt::default()).why(expected),
-                );
+                let history = self.attempts.get(&endpoint).unwrap_or(&untried);
+                add(Some(endpoint), history.failure_reason(expected));
             }
             if let Some(name) = host.name().filter(|_| self.lookups.endpoints(host).count() == 0) {
-                add(
-                    None,
-                    match self.lookups.has_answer(name) {
-                        true => ("unknown_name", "no address was found for this name".to_owned()),
-                        false => ("resolving", "the name server has not answered yet".to_owned()),
-                    },
-                );
+                let (code, message) = match self.lookups.has_answer(name) {
+                    true => ("unknown_name", "no address was found for this name"),
+                    false => ("resolving", "the name server has not answered yet"),
+                };
+                add(None, (code, message.to_owned()));
             }
         }
         tried
@@ -370,7 +356,7 @@ impl Dialler {
     fn dial_entry_points(
         &mut self,
         now: Monotonic,
-        present: &Connections,
+        connections: &Connections,
         out: &mut Outbox,
     ) -> Option<Monotonic> {
         while self.entry_points().filter(|it| self.is_dialling(it, now)).count() < ENTRY_DIALS_MAX {
@@ -378,7 +364,9 @@ impl Dialler {
                 .entry_points()
                 .filter(|it| !self.is_dialling(it, now) && !self.is_trusted_endpoint(it));
             let first = entries
-                .filter_map(|it| self.candidate(it, None, self.entry_pace(&it, present), present))
+                .filter_map(|it| {
+                    self.candidate(it, None, self.entry_pace(&it, connections), connections)
+                })
                 .min_by_key(|it| it.due)?;
             if first.due > now {
                 return Some(first.due);
@@ -394,14 +382,14 @@ impl Dialler {
         hosts: &[HostPort],
         owner: Owner,
         now: Monotonic,
-        present: &Connections,
+        connections: &Connections,
         out: &mut Outbox,
     ) -> Monotonic {
-        let is_urgent = self.is_minority(present);
+        let is_urgent = self.is_minority(connections);
         let mut next = Monotonic(u64::MAX);
         for name in hosts.iter().filter_map(HostPort::name) {
             if self.lookups.due(name, &owner, is_urgent) <= now {
-                self.lookups.asked(name, owner, now);
+                self.lookups.record_lookup(name, owner, now);
                 out.resolve(name.clone(), owner);
             }
             next = next.min(self.lookups.due(name, &owner, is_urgent));
@@ -409,33 +397,32 @@ impl Dialler {
         next
     }
 
-    /// When an endpoint may be dialled. Nothing while it is in use.
+    /// When an endpoint may be dialled next. `None` while we have a connection or a probe there.
     fn candidate(
         &self,
         endpoint: Endpoint,
         owner: Owner,
         pace: Pace,
-        present: &Connections,
+        connections: &Connections,
     ) -> Option<Candidate> {
-        if (present.is_in_use)(&endpoint) {
+        if (connections.is_in_use)(&endpoint) {
             return None;
         }
         let attempt = self.attempts.get(&endpoint);
-        if attempt.is_some_and(|it| it.is_agreed) {
+        if attempt.is_some_and(|it| it.is_punch_due) {
             return Some(Candidate { due: Monotonic(0), endpoint, pace: Pace::Urgent });
         }
-        let mut due =
-            attempt.map_or(Monotonic(0), |it| it.due(pace, owner.is_some(), present.is_unwanted));
-        if pace == Pace::Rationed {
-            due =
-                due.max(self.rations.available_at(&owner, attempt.is_none_or(|it| it.dials == 0)));
+        let mut due = attempt
+            .map_or(Monotonic(0), |it| it.due(pace, owner.is_some(), connections.is_unwanted));
+        if pace == Pace::Limited {
+            due = due.max(self.quotas.available_at(&owner, attempt.is_none_or(|it| it.dials == 0)));
         }
         Some(Candidate { due, endpoint, pace })
     }
 
     fn begin(&mut self, dial: &Candidate, owner: Owner, now: Monotonic, out: &mut Outbox) {
-        if dial.pace == Pace::Rationed {
-            self.rations.spend(owner, dial.endpoint, now);
+        if dial.pace == Pace::Limited {
+            self.quotas.spend(owner, dial.endpoint, now);
         }
         self.attempts.entry(dial.endpoint).or_default().begin(now);
         match owner {
@@ -445,43 +432,41 @@ impl Dialler {
     }
 
     /// The pace for the endpoint of a target, by the table at the top of this file.
-    fn pace(&self, target: &Target, endpoint: &Endpoint, present: &Connections) -> Pace {
+    fn pace(&self, target: &Target, endpoint: &Endpoint, connections: &Connections) -> Pace {
         let has_answered =
-            self.attempts.get(endpoint).is_some_and(|it| it.answered == Some(target.key));
+            self.attempts.get(endpoint).is_some_and(|it| it.answered_by == Some(target.key));
         let is_trusted = has_answered || target.trusted.contains(endpoint);
-        if present.members == 0 && is_trusted {
-            Pace::Eager
-        } else if present.members == 0
-            || present.is_split
-            || is_trusted && self.is_minority(present)
-        {
-            Pace::Urgent
-        } else if is_trusted {
-            Pace::Fading
-        } else {
-            Pace::Rationed
+        match is_trusted {
+            true if connections.members == 0 => Pace::Eager,
+            true if self.is_minority(connections) => Pace::Urgent,
+            true => Pace::Backoff,
+            false if connections.members == 0 || connections.is_split => Pace::Urgent,
+            false => Pace::Limited,
         }
     }
 
-    /// The pace for an entry point.
-    fn entry_pace(&self, endpoint: &Endpoint, present: &Connections) -> Pace {
-        if self.is_minority(present) {
+    /// How often an entry point is dialled, by the table at the top of this file.
+    fn entry_pace(&self, endpoint: &Endpoint, connections: &Connections) -> Pace {
+        if self.is_minority(connections) {
             Pace::Urgent
         } else if self.neighbours.contains_key(&endpoint.ip) {
-            Pace::Fading
+            Pace::Backoff
         } else {
-            Pace::Rationed
+            Pace::Limited
         }
     }
 
     /// Whether we are alone or split off, or we and the connected members are at most half of those who should be together.
-    fn is_minority(&self, present: &Connections) -> bool {
-        present.members == 0 || present.is_split || 2 * present.members < self.list.len()
+    fn is_minority(&self, connections: &Connections) -> bool {
+        connections.members == 0
+            || connections.is_split
+            || 2 * connections.members < self.list.len()
     }
 
     /// Entry points are needed while a member is missing. They are also needed if the dial list is empty: the node may have lost its database.
     fn needs_entry_points(&self, is_there: impl Fn(&PublicKey) -> bool) -> bool {
-        self.list.is_empty() || self.list.iter().chain(&self.absentees).any(|it| !is_there(&it.key))
+        self.list.is_empty()
+            || self.list.iter().chain(&self.extra_targets).any(|it| !is_there(&it.key))
     }
 
     /// Whether this is a trusted endpoint of a target. Then it need not be dialled as an entry point, too.
@@ -490,13 +475,13 @@ impl Dialler {
     }
 
     fn targets(&self) -> impl Iterator<Item = &Target> {
-        self.list.iter().chain(&self.test_partners).chain(&self.absentees)
+        self.list.iter().chain(&self.test_partners).chain(&self.extra_targets)
     }
 
     fn entry_points(&self) -> impl Iterator<Item = Endpoint> {
         let neighbours =
             self.neighbours.iter().map(|(ip, (port, _))| Endpoint { ip: *ip, port: *port });
-        self.endpoints(&self.named).chain(neighbours)
+        self.endpoints(&self.configured).chain(neighbours)
     }
 
     fn endpoints(&self, hosts: &[HostPort]) -> impl Iterator<Item = Endpoint> {
@@ -505,7 +490,7 @@ impl Dialler {
 
     /// Forgets names and endpoints that belong to no target or entry point any more.
     fn forget_unused(&mut self) {
-        let hosts = self.targets().flat_map(|target| &target.hosts).chain(&self.named);
+        let hosts = self.targets().flat_map(|target| &target.hosts).chain(&self.configured);
         let hosts: Vec<HostPort> = hosts.cloned().collect();
         self.lookups.retain(&hosts);
         let used: BTreeSet<Endpoint> = self.endpoints(&hosts).chain(self.entry_points()).collect();

@@ -1,5 +1,5 @@
-//! Disconnect history: how the last connections ended, for people. All connections with one address that ended alike are one
-//! entry, so that a flood takes one place and not all.
+//! Remembers how recent connections ended, for the operator. Connections with one IP address that
+//! ended for the same reason share an entry, so that a flood cannot fill the list.
 
 use std::collections::VecDeque;
 
@@ -10,53 +10,53 @@ use crate::types::endpoint::Endpoint;
 use crate::types::key::PublicKey;
 use crate::types::message::ByeReason;
 
-/// Entries kept. Of those dialled and those accepted the larger half loses the entry that was added to least recently: many
-/// strangers that come in must not hide why we do not reach others.
+/// The most entries in the history. When it is full, the oldest entry of the larger group, dialled
+/// or accepted, is evicted: a flood of strangers must not hide why our dials fail.
 const DISCONNECTS_MAX: usize = 64;
 
 /// The last connections that ended.
 #[derive(Debug, Default)]
 pub struct DisconnectHistory {
-    /// The newest last.
+    /// The entries, oldest first. There are at most [`DISCONNECTS_MAX`].
     list: VecDeque<Disconnect>,
 }
 
-/// The end of a connection.
+/// How and when a connection ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Disconnect {
-    /// Of an accepted connection the port means nothing.
+    /// The peer's endpoint. The port is meaningless if the peer dialled us.
     pub endpoint: Endpoint,
     pub dialled: bool,
-    /// Nothing when it had not proven who it is.
+    /// The peer's key, if it had proven one.
     pub key: Option<PublicKey>,
-    /// Whether we ended it.
+    /// Whether we closed the connection.
     pub by_us: bool,
-    /// Why, for programs.
+    /// The reason as a stable code for programs.
     pub code: &'static str,
-    /// Why, for people.
+    /// The reason as text for people.
     pub message: String,
     pub at: Monotonic,
-    /// How many there were that ended like this.
+    /// How many connections with this IP address ended in the same way.
     pub count: u64,
 }
 
 impl Disconnect {
-    /// We ended a connection for one of the reasons that a bye may give.
+    /// The entry for an accepted connection that we closed with this reason.
     pub fn of_bye(endpoint: Endpoint, reason: ByeReason, at: Monotonic) -> Disconnect {
         let (code, message) = (reason.code(), reason.to_string());
         Disconnect { endpoint, dialled: false, key: None, by_us: true, code, message, at, count: 1 }
     }
 
-    fn is_like(&self, other: &Disconnect) -> bool {
+    fn has_same_ip_and_reason(&self, other: &Disconnect) -> bool {
         let kind = |end: &Disconnect| (end.endpoint.ip, end.dialled, end.by_us, end.code);
         kind(self) == kind(other)
     }
 }
 
 impl DisconnectHistory {
-    /// Adds one.
+    /// Adds a disconnect, and merges it with an earlier one of the same address and reason.
     pub fn add(&mut self, mut end: Disconnect) {
-        if let Some(at) = self.list.iter().position(|other| other.is_like(&end)) {
+        if let Some(at) = self.list.iter().position(|other| other.has_same_ip_and_reason(&end)) {
             let before = self.list.remove(at).map_or(0, |before| before.count);
             end.count = end.count.saturating_add(before);
         } else if self.list.len() >= DISCONNECTS_MAX {
@@ -66,9 +66,10 @@ impl DisconnectHistory {
             oldest.map(|at| self.list.remove(at));
         }
         self.list.push_back(end);
+        debug_assert!(self.list.len() <= DISCONNECTS_MAX);
     }
 
-    /// All that are kept, the newest first.
+    /// All entries as the status shows them, the newest first.
     pub fn status(&self, now: Monotonic, names: Names<'_>) -> Vec<EndedPeer> {
         let status = |end: &Disconnect| {
             let (address, name) = end.key.map(|key| names.of(&key)).unzip();

@@ -1,7 +1,7 @@
-//! Chooses which accepted connection gives way when there are more of a kind than we hold.
+//! Chooses which accepted connection is evicted when there are too many of one kind.
 //!
 //! To turn away the newcomer would let whoever came first keep everybody else out, with idle connections that cost nothing.
-//! So the newcomer always gets in, and one of the others goes. Who goes is chosen so that an attacker mostly hits himself:
+//! So the newcomer always gets in, and one of the others goes. Who goes is chosen so that an attacker mostly evicts its own connections:
 //!
 //! 1. Connections that we want to keep stay as long as there are others. Which these are depends on what is known of the
 //!    peer; before it has proven its identity that is its address alone, see [`before_identity`].
@@ -18,14 +18,14 @@ use crate::types::endpoint::subnet;
 /// How many masternodes are registered at each address.
 pub type MemberAddresses = Rc<BTreeMap<IpAddr, usize>>;
 
-/// The connection that gives way, of at least one. They are given in the order in which they were made, each with its address
-/// and whether we want to keep it.
-pub fn gives_way<T: Copy>(connections: &[(T, IpAddr, bool)]) -> Option<T> {
+/// Chooses the connection to evict. `connections` are given oldest first, each with its IP address
+/// and whether we prefer to keep it.
+pub fn choose_evicted<T: Copy>(connections: &[(T, IpAddr, bool)]) -> Option<T> {
     let mut sizes: BTreeMap<(bool, IpAddr), usize> = BTreeMap::new();
     for (_, ip, keep) in connections {
         *sizes.entry((*keep, subnet(*ip))).or_default() += 1;
     }
-    // Of several with the same key this is the first one, which is the oldest.
+    // In a tie, `min_by_key` returns the first connection, which is the oldest.
     let first = connections.iter().min_by_key(|(_, ip, keep)| {
         let size = sizes.get(&(*keep, subnet(*ip))).copied();
         (*keep, Reverse(size))
@@ -33,9 +33,11 @@ pub fn gives_way<T: Copy>(connections: &[(T, IpAddr, bool)]) -> Option<T> {
     first.map(|(id, _, _)| *id)
 }
 
-/// The same among connections whose peers have not proven who they are. A registered masternode mostly comes from the address
-/// at which it is registered, and TCP does not let anybody else answer from there. So from each such address the newest
-/// connections are kept, as many as there are masternodes at it. Masternodes that come from elsewhere compete with strangers.
+/// Chooses which connection to evict among those that have not proven a member's key.
+///
+/// A masternode usually connects from its registered address, which nobody else can use over TCP.
+/// So the newest connections from each such address are kept, as many as there are masternodes at
+/// it. Masternodes that connect from elsewhere compete with strangers.
 pub fn before_identity<T: Copy>(
     connections: impl DoubleEndedIterator<Item = (T, IpAddr)>,
     members: &MemberAddresses,
@@ -48,7 +50,7 @@ pub fn before_identity<T: Copy>(
     });
     let mut connections: Vec<(T, IpAddr, bool)> = newest_first.collect();
     connections.reverse();
-    gives_way(&connections)
+    choose_evicted(&connections)
 }
 
 #[cfg(test)]
@@ -76,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn oldest_connection_of_the_largest_block_gives_way() {
+    fn oldest_connection_of_the_largest_subnet_is_evicted() {
         assert_eq!(evicted(&[], &[]), None);
         assert_eq!(evicted(&[[1, 1, 1, 1], [2, 2, 2, 2]], &[]), Some(0));
         let neighbours = [[1, 1, 1, 1], [2, 2, 2, 2], [2, 2, 2, 3], [1, 1, 2, 1]];

@@ -35,22 +35,23 @@ use crate::types::message::ByeReason;
 
 /// How long a member may be missing until the one with the lower key asks a relay. The other one waits twice as long, so that they
 /// seldom ask at once.
-const ASK_MS: u64 = 3_000;
+const ASK_RELAY_MS: u64 = 3_000;
 /// The wait between two requests doubles up to this. A member that returns after a long time asks at once itself.
-const ASK_MAX_MS: u64 = 5 * 60_000;
+const ASK_RELAY_MAX_MS: u64 = 5 * 60_000;
 /// A relay makes one offer for a pair in this time. The second request of a pair would only replace the connection of the first.
-const OFFER_MS: u64 = 5_000;
+const OFFER_INTERVAL_MS: u64 = 5_000;
 /// When a relayed pair tries a direct connection, counted from the start of the relayed one. After that it tries once an hour.
 const PUNCH_AFTER_MS: [u64; 4] = [0, 20_000, 2 * 60_000, 10 * 60_000];
 const HOUR_MS: u64 = 3_600_000;
 /// Without a relay, members dial each other whenever the clock shows a multiple of this. That happens less often as long as the
 /// others can seal without the missing members.
-const APPOINTMENT_MS: u64 = 30_000;
-const CALM_APPOINTMENT_MS: u64 = 10 * APPOINTMENT_MS;
-/// Fresh ports are among the 4,096 from here on, which Linux does not give to other connections.
-const FRESH_PORTS_FROM: u16 = 61_440;
-/// A member could name the address of a victim, and have itself relayed again and again. So it has this many tries, and regains one
-/// an hour.
+const RENDEZVOUS_MS: u64 = 30_000;
+const SLOW_RENDEZVOUS_MS: u64 = 10 * RENDEZVOUS_MS;
+/// Hole punching uses the 4,096 ports from this one on, which Linux does not give to other
+/// connections.
+const FIRST_PUNCH_PORT: u16 = 61_440;
+/// How many hole punches we try for one member; it regains one per hour. Without a limit, a member
+/// could name a victim's address and make us dial it again and again.
 const PUNCHES_MAX: u64 = 12;
 
 /// What a node remembers to keep the members of a small network connected. Each map has at most one entry for each member, or for
@@ -59,22 +60,22 @@ const PUNCHES_MAX: u64 = 12;
 pub struct Mesh {
     /// Whether we are a member, and there are at most [`MESH_MAX`]. Then all others are targets of the dialler.
     is_small: bool,
-    /// Whether our port is open; nothing while that is not known.
     is_port_open: Option<bool>,
     /// Whether our owner pays for traffic. Then we relay for nobody.
     is_metered: bool,
     /// Tickets are made from this secret and a counter.
     seed: Hash,
     tickets_made: u64,
-    missing: BTreeMap<PublicKey, Missing>,
+    missing: BTreeMap<PublicKey, RelayRetry>,
     /// The relays that we are dialling.
-    expected: BTreeMap<Ticket, Expected>,
+    pending: BTreeMap<Ticket, PendingRelay>,
     /// When we last made an offer for a pair.
     offered: BTreeMap<[PublicKey; 2], Monotonic>,
-    /// When a member has all its tries for a direct connection again.
+    /// When each member's quota of hole punches is full again.
     punches_full_at: BTreeMap<PublicKey, Monotonic>,
-    /// The next time at which we dial without a relay. Nothing while we have no need to.
-    appointment: Option<Timestamp>,
+    /// The next time at which we and the missing members dial each other without a relay. `None`
+    /// while that is not needed.
+    rendezvous: Option<Timestamp>,
 }
 
 /// How a connection runs through a relay.
@@ -87,14 +88,14 @@ pub struct Relayed {
     punches: usize,
 }
 
-/// A member with which we have no connection.
-struct Missing {
+/// When we next ask a relay for a member that is not connected, and how often we have asked.
+struct RelayRetry {
     ask_at: Monotonic,
     asks: usize,
 }
 
 /// A relayed connection that is being made.
-struct Expected {
+struct PendingRelay {
     relayed: Relayed,
     endpoint: Endpoint,
     until: Monotonic,
@@ -106,13 +107,13 @@ impl Peers {
         (self.mesh.seed, self.mesh.is_metered) = (seed, is_metered);
     }
 
-    /// Says how many members there are, or nothing if we are none of them. Returns whether all of them should be connected.
+    /// Sets the number of members, or `None` if we are not one. Returns whether the network is
+    /// small enough for every pair to be connected.
     pub(crate) fn set_member_count(&mut self, count: Option<usize>) -> bool {
         self.mesh.is_small = count.is_some_and(|count| count <= MESH_MAX);
         self.mesh.is_small
     }
 
-    /// Says whether our port is open, if that is known.
     pub(crate) fn set_port(&mut self, is_open: Option<bool>) {
         if std::mem::replace(&mut self.mesh.is_port_open, is_open) != is_open {
             self.changes += 1;
@@ -120,14 +121,13 @@ impl Peers {
         }
     }
 
-    /// Whether our port is open; nothing while that is not known.
     pub(crate) fn is_port_open(&self) -> Option<bool> {
         self.mesh.is_port_open
     }
 
     /// The members with which we should be connected: all others in a small network, and the dial list in a large one.
     pub(crate) fn wanted_members(&self) -> impl Iterator<Item = PublicKey> {
-        let others = self.dialler.absentees().iter().filter(|_| self.mesh.is_small);
+        let others = self.dialler.extra_targets.iter().filter(|_| self.mesh.is_small);
         self.dial_list().chain(others.map(|target| target.key))
     }
 
@@ -141,7 +141,7 @@ impl Peers {
         self.dialler.target(member).is_some_and(|target| !target.trusted.is_empty())
     }
 
-    /// A peer says something about relays.
+    /// Handles a request for a relay, an offer of one, or a peer's report on its port.
     pub(crate) fn receive_relay(
         &mut self,
         ctx: &mut EventContext,
@@ -149,18 +149,18 @@ impl Peers {
         message: &RelayMessage,
     ) {
         match *message {
-            RelayMessage::Want { member } => self.offer(ctx, from, member),
-            RelayMessage::Offer { member, ticket } => self.take_offer(ctx, from, member, ticket),
-            // A node that is catching up takes members for strangers. What they say counts as soon as it knows better.
+            RelayMessage::Want { member } => self.offer_relay(ctx, from, member),
+            RelayMessage::Offer { member, ticket } => self.accept_offer(ctx, from, member, ticket),
+            // Store this for any peer: a node that is catching up takes members for strangers.
             RelayMessage::Port { is_open } => {
                 if let Some(peer) = self.peer_mut(from) {
-                    peer.is_port_open = Some(is_open);
+                    peer.ports.is_theirs_open = Some(is_open);
                 }
             }
         }
     }
 
-    /// The driver has made a connection through a relay.
+    /// Registers a connection that the driver has made through a relay.
     pub(crate) fn relayed(
         &mut self,
         ctx: &mut EventContext,
@@ -168,7 +168,7 @@ impl Peers {
         ticket: Ticket,
         channel: Hash,
     ) {
-        let Some(Expected { relayed, endpoint, .. }) = self.mesh.expected.remove(&ticket) else {
+        let Some(PendingRelay { relayed, endpoint, .. }) = self.mesh.pending.remove(&ticket) else {
             return ctx.out.close(id, ByeReason::Timeout);
         };
         let mut peer = Peer::new(id, endpoint, self.own < relayed.member, channel, ctx.now.mono);
@@ -176,8 +176,9 @@ impl Peers {
         self.add(ctx, peer);
     }
 
-    /// A member is connected directly. It may be a relay for those that we miss, so we do not wait long to ask it.
-    pub(super) fn met_directly(&mut self, member: &PublicKey) {
+    /// Resets the waits after a member has connected directly, since it may be able to relay for
+    /// the members that we miss.
+    pub(super) fn on_direct_connection(&mut self, member: &PublicKey) {
         self.mesh.punches_full_at.remove(member);
         self.mesh.missing.clear();
     }
@@ -186,15 +187,16 @@ impl Peers {
     pub(super) fn tick_mesh(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
         self.announce_port(ctx);
         let now = ctx.now.mono;
-        self.mesh.expected.retain(|_, expected| now < expected.until);
-        let due = [self.ask_for_relays(ctx), self.punch(ctx), self.keep_appointment(ctx)];
+        self.mesh.pending.retain(|_, pending| now < pending.until);
+        let due =
+            [self.ask_for_relays(ctx), self.punch_relayed(ctx), self.punch_at_rendezvous(ctx)];
         due.into_iter().flatten().min()
     }
 
     /// While no open port is within reach, dials the missing members at times and ports that follow from the clock. Returns when
     /// the next time is.
-    fn keep_appointment(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
-        let appointment = self.mesh.appointment.take();
+    fn punch_at_rendezvous(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
+        let rendezvous = self.mesh.rendezvous.take();
         if !self.mesh.is_small || self.reaches_open_port() {
             return None;
         }
@@ -206,16 +208,16 @@ impl Peers {
             return None;
         }
         let now = ctx.now.wall;
-        if let Some(at) = appointment.filter(|at| *at <= now) {
-            let port = fresh_port(&self.network.id(), at.0);
+        if let Some(at) = rendezvous.filter(|at| *at <= now) {
+            let port = punch_port(&self.network.id(), at.0);
             for ip in ips {
                 ctx.out.push(Output::Punch { endpoint: Endpoint { ip, port } });
             }
         }
         let is_urgent = self.is_split || !self.ready().any(|peer| peer.masternode);
-        let every_ms = if is_urgent { APPOINTMENT_MS } else { CALM_APPOINTMENT_MS };
+        let every_ms = if is_urgent { RENDEZVOUS_MS } else { SLOW_RENDEZVOUS_MS };
         let next = Timestamp((now.0 / every_ms + 1) * every_ms);
-        self.mesh.appointment = Some(next);
+        self.mesh.rendezvous = Some(next);
         Some(ctx.now.mono.plus(next.since(now)))
     }
 
@@ -223,7 +225,7 @@ impl Peers {
         let Some(is_open) = self.mesh.is_port_open else { return };
         let mut untold = Vec::new();
         for peer in self.peers.values_mut().filter(|peer| peer.masternode) {
-            if peer.told_port.replace(is_open) != Some(is_open) {
+            if peer.ports.is_ours_open.replace(is_open) != Some(is_open) {
                 untold.push(peer.id);
             }
         }
@@ -232,8 +234,8 @@ impl Peers {
 
     /// The members that are connected directly, and have not said that their ports are closed.
     fn possible_relays(&self) -> impl Iterator<Item = &Peer> {
-        let direct = self.ready().filter(|peer| peer.masternode && peer.relayed.is_none());
-        direct.filter(|peer| peer.is_port_open != Some(false))
+        let direct = self.masternodes().filter(|peer| peer.relayed.is_none());
+        direct.filter(|peer| peer.ports.is_theirs_open != Some(false))
     }
 
     /// Asks one relay after the other for each missing member. Returns when the next request is due.
@@ -248,8 +250,8 @@ impl Peers {
             return None;
         }
         for member in missing {
-            let first_ms = if self.own < member { ASK_MS } else { 2 * ASK_MS };
-            let first = Missing { ask_at: now.plus(first_ms), asks: 0 };
+            let first_ms = if self.own < member { ASK_RELAY_MS } else { 2 * ASK_RELAY_MS };
+            let first = RelayRetry { ask_at: now.plus(first_ms), asks: 0 };
             let it = self.mesh.missing.entry(member).or_insert(first);
             if it.ask_at <= now {
                 let relay = relays[it.asks % relays.len()];
@@ -257,7 +259,7 @@ impl Peers {
                     .send_extension(vec![relay], Extension::Relay(RelayMessage::Want { member }));
                 it.asks += 1;
                 let turns = (it.asks / relays.len()).min(16);
-                it.ask_at = now.plus((ASK_MS << turns).min(ASK_MAX_MS));
+                it.ask_at = now.plus((ASK_RELAY_MS << turns).min(ASK_RELAY_MAX_MS));
             }
         }
         self.mesh.missing.values().map(|it| it.ask_at).min()
@@ -267,8 +269,9 @@ impl Peers {
         !self.keys.contains_key(member) && !self.bans.contains(member)
     }
 
-    /// A member asks us to connect it with another one. If we cannot, it gets no answer.
-    fn offer(&mut self, ctx: &mut EventContext, from: PeerId, member: PublicKey) {
+    /// Offers to relay between the member that asks and another one. If we cannot, we do not
+    /// answer.
+    fn offer_relay(&mut self, ctx: &mut EventContext, from: PeerId, member: PublicKey) {
         let mesh = &self.mesh;
         if !mesh.is_small || mesh.is_metered || mesh.is_port_open == Some(false) {
             return;
@@ -278,7 +281,7 @@ impl Peers {
         let other = other.filter(|id| self.get(*id).is_some_and(Peer::knows_extensions));
         let (Some(asker), Some(other)) = (self.direct_member(from), other) else { return };
         let (now, pair) = (ctx.now.mono, [asker.min(member), asker.max(member)]);
-        self.mesh.offered.retain(|_, at| now < at.plus(OFFER_MS));
+        self.mesh.offered.retain(|_, at| now < at.plus(OFFER_INTERVAL_MS));
         if self.mesh.offered.contains_key(&pair) {
             return;
         }
@@ -295,7 +298,7 @@ impl Peers {
 
     /// A relay offers a connection. We take it only if we have none with that member: a hostile relay must not get between two
     /// members that reach each other without it.
-    fn take_offer(
+    fn accept_offer(
         &mut self,
         ctx: &mut EventContext,
         from: PeerId,
@@ -306,17 +309,17 @@ impl Peers {
         // If the other side asks our relay again, it has lost the connection, and we have not noticed yet.
         let present = self.keys.get(&member).and_then(|id| self.peers.get(id)?.relayed);
         let is_needed = self.needs_relay(&member) || present.is_some_and(|it| it.relay == relay);
-        let is_dialling = self.mesh.expected.values().any(|it| {
+        let is_dialling = self.mesh.pending.values().any(|it| {
             (it.relayed.relay, it.relayed.member) == (relay, member) && ctx.now.mono < it.until
         });
         let is_wanted = self.wanted_members().any(|key| key == member);
-        if !is_wanted || !is_needed || is_dialling || self.mesh.expected.contains_key(&ticket) {
+        if !is_wanted || !is_needed || is_dialling || self.mesh.pending.contains_key(&ticket) {
             return;
         }
         let Some(endpoint) = self.listening_endpoint(from) else { return };
         let relayed = Relayed { relay, member, punches: 0 };
         let until = ctx.now.mono.plus(TICKET_MS);
-        self.mesh.expected.insert(ticket, Expected { relayed, endpoint, until });
+        self.mesh.pending.insert(ticket, PendingRelay { relayed, endpoint, until });
         ctx.out.push(Output::DialRelay { endpoint, ticket, is_dialler: self.own < member });
     }
 
@@ -330,16 +333,17 @@ impl Peers {
         let peer = self.get(id)?;
         let announced = self.dialler.endpoints_of(&peer.key?).find(|it| it.ip == peer.endpoint.ip);
         let dialled = peer.dialled.then_some(peer.endpoint);
-        // Nobody listens on a fresh port, even if we have dialled it with success.
-        if peer.endpoint.port < FRESH_PORTS_FROM {
+        // Nobody listens on a port for hole punching, even if our dial to it has succeeded.
+        if peer.endpoint.port < FIRST_PUNCH_PORT {
             dialled.or(announced)
         } else {
             announced.or(dialled)
         }
     }
 
-    /// Has the dialler try the relayed members whose time has come. Returns when the next one is due.
-    fn punch(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
+    /// Tries to replace relayed connections with direct ones by hole punching. Returns when the
+    /// next try is due.
+    fn punch_relayed(&mut self, ctx: &mut EventContext) -> Option<Monotonic> {
         let now = ctx.now.mono;
         self.mesh.punches_full_at.retain(|_, full_at| now < *full_at);
         let mut next: Option<Monotonic> = None;
@@ -355,7 +359,7 @@ impl Peers {
                 if full_at.since(now) < PUNCHES_MAX * HOUR_MS {
                     *full_at = full_at.plus(HOUR_MS);
                     self.dialler.dial_at_once(&relayed.member);
-                    let port = fresh_port(&peer.channel, relayed.punches as u64);
+                    let port = punch_port(&peer.channel, relayed.punches as u64);
                     let ips = self.dialler.endpoints_of(&relayed.member).map(|it| it.ip);
                     for ip in ips.collect::<BTreeSet<_>>() {
                         ctx.out.push(Output::Punch { endpoint: Endpoint { ip, port } });
@@ -377,8 +381,9 @@ impl Relayed {
     }
 }
 
-/// The port that both ends use for one try. It follows from a hash and a number that both know, so they need not say it.
-fn fresh_port(common: &Hash, number: u64) -> u16 {
+/// The port that both ends use for one hole punch. Both derive it from a hash and a number that
+/// they know, so they need not exchange it.
+fn punch_port(common: &Hash, number: u64) -> u16 {
     let [high, low, ..] = hash("port", &[&common.0, &number.to_be_bytes()]).0;
-    FRESH_PORTS_FROM | u16::from_be_bytes([high, low])
+    FIRST_PUNCH_PORT | u16::from_be_bytes([high, low])
 }

@@ -1,4 +1,4 @@
-//! One connection: who it is, what it has said of itself, what it may still spend.
+//! The state of one connection: who the peer is, what it has told us, and its budget.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -7,7 +7,7 @@ use crate::contract::event::PeerId;
 use crate::contract::status::PeerStatus;
 use crate::rules::names::Names;
 use crate::types::address::Address;
-use crate::types::clock::{Height, Monotonic, Now};
+use crate::types::clock::{Height, Monotonic, Now, Timestamp};
 use crate::types::endpoint::Endpoint;
 use crate::types::hash::{BlockHash, Hash};
 use crate::types::key::PublicKey;
@@ -16,12 +16,12 @@ use crate::types::version;
 
 use super::budget::Budget;
 use super::mesh::Relayed;
-use super::{GREETING_MS, PONG_MS};
+use super::{HELLO_TIMEOUT_MS, PONG_TIMEOUT_MS};
 
-/// Newest blocks that a peer is known to hold.
+/// How many of the blocks that a peer is known to hold we remember.
 const BLOCKS_MAX: usize = 8;
 
-/// A connection.
+/// One connection, and what we know of the node at its other end.
 #[derive(Debug, Clone)]
 pub struct Peer {
     pub id: PeerId,
@@ -30,54 +30,69 @@ pub struct Peer {
     /// Whether we had the role of the dialler in the handshake.
     pub dialled: bool,
     pub(crate) relayed: Option<Relayed>,
-    /// Whether its port is open, as it has said last.
-    pub(super) is_port_open: Option<bool>,
-    /// What we have told it last about our port.
-    pub(super) told_port: Option<bool>,
-    /// When its last frame arrived.
-    pub(crate) heard_at: Monotonic,
-    /// We have dialled only to try the port (`probes.rs`).
+    pub(super) ports: PortReports,
+    /// Whether we dialled only to test the peer's port (`probes.rs`).
     pub is_probe: bool,
-    /// We have dialled another member, and this one has answered. It may have taken over the address. Or somebody who holds the address
-    /// passes our bytes on, and can delay them. So we go on dialling its own endpoints, and prefer a connection there.
+    /// Whether this peer answered when we dialled another member's endpoint. It may have taken over
+    /// the address, or somebody there forwards our bytes and can delay them. So we go on dialling
+    /// the peer's own endpoints, and prefer a connection there.
     pub is_detour: bool,
     pub channel: Hash,
-    /// Nothing until it has proven who it is.
+    /// The peer's key. `None` until its hello has proven it.
     pub key: Option<PublicKey>,
     pub address: Option<Address>,
-    /// The version of its software.
+    /// The version of the peer's software, from its hello.
     pub(crate) version: Option<u32>,
-    /// Registered, so that it may announce blocks and messages.
+    /// Whether the peer is a registered member, and so may announce blocks and messages.
     pub masternode: bool,
-    /// A masternode that has us on its dial list in this round.
+    /// Whether the peer is a masternode that has us on its dial list in this round.
     pub dials_us: bool,
-    /// We have it on our dial list in this round, whoever of us dialled.
+    /// Whether the peer is on our dial list in this round, whichever side dialled.
     pub on_dial_list: bool,
-    /// From which address it sees us come.
+    /// Our IP address, as the peer reports it.
     pub sees_us_at: Option<IpAddr>,
     pub tip: Option<Tip>,
-    /// From this height on it has all blocks. Nothing if its program does not say so: that cannot jump, nor help others to.
+    /// The peer has all blocks from this height on. `None` if its version does not report that;
+    /// such a version can neither jump over old blocks nor help others to.
     pub(crate) floor: Option<Height>,
-    /// Its wall clock less our monotonic one. Our wall clock is left out, so that we see at once when that is set.
-    clock: Option<i128>,
-    /// Wants not answered yet.
+    /// How many of our requests the peer has not answered yet.
     pub unanswered: u32,
-    /// Blocks that it showed more than a slot before their time.
+    /// How many blocks the peer has shown us more than a slot before their time.
     pub early_blocks: u32,
-    /// It has shown a quorum in which our signature does not hold: our votes are not looked for in its quorums any more.
+    /// Whether the peer has sent a quorum with an invalid signature under our key. We then stop
+    /// searching its quorums for our votes.
     pub shows_invalid_quorums: bool,
-    /// Not all votes reach it first hand.
+    /// Whether the peer has asked us for votes, which shows that not all reach it directly.
     pub(crate) has_asked_for_votes: bool,
-    /// Why it said that it closes.
+    /// The reason that the peer gave for closing the connection.
     pub bye: Option<ByeReason>,
-    connected: Monotonic,
-    round_trip_ms: Option<u64>,
-    bytes: u64,
-    ping: Option<(u64, Monotonic)>,
-    /// When we pinged it last.
-    asked: Monotonic,
+    activity: Activity,
     pub budget: Budget,
     blocks: VecDeque<BlockHash>,
+}
+
+/// What we and a peer have last told each other about whether our ports are open.
+#[derive(Debug, Clone, Default)]
+pub(super) struct PortReports {
+    pub is_theirs_open: Option<bool>,
+    pub is_ours_open: Option<bool>,
+}
+
+/// The traffic on a connection, and what our pings have measured.
+#[derive(Debug, Clone, Default)]
+struct Activity {
+    /// When the peer proved its key, or until then, when the connection was made.
+    since: Monotonic,
+    /// When the peer's last frame arrived.
+    heard_at: Monotonic,
+    bytes_received: u64,
+    pinged_at: Monotonic,
+    /// The nonce of our last ping, until the peer has answered it.
+    ping_nonce: Option<u64>,
+    round_trip_ms: Option<u64>,
+    /// The peer's wall clock minus our monotonic clock. This stays the same while time passes,
+    /// and when our own wall clock is set.
+    clock: Option<i128>,
 }
 
 impl Peer {
@@ -94,9 +109,7 @@ impl Peer {
             dialled,
             channel,
             relayed: None,
-            is_port_open: None,
-            told_port: None,
-            heard_at: now,
+            ports: PortReports::default(),
             is_probe: false,
             is_detour: false,
             key: None,
@@ -108,67 +121,69 @@ impl Peer {
             sees_us_at: None,
             tip: None,
             floor: None,
-            clock: None,
             unanswered: 0,
             early_blocks: 0,
             shows_invalid_quorums: false,
             has_asked_for_votes: false,
             bye: None,
-            connected: now,
-            round_trip_ms: None,
-            bytes: 0,
-            ping: None,
-            asked: now,
-            budget: Budget::of_stranger(now),
+            activity: Activity { since: now, heard_at: now, pinged_at: now, ..Activity::default() },
+            budget: Budget::for_stranger(now),
             blocks: VecDeque::new(),
         }
     }
 
-    /// Whether it has proven who it is.
+    /// Whether the peer has proven its key.
     pub fn is_ready(&self) -> bool {
         self.key.is_some()
     }
 
-    /// Where the peer itself is. Nothing if the connection is relayed.
+    /// The peer's own endpoint. `None` if the connection is relayed.
     pub(crate) fn direct_endpoint(&self) -> Option<Endpoint> {
         self.relayed.is_none().then_some(self.endpoint)
     }
 
-    /// Whether its port is open, if that is known. A node that is too old to say it can be dialled only through an open port.
+    /// Whether the peer's port is open, if that is known. A version that is too old to report it
+    /// can be dialled only through an open port.
     pub(crate) fn has_open_port(&self) -> Option<bool> {
-        self.is_port_open.or((!self.knows_extensions() && self.is_of_dial()).then_some(true))
+        let is_implied = !self.knows_extensions() && self.is_direct_dial();
+        self.ports.is_theirs_open.or(is_implied.then_some(true))
     }
 
-    /// Whether its version knows the frames that release 0.2.0 skips.
+    /// Whether the peer's version knows the frames that release 0.2.0 skips.
     pub(crate) fn knows_extensions(&self) -> bool {
         self.version >= Some(version::FIRST_WITH_EXTENSIONS)
     }
 
-    /// Whether the connection came of a dial of the dialler or of a probe.
-    pub(super) fn is_of_dial(&self) -> bool {
+    /// Whether we dialled the peer's endpoint ourselves, without a relay.
+    pub(super) fn is_direct_dial(&self) -> bool {
         self.dialled && self.relayed.is_none()
     }
 
-    /// When it proved who it is.
-    pub fn ready_since(&self) -> Option<Monotonic> {
-        self.key.map(|_| self.connected)
+    /// When the peer's last frame arrived, by our wall clock.
+    pub(crate) fn heard_at(&self, now: Now) -> Timestamp {
+        Timestamp(now.wall.0.saturating_sub(now.mono.since(self.activity.heard_at)))
     }
 
-    /// It has.
+    /// When the peer proved its key, if it has.
+    pub fn ready_since(&self) -> Option<Monotonic> {
+        self.key.map(|_| self.activity.since)
+    }
+
+    /// Records the identity that the peer has proven in its hello.
     pub fn greeted(&mut self, now: Monotonic, hello: &Hello, address: Address, masternode: bool) {
         self.key = Some(hello.key);
         self.address = Some(address);
         self.version = Some(hello.version);
         self.masternode = masternode;
-        self.connected = now;
+        self.activity.since = now;
     }
 
-    /// Whether it holds a block, as far as we know.
+    /// Whether the peer holds a block, as far as we know.
     pub fn has_block(&self, hash: &BlockHash) -> bool {
         self.blocks.contains(hash) || self.tip.is_some_and(|tip| tip.point.hash == *hash)
     }
 
-    /// It holds this block.
+    /// Records that the peer holds this block.
     pub fn holds_block(&mut self, hash: BlockHash) {
         if !self.blocks.contains(&hash) {
             self.blocks.push_back(hash);
@@ -178,51 +193,54 @@ impl Peer {
         }
     }
 
-    /// Takes a frame's cost; false when the budget is spent.
+    /// Charges a received frame to the peer's budget. Returns false if too little is left.
     pub fn spend(&mut self, now: Monotonic, bytes: u32) -> bool {
-        self.bytes += u64::from(bytes);
-        self.heard_at = now;
+        self.activity.bytes_received += u64::from(bytes);
+        self.activity.heard_at = now;
         self.budget.spend(now, bytes, self.masternode)
     }
 
-    /// Whether an answer is due: a greeting or a pong.
+    /// Whether we are waiting for the peer's hello or pong.
     pub fn waits(&self) -> bool {
-        !self.is_ready() || self.ping.is_some()
+        !self.is_ready() || self.activity.ping_nonce.is_some()
     }
 
-    /// When it is too late for that, or, when nothing is due, when to ping.
-    pub fn deadline(&self, quiet_ms: u64) -> Monotonic {
-        match self.ping {
-            _ if !self.is_ready() => self.connected.plus(GREETING_MS),
-            Some((_, sent)) => sent.plus(PONG_MS),
-            None => self.asked.plus(quiet_ms),
+    /// When the awaited hello or pong times out. If we await neither, when to send the next ping.
+    pub fn deadline(&self, ping_interval_ms: u64) -> Monotonic {
+        match self.activity.ping_nonce {
+            _ if !self.is_ready() => self.activity.since.plus(HELLO_TIMEOUT_MS),
+            Some(_) => self.activity.pinged_at.plus(PONG_TIMEOUT_MS),
+            None => self.activity.pinged_at.plus(ping_interval_ms),
         }
     }
 
-    /// We pinged it.
+    /// Records that we have sent a ping.
     pub fn pinged(&mut self, now: Monotonic, nonce: u64) {
-        self.ping = Some((nonce, now));
-        self.asked = now;
+        self.activity.ping_nonce = Some(nonce);
+        self.activity.pinged_at = now;
     }
 
-    /// It answered; other nonces are ignored.
+    /// Measures the round-trip time and the peer's clock from a pong. A wrong nonce is ignored.
     pub fn ponged(&mut self, now: Now, nonce: u64, clock: u64) {
-        let Some((_, sent)) = self.ping.filter(|(asked, _)| *asked == nonce) else { return };
-        let round_trip = now.mono.since(sent);
-        self.ping = None;
-        self.round_trip_ms = Some(round_trip);
+        if self.activity.ping_nonce != Some(nonce) {
+            return;
+        }
+        let round_trip = now.mono.since(self.activity.pinged_at);
+        self.activity.ping_nonce = None;
+        self.activity.round_trip_ms = Some(round_trip);
         let theirs = i128::from(clock) + i128::from(round_trip / 2);
-        self.clock = Some(theirs - i128::from(now.mono.0));
+        self.activity.clock = Some(theirs - i128::from(now.mono.0));
     }
 
-    /// Its wall clock less our monotonic one, in milliseconds; nothing until it has answered a ping.
+    /// The peer's wall clock minus our monotonic clock, in milliseconds. `None` until the first
+    /// pong.
     pub fn clock(&self) -> Option<i128> {
-        self.clock
+        self.activity.clock
     }
 
-    /// By how much its clock is ahead of ours; below zero when ours is ahead.
+    /// How far the peer's clock is ahead of ours. Negative if ours is ahead.
     pub fn clock_offset_ms(&self, now: Now) -> Option<i64> {
-        i64::try_from(self.clock? - now.wall_less_mono()).ok()
+        i64::try_from(self.activity.clock? - now.wall_less_mono()).ok()
     }
 
     /// This peer as `hypernode peers` shows it.
@@ -237,10 +255,10 @@ impl Peer {
             version: self.version.map(version::text),
             masternode: self.masternode,
             tip: self.tip.map(|tip| tip.point),
-            round_trip_ms: self.round_trip_ms,
+            round_trip_ms: self.activity.round_trip_ms,
             clock_offset_ms: self.clock_offset_ms(now),
-            connected_ms: now.mono.since(self.connected),
-            bytes_received: self.bytes,
+            connected_ms: now.mono.since(self.activity.since),
+            bytes_received: self.activity.bytes_received,
             unanswered: self.unanswered,
             early_blocks: self.early_blocks,
         }

@@ -33,14 +33,14 @@ pub struct Probes {
 }
 
 impl Probes {
-    /// Whether our dial to this endpoint is a probe.
-    pub fn has(&self, endpoint: &Endpoint) -> bool {
+    pub fn is_probing(&self, endpoint: &Endpoint) -> bool {
         self.running.contains_key(endpoint)
     }
 }
 
 impl Peers {
-    /// A member asks us to try an endpoint. If we do not, it gets no answer.
+    /// Starts a probe of an endpoint for the member that asks. If a limit forbids it, we do not
+    /// answer.
     pub(crate) fn probe(&mut self, ctx: &mut EventContext, from: PeerId, endpoint: Endpoint) {
         let Some((key, ip)) = self.get(from).and_then(|it| Some((it.key?, it.endpoint.ip))) else {
             return;
@@ -69,23 +69,19 @@ impl Peers {
         ctx.out.dial(endpoint);
     }
 
-    /// The other side of a probe has said who it is.
-    pub(super) fn probe_greeted(&mut self, ctx: &mut EventContext, id: PeerId, hello: &Hello) {
+    /// Ends a probe when its hello arrives, which shows who listens at the endpoint.
+    pub(super) fn on_probe_hello(&mut self, ctx: &mut EventContext, id: PeerId, hello: &Hello) {
         let Some(peer) = self.peers.get(&id) else { return };
         let endpoint = peer.endpoint;
         let is_signed = hello.is_signed(&self.network.id(), (&peer.channel, false), &self.verifier);
         self.end_probe(ctx, endpoint, |asker| {
-            Some(if is_signed && *asker == hello.key {
-                PortState::Open
-            } else {
-                PortState::OtherNode
-            })
+            let is_asker = is_signed && *asker == hello.key;
+            Some(if is_asker { PortState::Open } else { PortState::OtherNode })
         });
         self.close(ctx, id, ByeReason::Probe);
     }
 
-    /// The dial of a probe has failed.
-    pub(super) fn probe_failed(
+    pub(super) fn on_probe_failed(
         &mut self,
         ctx: &mut EventContext,
         endpoint: Endpoint,

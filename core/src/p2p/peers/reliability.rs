@@ -30,18 +30,18 @@ use crate::types::checkpoint::REGISTRY_MAX;
 use crate::types::clock::Monotonic;
 use crate::types::key::PublicKey;
 
-/// What one failure adds, beside doubling what there was.
-const FAILURE: u16 = 15;
-/// The score of a stranger, and the most that a member can get: after an outage of our own line it must not be
+/// A failure doubles a peer's score, and then adds this much.
+const FAILURE_PENALTY: u16 = 15;
+/// The score of a stranger, and the most that a member can get: after an outage of our own uplink it must not be
 /// worse to be registered than to be a stranger.
 const SCORE_MAX: u16 = 255;
-/// An answer is slow after a quarter of the time that it may take. The peer may just have a slow line, so it is not banned; but its
+/// An answer is slow after a quarter of the time that it may take. The peer may just have a slow uplink, so it is not banned; but its
 /// score rises, and others are asked first.
-const SLOW_PART: u64 = 4;
-/// An answer may take two slots, but not less or more than these bounds. They leave time for the largest answer over a slow line.
+const SLOW_DIVISOR: u64 = 4;
+/// An answer may take two slots, but not less or more than these bounds. They leave time for the largest answer over a slow uplink.
 const ANSWER_MIN_MS: u64 = 4_000;
 const ANSWER_MAX_MS: u64 = 15_000;
-/// Once in so many answer times, a draw ignores the scores. It may hit a peer that never answers, which costs one answer time.
+/// Once in this many answer timeouts, a draw ignores the scores. It may hit a peer that never answers, which costs one answer time.
 const EVEN_DRAW_EVERY: u64 = 4;
 /// How many scores are kept. Only those of members outlive a connection, so the table fills up only after members have left the registry.
 const KEYS_MAX: usize = REGISTRY_MAX;
@@ -51,7 +51,7 @@ pub fn answer_ms(slot_ms: u64) -> u64 {
     (2 * slot_ms).clamp(ANSWER_MIN_MS, ANSWER_MAX_MS)
 }
 
-/// The score of each key that is not as at its beginning.
+/// The failure scores of peers. Without an entry, a member has 0 and a stranger [`SCORE_MAX`].
 #[derive(Debug, Default)]
 pub struct Reliability {
     scores: BTreeMap<PublicKey, u16>,
@@ -76,13 +76,13 @@ impl Reliability {
     }
 
     fn failed(&mut self, peer: &Peer) {
-        let score = (2 * self.failure_score(peer) + FAILURE).min(SCORE_MAX);
+        let score = (2 * self.failure_score(peer) + FAILURE_PENALTY).min(SCORE_MAX);
         if let Some(key) = peer.key {
             self.set(key, score);
         }
     }
 
-    fn served(&mut self, peer: &Peer) {
+    fn record_success(&mut self, peer: &Peer) {
         let score = self.failure_score(peer);
         let Some(key) = peer.key else { return };
         let less = score.saturating_sub(score / 8 + 1);
@@ -90,16 +90,6 @@ impl Reliability {
             self.scores.remove(&key);
         } else {
             self.set(key, less);
-        }
-    }
-
-    /// A connection has ended; `owes` says whether a question to the peer was open.
-    fn left(&mut self, peer: &Peer, owes: bool) {
-        let Some(key) = peer.key else { return };
-        if !peer.masternode {
-            self.scores.remove(&key);
-        } else if owes {
-            self.failed(peer);
         }
     }
 }
@@ -110,27 +100,33 @@ impl Peers {
         self.reliability.failure_score(peer)
     }
 
-    /// A peer answered. `whole` says whether that was all it could give at once; `most_ms` is when it would have been late.
+    /// Updates a peer's score after an answer. `whole` says whether the answer was as complete as
+    /// it could be, and `most_ms` is the request's timeout.
     pub fn rate(&mut self, id: PeerId, whole: bool, took_ms: u64, most_ms: u64) {
         let Some(peer) = self.peers.get(&id) else { return };
-        if whole && took_ms <= most_ms / SLOW_PART {
-            self.reliability.served(peer);
+        if whole && took_ms <= most_ms / SLOW_DIVISOR {
+            self.reliability.record_success(peer);
         } else {
             self.reliability.failed(peer);
         }
     }
 
-    /// A peer did not answer in time, or what it answered was of no use.
+    /// Raises the failure score of a peer whose answer was late or useless.
     pub fn failed(&mut self, id: PeerId) {
         if let Some(peer) = self.peers.get(&id) {
             self.reliability.failed(peer);
         }
     }
 
-    /// A peer is gone; `owes` says whether a question to it was open. A connection that we ended because of the dial list
-    /// is not the peer's fault.
+    /// Updates the score of a peer that has disconnected. If it `owes` us an answer, that is a
+    /// failure, unless we closed the connection to replace it with another.
     pub fn left(&mut self, closed: &ClosedPeer, owes: bool) {
-        self.reliability.left(&closed.peer, owes && !closed.is_rotated);
+        let Some(key) = closed.peer.key else { return };
+        if !closed.peer.masternode {
+            self.reliability.scores.remove(&key);
+        } else if owes && !closed.is_rotated {
+            self.reliability.failed(&closed.peer);
+        }
     }
 
     /// Draws one of these peers. The higher its failure score, the smaller its chance.
@@ -190,7 +186,7 @@ impl Lottery {
 #[derive(Debug)]
 pub struct ClosedPeer {
     pub peer: Peer,
-    /// We closed it because the round has another dial list, or to make room for a newer one.
+    /// Whether we closed the connection because the dial list has changed, or to make room.
     pub is_rotated: bool,
 }
 

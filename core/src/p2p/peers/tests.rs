@@ -1,8 +1,5 @@
 //! Who may stay connected, for how long, and whom we dial when.
 
-mod detours;
-
-use super::{BAN_MS, Peers, Target};
 use crate::contract::discovery::DialFailure;
 use crate::contract::event::{Effect, Fault, PeerId};
 use crate::contract::event_context::EventContext;
@@ -19,7 +16,9 @@ use crate::types::key::SecretKey;
 use crate::types::message::{ByeReason, Hello, Message};
 use crate::types::rng::Rng;
 
-const GREETING_MS: u64 = 10_000;
+use super::{BAN_MS, Peers, Target};
+
+const HELLO_TIMEOUT_MS: u64 = 10_000;
 
 struct Fixture {
     builder: ChainBuilder,
@@ -33,7 +32,7 @@ impl Fixture {
         Fixture { peers: builder.peers(), builder, disk: Disk::default() }
     }
 
-    /// One event at a time; what it did.
+    /// Runs one event at the given time, and returns its effects.
     fn at<T>(
         &mut self,
         ms: u64,
@@ -145,9 +144,9 @@ fn connection_without_greeting_is_closed_at_its_deadline_or_at_another_message()
     test.at(5, |_, peers, ctx| {
         peers.connected(ctx, PeerId(1), fixture::endpoint(2), false, Hash([1; 32]))
     });
-    assert_eq!(test.closed(5 + GREETING_MS - 1, |_, peers, ctx| peers.tick(ctx)), []);
-    assert_eq!(test.peers.due(), Monotonic(5 + GREETING_MS));
-    let closed = test.closed(5 + GREETING_MS, |_, peers, ctx| peers.tick(ctx));
+    assert_eq!(test.closed(5 + HELLO_TIMEOUT_MS - 1, |_, peers, ctx| peers.tick(ctx)), []);
+    assert_eq!(test.peers.due(), Monotonic(5 + HELLO_TIMEOUT_MS));
+    let closed = test.closed(5 + HELLO_TIMEOUT_MS, |_, peers, ctx| peers.tick(ctx));
     assert_eq!(closed, [(1, ByeReason::Timeout)]);
     test.at(20_000, |_, peers, ctx| {
         peers.connected(ctx, PeerId(2), fixture::endpoint(2), false, Hash([1; 32]))
@@ -172,7 +171,8 @@ fn connection_dialled_by_the_lower_key_stays_when_there_are_two() {
             let mut test = Fixture::new(&[]);
             assert_eq!(test.connect(0, 1, number, we_dialled_first), []);
             let closed = test.connect(1, 2, number, false);
-            // Of two that the peer has dialled the older goes: it may be what is left of a node that restarted.
+            // Of two connections that the peer has dialled, the older is closed: it may be left
+            // over from before a restart.
             let goes = if we_dialled_first && ours_stays { 2 } else { 1 };
             assert_eq!(closed, [(goes, ByeReason::Duplicate)], "{number}: {we_dialled_first}");
             let ready: Vec<u64> = test.peers.ready().map(|peer| peer.id.0).collect();
@@ -197,9 +197,9 @@ fn far(id: u64) -> [u8; 4] {
 }
 
 #[test]
-fn oldest_observer_gives_way_and_masternodes_stay() {
+fn oldest_observer_is_evicted_and_masternodes_stay() {
     let mut test = Fixture::new(&[]);
-    // In the /24 of the masternodes, and more of them than masternodes.
+    // The observers share the masternodes' /24, and outnumber them.
     for id in 0..Limits::default().observers as u64 {
         let number = 20 + u8::try_from(id).expect("few");
         assert_eq!(test.connect(id, id, number, false), []);
@@ -210,7 +210,7 @@ fn oldest_observer_gives_way_and_masternodes_stay() {
     assert_eq!(test.connect(60, 60, 100, false), [(0, ByeReason::Full)]);
     assert_eq!(test.connect(61, 61, 101, false), [(1, ByeReason::Full)]);
     assert_eq!(test.connect(62, 62, 102, true), [], "those that we dialled do not count");
-    let masternodes = test.peers.ready().filter(|peer| peer.masternode).count();
+    let masternodes = test.peers.masternodes().count();
     assert_eq!(masternodes, 8);
 }
 
@@ -231,7 +231,8 @@ fn masternode_that_has_us_on_its_dial_list_replaces_one_that_has_not() {
     let mut peers = Peers::new(network, fixture::key(1), verifier, limits, rng);
     peers.set_round(builder.anchor.clone(), plan);
     let mut test = Fixture { peers, builder, disk: Disk::default() };
-    // The first of them came before all others: by age it would be the one to go.
+    // The first of these masternodes connected before all others, so by age alone it would be
+    // evicted.
     assert_eq!(test.connect(1, 1, dialling[0], false), []);
     for (id, number) in (2..).zip(&others[..9]) {
         assert_eq!(test.connect(id, id, *number, false), []);
@@ -391,7 +392,7 @@ fn failed_dial_is_tried_again_with_growing_delay() {
 }
 
 #[test]
-fn old_connection_is_closed_when_its_replacement_stands() {
+fn old_connection_is_closed_when_its_replacement_is_ready() {
     let mut test = Fixture::new(&[]);
     test.target(&[2, 3, 5], 1_000);
     for (id, number) in [(1, 2), (2, 3), (3, 5)] {
@@ -457,7 +458,7 @@ fn clock_counts_as_ahead_when_more_than_half_of_the_dial_list_say_so() {
         let now = ctx.now;
         for (peer, message) in sent(&mut ctx) {
             let Message::Ping { nonce } = message else { continue };
-            // The last one is not on the dial list, and always lies.
+            // The last peer is not on the dial list, and always reports a wrong time.
             let lies = peer.0 < 2 + liars || peer.0 == 6;
             let clock = now.wall.0 - if lies { HOUR } else { 20_000 };
             test.peers.pong(now, peer, nonce, clock);
@@ -469,7 +470,7 @@ fn clock_counts_as_ahead_when_more_than_half_of_the_dial_list_say_so() {
     }
 }
 
-/// Whoever has lost the database knows nobody, and would take itself for the only member.
+/// A node that has lost its database knows no members, and must not take itself for the only one.
 #[test]
 fn node_without_a_dial_list_stays_with_those_whom_its_operator_has_named() {
     let mut test = Fixture::new(&[]);
@@ -484,4 +485,33 @@ fn node_without_a_dial_list_stays_with_those_whom_its_operator_has_named() {
     test.connect(4_000, 2, 3, true);
     let closed = test.closed(5_000, |_, peers, ctx| peers.tick(ctx));
     assert_eq!(closed, [(1, ByeReason::Rotation)], "nobody is missing any more");
+}
+
+#[test]
+fn dial_that_leads_to_a_connected_member_ends_before_that_member_learns_who_we_are() {
+    for we_dialled_first in [false, true] {
+        let mut test = Fixture::new(&[]);
+        test.connect(0, 1, 2, we_dialled_first);
+        let (_, effects) =
+            test.at(1, |builder, peers, ctx| builder.connect(peers, ctx, 2, 2, true));
+        let bye = Message::Bye(ByeReason::Duplicate);
+        let says_more =
+            |it: &Effect| matches!(it, Effect::Send { message, .. } if **message != bye);
+        assert!(!effects.iter().any(says_more), "{effects:?}");
+        assert_eq!(test.peers.member(&fixture::key(2).public()), Some(PeerId(1)));
+    }
+}
+
+#[test]
+fn member_that_answers_at_the_endpoint_of_another_is_still_dialled_at_its_own() {
+    let mut test = Fixture::new(&[]);
+    test.target(&[2, 3], 0);
+    test.closed(0, |builder, peers, ctx| {
+        let channel = Hash([1; 32]);
+        peers.connected(ctx, PeerId(1), fixture::endpoint(3), true, channel);
+        assert!(greet(builder, peers, ctx, 1, &builder.hello(&fixture::key(2), channel, true)));
+    });
+    assert_eq!(test.dialled(1), [fixture::endpoint(2)]);
+    assert_eq!(test.connect(2, 2, 2, true), [(1, ByeReason::Duplicate)]);
+    assert_eq!(test.peers.member(&fixture::key(2).public()), Some(PeerId(2)));
 }

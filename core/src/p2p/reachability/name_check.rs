@@ -17,7 +17,7 @@ const RETRY_MS: u64 = 60_000;
 /// A name that has worked may fail this many lookups in a row. Dynamic DNS takes minutes to follow a new address.
 const FAILURES_ALLOWED: u32 = 15;
 
-/// The lookups of our own name.
+/// Checks periodically that our own host name resolves to this node.
 pub struct NameCheck {
     pub name: HostName,
     /// The result of the last lookup.
@@ -28,12 +28,11 @@ pub struct NameCheck {
 }
 
 impl NameCheck {
-    /// For a name that was not looked up yet.
     pub fn new(name: HostName) -> NameCheck {
         NameCheck { name, ips: Vec::new(), asked_at: None, has_worked: false, failures: 0 }
     }
 
-    /// Asks the driver for the name, if that is due.
+    /// Asks the driver to look up our host name, if that is due.
     pub fn tick(&mut self, now: Monotonic, out: &mut Outbox) {
         let pause_ms = if self.failures > 0 { RETRY_MS } else { PAUSE_MS };
         if self.asked_at.is_none_or(|at| now >= at.plus(pause_ms)) {
@@ -54,8 +53,8 @@ impl NameCheck {
         }
     }
 
-    /// The facts for the owner, if the name is wrong.
-    pub fn complaint(&self) -> Option<WrongName> {
+    /// What to report to the owner if our host name does not resolve to this node.
+    pub fn wrong_name(&self) -> Option<WrongName> {
         let allowed = if self.has_worked { FAILURES_ALLOWED } else { 0 };
         (self.failures > allowed).then(|| WrongName {
             name: self.name.as_str().to_owned(),
@@ -87,14 +86,14 @@ mod tests {
         let host: HostPort = "anna.example.org:1".parse().unwrap();
         let mut check = NameCheck::new(host.name().unwrap().clone());
         let (ours, other) = (IpAddr::from([11; 4]), IpAddr::from([12; 4]));
-        let mut complaint = |ips: &[IpAddr]| {
+        let mut wrong_name = |ips: &[IpAddr]| {
             check.resolved(ips, &[ours]);
-            check.complaint().map(|it| it.leads_to)
+            check.wrong_name().map(|it| it.leads_to)
         };
-        assert_eq!(complaint(&[]), Some(None));
-        assert_eq!(complaint(&[other, ours]), None);
-        assert!((0..FAILURES_ALLOWED).all(|_| complaint(&[other]).is_none()));
-        assert_eq!(complaint(&[other]), Some(Some(other)));
-        assert_eq!(complaint(&[[192, 168, 1, 2].into()]), None);
+        assert_eq!(wrong_name(&[]), Some(None));
+        assert_eq!(wrong_name(&[other, ours]), None);
+        assert!((0..FAILURES_ALLOWED).all(|_| wrong_name(&[other]).is_none()));
+        assert_eq!(wrong_name(&[other]), Some(Some(other)));
+        assert_eq!(wrong_name(&[[192, 168, 1, 2].into()]), None);
     }
 }

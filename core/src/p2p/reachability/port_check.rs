@@ -2,7 +2,7 @@
 //!
 //! Waiting for connections does not tell: in a small network we may have dialled everybody ourselves. The router does not tell either: its
 //! owner may have forwarded the port by hand, or the provider may block it. So we ask up to three members outside our home to *probe* it
-//! (`peers/probes.rs` is their side). They may lie, and their own line may be at fault. So the port is open if one of them says so and
+//! (`peers/probes.rs` is their side). They may lie, and their own uplink may be at fault. So the port is open if one of them says so and
 //! a connection did arrive. It is closed if more than half of them say so. Otherwise we do not know.
 
 use std::collections::BTreeMap;
@@ -18,24 +18,25 @@ use crate::types::host_port::HostPort;
 use crate::types::message::Message;
 use crate::types::peer_record::{AddressMessage, PortState};
 
-/// How many members are asked.
-const HELPERS: usize = 3;
+/// How many members are asked to probe our port in one check.
+const PROBERS: usize = 3;
 /// A member is asked only after it has been connected for this long. By then others are connected, too, and it does not decide alone.
-const SETTLED_MS: u64 = 3_000;
-/// How long the answers may take.
-const ANSWER_MS: u64 = 15_000;
+const CONNECTED_MIN_MS: u64 = 3_000;
+/// How long we wait for the results of the probes.
+const PROBE_TIMEOUT_MS: u64 = 15_000;
 /// The pause between checks while the port is open.
 const OPEN_PAUSE_MS: u64 = 60 * 60_000;
-/// Otherwise the pause doubles within these bounds. An owner who opens the port sees the result after five minutes at most.
+/// While the port is not known to be open, the pause between checks doubles within these bounds. An
+/// owner who opens the port sees the result after five minutes at most.
 const PAUSE_MIN_MS: u64 = 10_000;
 const PAUSE_MAX_MS: u64 = 5 * 60_000;
 
-/// The checks of one endpoint.
+/// Checks periodically whether other members can connect to one of our endpoints.
 pub struct PortCheck {
     pub endpoint: Endpoint,
-    /// The result of the last check that had one.
+    /// The result of the last conclusive check.
     pub state: Option<PortState>,
-    /// Another address that has as many witnesses as that of the endpoint.
+    /// Another IP address at which equally many members claim to see us.
     pub also_seen_at: Option<IpAddr>,
     /// When the port was last found open after a check that had failed, or 0.
     pub opened_at: Timestamp,
@@ -44,12 +45,11 @@ pub struct PortCheck {
     answers: BTreeMap<PeerId, Option<PortState>>,
     asked_at: Monotonic,
     pause_ms: u64,
-    /// How many members were asked so far. The next check begins with the next one.
+    /// How many members were asked so far. Checks use it to go through the members in turn.
     turn: usize,
 }
 
 impl PortCheck {
-    /// For an endpoint that nobody has tried yet.
     pub fn new(endpoint: Endpoint) -> PortCheck {
         PortCheck {
             endpoint,
@@ -75,33 +75,33 @@ impl PortCheck {
         let passed_ms = ctx.now.mono.since(self.asked_at);
         if self.answers.is_empty() {
             if passed_ms >= self.pause_ms {
-                self.ask(ctx, peers, book);
+                self.request_probes(ctx, peers, book);
             }
-        } else if passed_ms >= ANSWER_MS || self.answers.values().all(Option::is_some) {
-            self.judge(ctx.now.wall, peers);
+        } else if passed_ms >= PROBE_TIMEOUT_MS || self.answers.values().all(Option::is_some) {
+            self.finish_check(ctx.now.wall, peers);
         }
     }
 
-    /// Takes an answer, if we have asked this peer.
-    pub fn answered(&mut self, by: PeerId, found: PortState) {
+    /// Records the result of a probe, if we had asked this peer for one.
+    pub fn on_probe_result(&mut self, by: PeerId, found: PortState) {
         self.answers.entry(by).and_modify(|answer| *answer = Some(found));
     }
 
-    fn ask(&mut self, ctx: &mut EventContext, peers: &Peers, book: &AddressBook) {
-        let able: Vec<&Peer> = peers.ready().filter(|peer| self.can_help(peer, book)).collect();
+    fn request_probes(&mut self, ctx: &mut EventContext, peers: &Peers, book: &AddressBook) {
+        let able: Vec<&Peer> = peers.ready().filter(|peer| self.can_probe(peer, book)).collect();
         let since = able.iter().filter_map(|peer| peer.ready_since()).min();
-        if since.is_none_or(|since| ctx.now.mono < since.plus(SETTLED_MS)) {
+        if since.is_none_or(|since| ctx.now.mono < since.plus(CONNECTED_MIN_MS)) {
             return;
         }
-        let helpers = able.iter().cycle().skip(self.turn % able.len()).take(HELPERS);
-        self.answers = helpers.map(|peer| (peer.id, None)).collect();
-        (self.asked_at, self.turn) = (ctx.now.mono, self.turn.wrapping_add(HELPERS));
+        let probers = able.iter().cycle().skip(self.turn % able.len()).take(PROBERS);
+        self.answers = probers.map(|peer| (peer.id, None)).collect();
+        (self.asked_at, self.turn) = (ctx.now.mono, self.turn.wrapping_add(PROBERS));
         let request = Message::Addresses(AddressMessage::Probe(self.endpoint));
         ctx.out.broadcast(self.answers.keys().copied().collect(), request);
     }
 
     /// Whether a peer is a member whose probe would come the way that other members come.
-    fn can_help(&self, peer: &Peer, book: &AddressBook) -> bool {
+    fn can_probe(&self, peer: &Peer, book: &AddressBook) -> bool {
         // A relayed member sees only the relay's address, so it tries ours only once in four minutes. Its silence would count against
         // those that answer.
         let is_direct = peer.direct_endpoint().is_some();
@@ -117,7 +117,7 @@ impl PortCheck {
         })
     }
 
-    fn judge(&mut self, now: Timestamp, peers: &Peers) {
+    fn finish_check(&mut self, now: Timestamp, peers: &Peers) {
         let answers = std::mem::take(&mut self.answers);
         let count = |state: PortState| answers.values().filter(|it| **it == Some(state)).count();
         let has_arrived = peers.accepted_at(self.endpoint.family()) >= Some(self.asked_at);

@@ -28,8 +28,9 @@ fn record(node: &SingleNode, sender: u8, number: u64, round: u64) -> Tx {
     Tx::sign(Round(round), body, &key(sender), network, verifier)
 }
 
-/// A round in which all these members are heard, and replace the first of them by a new one, and another round: then the new one may
-/// send messages. Returns the height of the block with their messages.
+/// Seals a round in which these members replace the first of them by a new one, and then another
+/// round, after which the new one may send messages. Returns the height of the block with their
+/// messages.
 fn replace_one(node: &mut SingleNode, round: u64, members: &[u8], more: Vec<Tx>) -> Height {
     let address = |number: u8| node.builder.address(&key(number));
     let new = members.last().expect("there are some") + 1;
@@ -105,7 +106,7 @@ fn founder_keys(founders: u16) -> Vec<SecretKey> {
     (0..founders).map(|it| SecretKey::from_seed(seed(it))).collect()
 }
 
-/// The proof of a record in one block of a network with so many founders, which they have sealed.
+/// The proof of a record in one block of a network with this many founders, which they have sealed.
 fn proof_with(founders: u16) -> (Rc<Network>, Proof) {
     let mut text = fixture::network(0, &[]).to_toml().replace("founders = []\n", "");
     let keys = founder_keys(founders);
@@ -172,7 +173,7 @@ fn proof_has_a_few_kilobytes_for_few_members_and_grows_with_their_number() {
     assert!(sizes[0] < 6_000 && sizes[1] < 200_000, "{sizes:?}");
 }
 
-/// With one key of five a founder seals alone what he likes, and says that he is all the voters there were.
+/// One founder of five signs a seal alone, and claims to have been all the voters.
 #[test]
 fn voter_who_is_listed_twice_counts_once() {
     let (network, mut proof) = proof_with(5);

@@ -67,11 +67,6 @@ impl Setting {
     }
 }
 
-/// Whether rules 2 hold with these later parameters.
-pub(crate) fn has_rules_2(later: &[Setting]) -> bool {
-    later.iter().any(|it| it.parameter == BEAT_ROUNDS)
-}
-
 impl Parameter {
     /// All parameters in the order of their numbers. A number never changes its meaning.
     pub const ALL: [Parameter; 6] = [

@@ -1,15 +1,12 @@
 //! Shows the node signatures of its own key, and checks what it concludes: nothing, that its sign state is incomplete, or that
 //! another node has its key.
 
-mod forged;
-mod listening;
-
 use std::rc::Rc;
 
-use super::{DoubleSignProtection, ListeningInputs};
 use crate::contract::event::{Effect, StopReason};
 use crate::contract::event_context::EventContext;
-use crate::contract::note::{ForeignSignature, Note};
+use crate::contract::note::{ClockDistrust, ForeignSignature, Note};
+use crate::contract::status::SignProtection;
 use crate::contract::tables::{DutyRecord, StoredHeader, Table, duty_key, point_key};
 use crate::fixture::{self, Disk};
 use crate::rules::quorum::Electorate;
@@ -28,6 +25,8 @@ use crate::types::sign::{
     BlockRecord, Lock, ProtectionState, SignRecord, SignState, UnprovenReason, VoteRecord,
 };
 use crate::types::tx::{Body, Tx};
+
+use super::{DoubleSignProtection, ListeningInputs};
 
 const OWN: u8 = 1;
 /// The round in which the node of these tests starts, in its slot 5.
@@ -64,7 +63,8 @@ impl Fixture {
             network.clone(),
             verifier.clone(),
             &tip,
-            (&mut signed, &SignState::default()),
+            &mut signed,
+            &SignState::default(),
             disk,
         );
         let (built, distrust, is_listening, is_behind) = (Timestamp(0), None, true, false);
@@ -149,6 +149,15 @@ impl Fixture {
         let body = Body::Heartbeat { version: 1, commitment: Hash::default(), capacity: 1 };
         let key = &fixture::key(OWN);
         Message::Messages(vec![Tx::sign(Round(round), body, key, &self.network, &self.verifier)])
+    }
+
+    /// Whether a message has an invalid signature under our key.
+    fn is_forged(&mut self, at: (u64, u32), message: &Message) -> bool {
+        let mut forged = false;
+        self.event(at, |double_sign, ctx, signed| {
+            forged = double_sign.scan(ctx, message, signed);
+        });
+        forged
     }
 }
 
@@ -369,7 +378,7 @@ fn heartbeat_that_we_did_not_send_is_from_another_node() {
         (Some(START + 1), START + 2, START + 2, true),
         (Some(START + 2), START + 2, START + 2, false),
         (Some(START + 3), START + 2, START + 3, false),
-        // It was sent by a clock that was far ahead.
+        // This heartbeat was sent while the clock was far ahead.
         (None, START + 9, START + 2, false),
     ] {
         let mut test = Fixture::new(SignState::default());
@@ -426,4 +435,112 @@ fn sign_state_is_compared_with_own_blocks_in_the_database_at_start() {
     let older = open(&disk, held((START, 5), 1));
     assert_eq!(older.protection, ProtectionState::Unproven(UnprovenReason::Older));
     assert_eq!(older.block, held((START, 6), 1).block);
+}
+
+#[test]
+fn forged_signature_under_own_key_ends_the_scan_of_a_message() {
+    let mut test = Fixture::new(protection(ProtectionState::Waiting));
+    test.look((START, 5));
+    let position = |test: &Fixture| test.signed.vote.map(|vote| vote.view);
+    let forged = |view| Vote { value: Some(Hash([9; 32])), ..test.vote(view, Step::Prepare, 1) };
+    let (bad, good) = (forged(90), test.vote(91, Step::Prepare, 1));
+    let of_peer = Vote { voter: fixture::key(2).public(), ..bad };
+    assert!(test.is_forged((START, 6), &Message::Votes(vec![of_peer, bad, good])));
+    assert_eq!(position(&test), None, "what follows is not looked at");
+    assert!(test.is_forged((START, 6), &Message::Vote(bad)));
+    assert!(!test.is_forged((START, 6), &Message::Vote(of_peer)), "not our business");
+
+    // A signature that would tell us nothing new is not verified, and nobody is blamed for it.
+    assert!(!test.is_forged((START, 6), &Message::Vote(good)));
+    assert!(!test.is_forged((START, 6), &Message::Vote(bad)), "of an earlier view");
+    let good = test.header(&fixture::key(OWN), (START, 6), 1);
+    let mut bad = test.header(&fixture::key(OWN), (START, 4), 1);
+    bad.header.messages_root = Hash([2; 32]);
+    let headers = Message::Headers { request: 1, headers: vec![bad.clone(), good.clone()] };
+    assert!(test.is_forged((START, 6), &headers));
+    assert_eq!(test.signed.block, None);
+    assert!(test.is_forged((START, 6), &Message::NewBlock { header: bad, ids: vec![] }));
+    assert!(!test.is_forged((START, 6), &Message::NewBlock { header: good, ids: vec![] }));
+}
+
+#[test]
+fn number_of_own_signatures_verified_in_one_message_is_bounded() {
+    let mut test = Fixture::new(protection(ProtectionState::Waiting));
+    test.look((START, 5));
+    let votes = (0..200).map(|view| test.vote(view, Step::Prepare, 1)).collect();
+    assert!(!test.is_forged((START, 6), &Message::Votes(votes)));
+    assert_eq!(test.signed.vote.map(|vote| vote.view), Some(15));
+}
+
+#[test]
+fn sign_state_is_proven_after_two_full_rounds_of_listening() {
+    for before in [ProtectionState::New, ProtectionState::Waiting] {
+        let mut test = Fixture::new(protection(before));
+        let note = Note::SignState { protection: before, record: None };
+        assert_eq!(test.look((START, 4)).notes, [note], "why nothing is signed");
+        for at in [(START, 5), (START + 1, 0), (START + 2, 0), (START + 2, 19)] {
+            assert_eq!(test.look(at), Outcome::default(), "{at:?}");
+            let status = test.double_sign.status(&test.signed);
+            assert_eq!(status.ready_in, Some(Round(START + 3)));
+            let told_apart = match before {
+                ProtectionState::New => SignProtection::New,
+                _ => SignProtection::Waiting,
+            };
+            assert_eq!(status.protection, told_apart);
+        }
+        let outcome = test.look((START + 3, 0));
+        let heard = protection(ProtectionState::Proven).closed(Round(START), Slot(19));
+        assert_eq!(outcome.guarded, Some(heard), "nothing is known of the time before");
+        let (protection, record) = (ProtectionState::Proven, None);
+        assert_eq!(outcome.notes, [Note::SignState { protection, record }]);
+        assert_eq!(test.look((START + 3, 1)), Outcome::default());
+        assert!(test.double_sign.status(&test.signed).proven);
+    }
+    let mut test = Fixture::new(protection(ProtectionState::Waiting));
+    test.look((START, 5));
+    test.inputs.is_behind = true;
+    assert_eq!(test.look((START + 3, 0)), Outcome::default(), "our blocks may still come");
+    test.inputs.is_behind = false;
+    assert!(test.look((START + 3, 0)).guarded.is_some());
+    let mut test = Fixture::new(protection(ProtectionState::Unproven(UnprovenReason::Older)));
+    test.look((START, 5));
+    assert_eq!(test.look((START + 99, 0)), Outcome::default(), "time alone heals nothing");
+}
+
+#[test]
+fn rounds_without_peers_or_trusted_clock_do_not_count_as_listening() {
+    for disturb in [(|inputs| inputs.is_listening = false) as fn(&mut ListeningInputs), |inputs| {
+        inputs.distrust = Some(ClockDistrust::Stepped)
+    }] {
+        let mut test = Fixture::new(protection(ProtectionState::Waiting));
+        let good = test.inputs;
+        test.look((START, 5));
+        disturb(&mut test.inputs);
+        test.look((START + 2, 3));
+        assert_eq!(test.double_sign.status(&test.signed).ready_in, None);
+        test.inputs = good;
+        test.look((START + 2, 4));
+        assert_eq!(test.look((START + 4, 19)), Outcome::default());
+        assert!(test.look((START + 5, 0)).guarded.is_some());
+    }
+}
+
+#[test]
+fn new_sign_state_is_proven_at_once_before_the_first_round() {
+    let network = fixture::network(2, &[("first_round = 0", "first_round = 7")]);
+    let first = network.first_round.0;
+    for (before, at, built, proven) in [
+        (ProtectionState::New, (first - 1, 19), Timestamp(0), true),
+        (ProtectionState::New, (first, 0), Timestamp(0), false),
+        // The clock is before the build date, so it is known to be wrong.
+        (ProtectionState::New, (first - 1, 19), Timestamp(u64::MAX), false),
+        // A state that is known to lack something does not become complete by this.
+        (ProtectionState::Waiting, (first - 1, 19), Timestamp(0), false),
+        (ProtectionState::Unproven(UnprovenReason::Missing), (first - 1, 19), Timestamp(0), false),
+    ] {
+        let mut test = Fixture::on(network.clone(), &Disk::default(), protection(before));
+        test.inputs.built = built;
+        test.look(at);
+        assert_eq!(test.signed.protection == ProtectionState::Proven, proven, "{before:?} {at:?}");
+    }
 }

@@ -10,18 +10,18 @@ use crate::types::address::Address;
 use crate::types::clock::{Round, Slot};
 use crate::types::network::Network;
 
-/// Slots of ours in this round and the next one.
+/// Our slots in this round and the next one, remembered so that we notice if we sleep through them.
 #[derive(Debug, Default)]
-pub struct Expected {
+pub struct UpcomingSlots {
     slots: VecDeque<(Round, Slot)>,
-    /// The slot in which we looked last.
+    /// The slot in which the list was last updated.
     at: Option<(Round, Slot)>,
 }
 
-impl Expected {
-    /// Our slots that have passed since the last look. Call this only while the clock is trusted: if it has jumped ahead, the
-    /// slots that it jumped over are still to come.
-    pub fn look(
+impl UpcomingSlots {
+    /// Updates the list, and returns our slots that have passed since the last call. Call this only
+    /// while the clock is trusted: if it has jumped ahead, the skipped slots are still to come.
+    pub fn update(
         &mut self,
         now: (Round, Slot),
         own: &Address,
@@ -40,7 +40,7 @@ impl Expected {
             let plan = chain.plan(round);
             let slots = (0..network.clock.slots).map(Slot);
             let ours = slots.filter(|slot| plan.juror(*slot) == Some(own));
-            // The present slot is not expected here: `tick` itself records how it ends.
+            // The current slot is left out: `DutyKeeper::tick` records how it ends.
             self.slots.extend(ours.map(|slot| (round, slot)).filter(|slot| *slot > now));
         }
         passed

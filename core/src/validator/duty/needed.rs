@@ -9,15 +9,15 @@ use std::collections::VecDeque;
 use super::ForgeInputs;
 use crate::types::clock::{Round, Slot, Timestamp};
 
-/// Each write makes two runs at most. Older ones are forgotten.
+/// How many runs of slots are remembered. A client's write adds two at most.
 const RUNS_MAX: usize = 2_048;
 
-/// What this node has seen since its start.
+/// In which slots a block was needed, as far as this node has seen since its start.
 #[derive(Debug, Default)]
 pub struct NeededBlocks {
-    /// They do not overlap, and the oldest is first.
-    runs: VecDeque<Run>,
-    /// The slot in which we looked last.
+    /// The runs of observed slots, oldest first. They do not overlap.
+    runs: VecDeque<SlotRun>,
+    /// The slot of the last update.
     at: Option<(Round, Slot)>,
     /// Since when the mempool has had a message for a block, without a break.
     waiting_since: Option<Timestamp>,
@@ -25,31 +25,37 @@ pub struct NeededBlocks {
 
 /// Slots in a row, of which all needed a block, or none.
 #[derive(Debug)]
-struct Run {
+struct SlotRun {
     from: Timestamp,
     until: Timestamp,
     is_needed: bool,
 }
 
 impl NeededBlocks {
-    /// Whether the slot that began at this time needed a block. Nothing if we did not see it.
+    /// Whether the slot that began at this time needed a block. `None` if we did not see it.
     pub fn was_needed(&self, start: Timestamp) -> Option<bool> {
         let run = self.runs.get(self.runs.partition_point(|run| run.until <= start))?;
         (run.from <= start).then_some(run.is_needed)
     }
 
-    /// Runs after each event, and at the end of each slot.
-    pub fn look(&mut self, now: Timestamp, inputs: &ForgeInputs) {
+    /// Notes whether messages are waiting, and classifies the slots that have ended. Call it after
+    /// each event and at the end of each slot.
+    pub fn update(&mut self, now: Timestamp, inputs: &ForgeInputs) {
         let at = inputs.network.clock.at(now);
         if let Some(last) = std::mem::replace(&mut self.at, at).filter(|last| Some(*last) != at) {
-            self.close_slots(last, now, inputs);
+            self.record_finished_slots(last, now, inputs);
         }
         let is_waiting = inputs.mempool.waiting().next().is_some();
         self.waiting_since = is_waiting.then(|| self.waiting_since.unwrap_or(now));
     }
 
-    /// Judges the slots from `first` on that are over.
-    fn close_slots(&mut self, first: (Round, Slot), now: Timestamp, inputs: &ForgeInputs) {
+    /// Records for each finished slot from `first` on whether it needed a block.
+    fn record_finished_slots(
+        &mut self,
+        first: (Round, Slot),
+        now: Timestamp,
+        inputs: &ForgeInputs,
+    ) {
         let (clock, chain) = (&inputs.network.clock, inputs.chain);
         let mut from = clock.start_of(first.0, first.1);
         // The clock may have been set back.
@@ -72,12 +78,13 @@ impl NeededBlocks {
             };
             let is_needed = is_due || chain.tip().at == Some((round, slot));
             let until = from.plus(clock.slot_ms);
-            self.add(Run { from, until, is_needed });
+            self.add(SlotRun { from, until, is_needed });
             from = until;
         }
     }
 
-    fn add(&mut self, run: Run) {
+    fn add(&mut self, run: SlotRun) {
+        debug_assert!(self.runs.back().is_none_or(|last| last.until <= run.from));
         match self.runs.back_mut() {
             Some(last) if (last.until, last.is_needed) == (run.from, run.is_needed) => {
                 last.until = run.until;

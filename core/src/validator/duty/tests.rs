@@ -63,7 +63,7 @@ impl Fixture {
         }
     }
 
-    /// One look at the clock; the block, if there is one, is on the disk then, and so is the guard.
+    /// Runs `DutyKeeper::tick` once. If that forges a block, stores it and updates the sign state.
     fn tick(&mut self, ms: u64) -> (Option<Forged>, Vec<Effect>) {
         let disk = self.disk.clone();
         let mut ctx = fixture::event_context(&self.builder.network, START + ms, &disk);
@@ -112,8 +112,8 @@ impl Fixture {
         })
     }
 
-    /// Why the slot is missed that nothing changes in.
-    fn why(&mut self) -> Option<MissReason> {
+    /// Lets a slot pass without changes, and returns why it was missed.
+    fn miss_reason(&mut self) -> Option<MissReason> {
         for percent in (0..80).step_by(5) {
             assert_eq!(self.missed(percent * SLOT_MS / 100), None, "{percent} %");
         }
@@ -161,7 +161,7 @@ fn block_is_forged_once_between_10_and_80_percent_of_the_slot() {
     }
 }
 
-/// One masternode is on our dial list.
+/// Puts one masternode on our dial list.
 fn dial(test: &mut Fixture) {
     let endpoint = test.builder.network.founders[0].endpoint;
     test.peers.set_targets(
@@ -204,7 +204,7 @@ fn started_node_forges_when_connected_or_when_there_is_nobody_to_dial() {
         let forged = test.tick(1_000).0.is_some();
         assert_eq!(forged, forges, "{targets} {connected} {settled}");
     }
-    // Others are there although we do not know where.
+    // There are other members, although we know no address of theirs.
     let mut test = Fixture::among(1, &[]);
     test.settled = false;
     test.peers.set_targets(
@@ -227,7 +227,8 @@ fn founder_who_seals_alone_forges_when_the_others_are_gone_or_behind() {
     assert!(test.tick(1_000).0.is_some(), "most others have another tip");
 }
 
-/// Changes to the network, founders, what is arranged, and the reason due.
+/// A test case: changes to the network, the number of founders, the setup, and the expected reason
+/// for the miss.
 type Case =
     (&'static str, &'static [(&'static str, &'static str)], u8, fn(&mut Fixture), MissReason);
 
@@ -263,7 +264,7 @@ fn each_reason_keeps_the_node_from_forging() {
             assert_eq!(test.missed(view_ms + 1_000), None, "{name}");
             assert_eq!(test.missed(view_ms + 8_000), Some(expected), "{name}");
         } else {
-            assert_eq!(test.why(), Some(expected), "{name}");
+            assert_eq!(test.miss_reason(), Some(expected), "{name}");
         }
         assert_eq!(test.duty.status(Timestamp(0), &test.builder.network, &test.chain).missed, 1);
     }
@@ -321,7 +322,8 @@ fn taken(test: &mut Fixture) {
 fn forging_is_tried_again_without_any_other_event() {
     let mut test = Fixture::new(&[]);
     behind_since(&mut test, 2_000);
-    // Its body never comes. In the second half of our slot we do not wait for it any more, however new it is.
+    // The header's body never arrives. In the second half of our slot we stop waiting for it,
+    // however new it is.
     let mut ms = 0;
     let mut forged = None;
     while forged.is_none() && ms < 3 * SLOT_MS {
@@ -342,7 +344,7 @@ fn restarted_node_signs_no_second_block_for_the_slot() {
         let before = test.disk.clone();
         assert!(test.tick(1_000).0.is_some());
         if !persisted {
-            // The guard was written, and then came the crash.
+            // The node crashed right after it had written the sign state.
             test.disk = before;
             test.chain = test.builder.chain(&test.disk);
         }
@@ -436,7 +438,7 @@ fn slots_that_the_clock_skipped_are_forged_when_their_time_comes() {
     let mut test = Fixture::new(&[]);
     assert!(test.tick(1_000).0.is_some());
     let day = 24 * 3_600_000;
-    // Nobody tells that the clock is wrong.
+    // Nothing tells the node that its clock is wrong.
     assert_eq!(test.missed(day + 9_000), Some(MissReason::NotRunning));
     assert!(test.tick(SLOT_MS + 1_000).0.is_some());
 }
@@ -449,7 +451,7 @@ fn slot_missed_by_a_clock_known_to_be_ahead_is_forged_when_its_time_comes() {
     assert_eq!(test.missed(3 * SLOT_MS + 1_000), None);
     assert_eq!(test.missed(3 * SLOT_MS + SLOT_MS * 80 / 100), why);
     test.distrust = None;
-    // Set back by less than a slot, so that it is the same slot again.
+    // The clock is set back by less than a slot, so that it shows the same slot again.
     assert!(test.tick(3 * SLOT_MS + 1_000).0.is_some());
     assert_eq!(test.missed(3 * SLOT_MS + 2_000), None, "and not twice");
 }

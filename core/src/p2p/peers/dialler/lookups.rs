@@ -5,8 +5,8 @@
 use std::collections::BTreeMap;
 use std::net::IpAddr;
 
-use super::attempt::{WAIT_MAX_MS, faded_wait_ms};
-use super::ration::Owner;
+use super::attempt::{WAIT_MAX_MS, long_backoff_ms};
+use super::quota::Owner;
 use crate::types::clock::Monotonic;
 use crate::types::endpoint::{Endpoint, Family};
 use crate::types::host_port::{HostName, HostPort};
@@ -16,18 +16,20 @@ const PAUSE_MS: u64 = 10_000;
 /// How many addresses of each family we take from an answer.
 const IPS_MAX: usize = 2;
 
-/// The names that we have asked for.
+/// A cache of DNS results, with the times at which we asked.
 #[derive(Debug, Default)]
 pub struct Lookups(BTreeMap<HostName, Lookup>);
 
 #[derive(Debug, Default)]
 struct Lookup {
-    /// From the last lookup that has found any. Empty if all have failed, and nothing before the first answer.
+    /// The addresses from the last successful lookup. Empty if all lookups have failed, and `None`
+    /// before the first answer.
     ips: Option<Vec<IpAddr>>,
     /// Whether the last answer had new addresses. These are dialled at once, so the next lookup has to wait as long as a dial would.
     has_changed: bool,
-    /// When we first and last asked, since somebody has answered there. The driver may drop the lookups of a hostile member. So these times
-    /// are kept for each owner, or that member could hold up the name of another by giving it as its own.
+    /// The times of the first and the last lookup since the member was last connected. They are
+    /// kept per owner because the driver may drop the lookups of a hostile member, which could
+    /// otherwise delay those of another member by claiming the same name.
     asked: BTreeMap<Owner, (Monotonic, Monotonic)>,
 }
 
@@ -48,16 +50,15 @@ impl Lookups {
     pub fn due(&self, name: &HostName, owner: &Owner, is_urgent: bool) -> Monotonic {
         let Some(lookup) = self.0.get(name) else { return Monotonic(0) };
         let Some(&(first, last)) = lookup.asked.get(owner) else { return Monotonic(0) };
-        let faded_ms = if is_urgent { 0 } else { faded_wait_ms(last.since(first)) };
-        last.plus(faded_ms.max(if lookup.has_changed { WAIT_MAX_MS } else { PAUSE_MS }))
+        let backoff_ms = if is_urgent { 0 } else { long_backoff_ms(last.since(first)) };
+        last.plus(backoff_ms.max(if lookup.has_changed { WAIT_MAX_MS } else { PAUSE_MS }))
     }
 
-    /// We have asked the driver for a name.
-    pub fn asked(&mut self, name: &HostName, owner: Owner, now: Monotonic) {
+    pub fn record_lookup(&mut self, name: &HostName, owner: Owner, now: Monotonic) {
         self.0.entry(name.clone()).or_default().asked.entry(owner).or_insert((now, now)).1 = now;
     }
 
-    /// Takes the driver's answer. If the lookup has failed, the old addresses stay.
+    /// Stores the result of a lookup. If the lookup has failed, the old addresses stay.
     pub fn resolved(&mut self, name: &HostName, ips: &[IpAddr]) {
         let Some(lookup) = self.0.get_mut(name) else { return };
         let usable = |family: Family| {
@@ -74,7 +75,7 @@ impl Lookups {
         }
     }
 
-    /// The member with this name was connected until now. So the pauses between lookups are short again.
+    /// Resets the backoff between lookups of a name whose member was connected until now.
     pub fn restart(&mut self, name: &HostName, now: Monotonic) {
         for (first, _) in self.0.get_mut(name).into_iter().flat_map(|it| it.asked.values_mut()) {
             *first = now;

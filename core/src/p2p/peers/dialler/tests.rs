@@ -27,17 +27,17 @@ impl Fixture {
         Fixture { dialler, connected, now: Monotonic(1), lookups: 0, rng: Rng::from_text("dial") }
     }
 
-    /// Member 2 says that it is here.
+    /// Makes member 2 announce a new host.
     fn claim(&mut self, host: HostPort) {
         self.dialler.list[0].hosts = vec![host];
         self.dialler.forget_unused();
     }
 
-    /// The dials within the next so many milliseconds.
+    /// Lets time pass, and returns the dials that were made meanwhile.
     fn pass(&mut self, ms: u64) -> Vec<Endpoint> {
         let (until, mut dials) = (self.now.plus(ms), Vec::new());
         let is_unwanted = &|key: &PublicKey| self.connected.contains(key);
-        let present = Connections {
+        let connections = Connections {
             members: self.connected.len(),
             is_split: false,
             is_unwanted,
@@ -45,12 +45,12 @@ impl Fixture {
         };
         while self.now < until {
             let mut out = Outbox::default();
-            let mut next = self.dialler.dial(self.now, &present, &mut out);
+            let mut next = self.dialler.dial(self.now, &connections, &mut out);
             for effect in out.take(Batch::default()) {
                 self.lookups += usize::from(matches!(effect, Effect::Resolve { .. }));
                 if let Effect::Dial { endpoint } = effect {
-                    let silent = Ending::Failed(DialFailure::Silent);
-                    self.dialler.ended(endpoint, silent, self.now, None, &mut self.rng);
+                    let silent = DialOutcome::Failed(DialFailure::Silent);
+                    self.dialler.on_dial_ended(endpoint, silent, self.now, None, &mut self.rng);
                     dials.push(endpoint);
                     next = self.now.plus(1);
                 }
@@ -64,12 +64,12 @@ impl Fixture {
 #[test]
 fn member_that_is_away_for_weeks_costs_a_few_dials_a_day() {
     let mut test = Fixture::new(&[3, 4, 5]);
-    // It has invited us, so its endpoint is in our configuration, too.
-    test.dialler.set_named(vec![HostPort::Ip(endpoint(2))]);
+    // The member has invited us, so its endpoint is in our configuration, too.
+    test.dialler.configured = vec![HostPort::Ip(endpoint(2))];
     let days: Vec<usize> = (0..21).map(|_| test.pass(DAY).len()).collect();
     println!("dials on each day of an absence: {days:?}");
     assert_eq!(days[20], 4);
-    test.dialler.lost(&key(2).public(), test.now);
+    test.dialler.on_member_lost(&key(2).public(), test.now);
     assert!(!test.pass(MINUTE).is_empty(), "it was back for a moment");
 }
 
@@ -122,7 +122,7 @@ fn name_is_looked_up_again_while_nobody_answers_and_few_of_its_addresses_count()
 fn entry_points_are_dialled_while_somebody_is_missing() {
     for (connected, expected) in [(&[2, 3, 4, 5][..], &[][..]), (&[3, 4, 5], &[2, 8, 9])] {
         let mut test = Fixture::new(connected);
-        test.dialler.set_named([8, 2, 3].map(|it| HostPort::Ip(endpoint(it))).to_vec());
+        test.dialler.configured = [8, 2, 3].map(|it| HostPort::Ip(endpoint(it))).to_vec();
         test.dialler.add_neighbour(endpoint(9), test.now);
         assert_eq!(test.pass(100), expected.iter().map(|it| endpoint(*it)).collect::<Vec<_>>());
     }
@@ -131,10 +131,10 @@ fn entry_points_are_dialled_while_somebody_is_missing() {
 #[test]
 fn second_way_to_a_connected_member_is_not_dialled_again_and_again() {
     let mut test = Fixture::new(&[3]);
-    test.dialler.set_named(vec![HostPort::Ip(endpoint(8))]);
-    test.dialler.answered(endpoint(8), key(3).public());
-    let duplicate = Ending::Closed(Some(ByeReason::Duplicate));
-    test.dialler.ended(endpoint(8), duplicate, test.now, None, &mut test.rng);
+    test.dialler.configured = vec![HostPort::Ip(endpoint(8))];
+    test.dialler.on_answer(endpoint(8), key(3).public());
+    let duplicate = DialOutcome::Closed(Some(ByeReason::Duplicate));
+    test.dialler.on_dial_ended(endpoint(8), duplicate, test.now, None, &mut test.rng);
     assert!(!test.pass(60 * MINUTE).contains(&endpoint(8)));
     test.connected.clear();
     assert!(test.pass(1).contains(&endpoint(8)));
@@ -146,11 +146,11 @@ fn endpoint_of_a_missing_member_is_tried_again_after_another_node_has_answered_t
     let mut test = Fixture::new(&[3, 4, 5]);
     let mut waits = Vec::new();
     for _ in 0..12 {
-        test.dialler.answered(endpoint(2), key(3).public());
-        let (duplicate, since) = (Ending::Closed(Some(ByeReason::Duplicate)), test.now);
-        test.dialler.ended(endpoint(2), duplicate, since, None, &mut test.rng);
+        test.dialler.on_answer(endpoint(2), key(3).public());
+        let (duplicate, since) = (DialOutcome::Closed(Some(ByeReason::Duplicate)), test.now);
+        test.dialler.on_dial_ended(endpoint(2), duplicate, since, None, &mut test.rng);
         // Member 2 itself may be behind this. To connect and hang up must not shorten the wait.
-        test.dialler.lost(&key(2).public(), since);
+        test.dialler.on_member_lost(&key(2).public(), since);
         let minutes = (1..=360).find(|_| test.pass(MINUTE + 1).contains(&endpoint(2)));
         waits.push(minutes.expect("within six hours"));
     }
@@ -203,9 +203,9 @@ fn name_that_two_members_give_is_looked_up_for_both() {
 #[test]
 fn member_is_found_at_the_former_address_of_another() {
     let mut test = Fixture::new(&[3, 4, 5]);
-    test.dialler.answered(endpoint(3), key(3).public());
-    let silence = Ending::Closed(Some(ByeReason::Timeout));
-    test.dialler.ended(endpoint(3), silence, test.now, None, &mut test.rng);
+    test.dialler.on_answer(endpoint(3), key(3).public());
+    let silence = DialOutcome::Closed(Some(ByeReason::Timeout));
+    test.dialler.on_dial_ended(endpoint(3), silence, test.now, None, &mut test.rng);
     test.claim(HostPort::Ip(endpoint(3)));
     assert!(test.pass(MINUTE).contains(&endpoint(3)));
 }

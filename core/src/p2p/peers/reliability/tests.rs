@@ -7,7 +7,7 @@ use crate::p2p::peers::Peers;
 use crate::types::key::PublicKey;
 use crate::types::message::ByeReason;
 
-/// Numbers up to 9 are masternodes.
+/// A node's connections, in which the peers numbered up to 9 are masternodes.
 struct Fixture {
     builder: ChainBuilder,
     disk: Disk,
@@ -44,7 +44,7 @@ impl Fixture {
         self.peers.failure_score(self.peers.get(peer).expect("connected"))
     }
 
-    /// How often each of two is drawn in a thousand draws.
+    /// How often each of two peers is chosen in a thousand draws.
     fn draws(&mut self, one: PeerId, other: PeerId) -> usize {
         (0..1_000).filter(|_| self.peers.draw(&[one, other]) == Some(one)).count()
     }
@@ -103,7 +103,7 @@ fn stranger_is_never_drawn_more_often_than_a_masternode_and_wins_nothing_with_a_
 }
 
 #[test]
-fn full_record_forgets_the_most_reliable() {
+fn full_score_table_evicts_the_most_reliable_peer() {
     let mut test = Fixture::new();
     let reliability = &mut test.peers.reliability;
     for number in 0..=KEYS_MAX {
@@ -116,7 +116,7 @@ fn full_record_forgets_the_most_reliable() {
 }
 
 #[test]
-fn slow_answer_and_crumbs_count_like_none() {
+fn slow_or_partial_answer_counts_as_a_failure() {
     for (whole, took_ms, failure_score) in [(true, 1_000, 0), (true, 1_001, 15), (false, 0, 15)] {
         let mut test = Fixture::new();
         let peer = test.connect(2);
