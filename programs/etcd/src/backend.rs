@@ -2,9 +2,9 @@
 
 use std::pin::Pin;
 
-use hypernode_kv::Refusal;
 use hypernode_kv::messages::{Command, Found, Query};
-use hypernode_runner::ranges::{Epoch, Numbered, Ran, Signature};
+use hypernode_kv::{Code, Refusal};
+use hypernode_runner::ranges::{CallGroup, Epoch, GroupResult, Signature};
 use hypernode_runner::{Error, Space, now_ms};
 use prost::Message;
 use smol::future::FutureExt;
@@ -12,77 +12,78 @@ use smol::lock::SemaphoreGuardArc;
 
 use crate::expiry::{self, Clock};
 
-/// An answer that is to come.
-pub type Later<'a, T> = Pin<Box<dyn Future<Output = Result<T, Refusal>> + 'a>>;
+/// The boxed future that the methods of a [`Backend`] return.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = Result<T, Refusal>> + 'a>>;
 
-/// A part of the memory for answers. It is free again when this is dropped.
+/// Reserves memory for one answer until it is dropped. The default reserves nothing.
 #[derive(Default)]
 pub struct Share(Option<SemaphoreGuardArc>);
 
-/// What a server needs of a key space. It gives up a wait that takes too long.
+/// The key space that a server serves. The server drops futures that take too long.
 pub trait Backend {
-    /// Runs a command, and returns its response in protobuf. With the same `key` it runs once.
-    fn call<'a>(&'a self, command: &'a Command, key: Option<&'a str>) -> Later<'a, Vec<u8>>;
+    /// Runs a command, and returns its response in protobuf. `key` is an idempotency key.
+    fn call<'a>(&'a self, command: &'a Command, key: Option<&'a str>) -> BoxFuture<'a, Vec<u8>>;
 
-    /// Reads. With watches it waits for news, and may find none.
-    fn query(&self, query: Query) -> Later<'_, Found>;
+    /// Answers a read. A query with watches waits for changes, but may return without any.
+    fn query(&self, query: Query) -> BoxFuture<'_, Found>;
 
-    /// The same, with the memory that the answer takes until it is sent.
-    fn query_with_share(&self, query: Query) -> Later<'_, (Found, Share)> {
+    /// Like [`Backend::query`], with a permit that the caller holds until the answer is sent.
+    fn query_with_share(&self, query: Query) -> BoxFuture<'_, (Found, Share)> {
         Box::pin(async { Ok((self.query(query).await?, Share::default())) })
     }
 
-    /// Waits for the memory of a result that may be of the largest size.
-    fn large_share(&self) -> Later<'_, Share> {
+    /// Waits for a permit for a write whose result may have the maximum size.
+    fn large_write_permit(&self) -> BoxFuture<'_, Share> {
         Box::pin(async { Ok(Share::default()) })
     }
 
-    /// How far the gateways have come.
-    fn epoch(&self) -> Later<'_, Epoch>;
+    /// Returns how many calls of each gateway have run.
+    fn epoch(&self) -> BoxFuture<'_, Epoch>;
 
-    /// Does its own work until it cannot go on, and says why.
+    /// Runs the backend's background work until the backend stops, and returns the reason.
     fn run(&self) -> Pin<Box<dyn Future<Output = Error> + '_>>;
 
-    /// Returns as soon as a command is sure to run, with its number.
-    fn accept<'a>(&'a self, _: &'a Command, _: Option<&'a str>) -> Later<'a, u64> {
-        Box::pin(async { Err(only("a gateway", "answers before a write is final")) })
+    /// Stores a command durably and returns its call number, without waiting for it to run.
+    fn accept<'a>(&'a self, _: &'a Command, _: Option<&'a str>) -> BoxFuture<'a, u64> {
+        Box::pin(async { Err(only_supported_by("a gateway", "answers before a write is final")) })
     }
 
     /// Runs the calls of a gateway.
-    fn call_numbered(&self, _: Numbered) -> Later<'_, Ran> {
-        Box::pin(async { Err(only("a member", "takes the calls of gateways")) })
+    fn call_numbered(&self, _: CallGroup) -> BoxFuture<'_, GroupResult> {
+        Box::pin(async { Err(only_supported_by("a member", "takes the calls of gateways")) })
     }
 
-    /// The same for calls that their gateway has signed.
-    fn call_signed(&self, group: Numbered, _: Signature) -> Later<'_, Ran> {
+    /// Runs a group of calls that its gateway has signed.
+    fn call_signed(&self, group: CallGroup, _: Signature) -> BoxFuture<'_, GroupResult> {
         self.call_numbered(group)
     }
 }
 
 impl Share {
-    /// One that is a place of a semaphore.
-    pub fn of(place: SemaphoreGuardArc) -> Share {
-        Share(Some(place))
+    pub fn new(guard: SemaphoreGuardArc) -> Share {
+        Share(Some(guard))
     }
 
-    /// Whether others may be waiting for it.
-    pub(crate) fn is_scarce(&self) -> bool {
+    /// Whether this permit reserves memory, which other requests may be waiting for.
+    pub(crate) fn is_reserved(&self) -> bool {
         self.0.is_some()
     }
 }
 
-/// It must run [`hypernode_kv::Store`]. A [`LocalStore`](crate::LocalStore) also bounds the memory of answers.
+/// The space must run [`hypernode_kv::Store`]. [`crate::LocalStore`] also bounds answers' memory.
 impl Backend for Space {
-    fn call<'a>(&'a self, command: &'a Command, key: Option<&'a str>) -> Later<'a, Vec<u8>> {
+    fn call<'a>(&'a self, command: &'a Command, key: Option<&'a str>) -> BoxFuture<'a, Vec<u8>> {
         Box::pin(async move {
             match key {
                 None => Ok(Space::call(self, command.encode_to_vec()).await?),
-                Some(_) => Err(only("a gateway", "takes an Idempotency-Key for the store")),
+                Some(_) => {
+                    Err(only_supported_by("a gateway", "takes an Idempotency-Key for the store"))
+                }
             }
         })
     }
 
-    fn query(&self, query: Query) -> Later<'_, Found> {
+    fn query(&self, query: Query) -> BoxFuture<'_, Found> {
         Box::pin(async move {
             if query.fresh {
                 self.catch_up().await?;
@@ -91,7 +92,7 @@ impl Backend for Space {
         })
     }
 
-    fn epoch(&self) -> Later<'_, Epoch> {
+    fn epoch(&self) -> BoxFuture<'_, Epoch> {
         Box::pin(async {
             self.catch_up().await?;
             Ok(Space::epoch(self).await?)
@@ -99,18 +100,18 @@ impl Backend for Space {
     }
 
     fn run(&self) -> Pin<Box<dyn Future<Output = Error> + '_>> {
-        Box::pin(self.stopped().or(expiry::run(self, expiry::reader(), Clock::start())))
+        Box::pin(self.stopped().or(expiry::run(self, expiry::new_reader(), Clock::start())))
     }
 
-    fn call_numbered(&self, group: Numbered) -> Later<'_, Ran> {
+    fn call_numbered(&self, group: CallGroup) -> BoxFuture<'_, GroupResult> {
         Box::pin(async { Ok(Space::call_numbered(self, group).await?) })
     }
 
-    fn call_signed(&self, group: Numbered, signature: Signature) -> Later<'_, Ran> {
+    fn call_signed(&self, group: CallGroup, signature: Signature) -> BoxFuture<'_, GroupResult> {
         Box::pin(async { Ok(Space::call_signed(self, group, signature).await?) })
     }
 }
 
-fn only(who: &str, does: &str) -> Refusal {
-    Refusal { code: 12, message: format!("only {who} {does}") }
+fn only_supported_by(who: &str, does: &str) -> Refusal {
+    Refusal::new(Code::Unimplemented, format!("only {who} {does}"))
 }

@@ -1,24 +1,23 @@
-//! Runs the timers of the leases (`timers.rs` in the store), and writes what they order. Every server does, and the first end counts.
+//! Drives the store's lease timers, and writes the calls that expire leases. Every server does
+//! this, and the first call to be sealed takes effect.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use hypernode_kv::messages::Command;
-use hypernode_kv::{Order, Reader, Timers};
+use hypernode_kv::{LeaseAction, Reader, Timers};
 use hypernode_runner::http::within;
 use hypernode_runner::{Error, Space};
-use prost::Message;
 use smol::future::FutureExt;
 use smol::{LocalExecutor, Timer};
 
-/// The pause between two looks at the leases.
-const LOOK_PAUSE: Duration = Duration::from_millis(250);
-/// The pause after a failure, and between two looks at whether to ask for a quorum.
-const PAUSE: Duration = Duration::from_millis(500);
-/// Voters that take longer to answer are no quorum.
-const QUORUM_TIME: Duration = Duration::from_secs(3);
-/// An end that has found no place in a record by then is given up. It would be out of date.
-const END_TIME: Duration = Duration::from_secs(10);
+/// The pause between two scans of the leases.
+const SCAN_INTERVAL: Duration = Duration::from_millis(250);
+/// The pause after a failure, and between two polls of the timers' state.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+/// If the voters take longer than this to answer, we assume that there is no quorum.
+const QUORUM_TIMEOUT: Duration = Duration::from_secs(3);
+/// An expiry call that is still queued after this time is dropped, since it would be out of date.
+const EXPIRY_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// This machine's monotonic clock, in milliseconds.
 #[derive(Clone, Copy)]
@@ -41,23 +40,22 @@ impl Clock {
     }
 }
 
-/// A reader with new timers.
-pub fn reader() -> Arc<Reader> {
+pub fn new_reader() -> Arc<Reader> {
     Arc::new(Reader::new(Timers::new(getrandom::u64().unwrap_or_default())))
 }
 
-/// Never ends.
+/// Expires leases for ever. The caller may choose `T`, since this never returns.
 pub async fn run<T>(space: &Space, reader: Arc<Reader>, clock: Clock) -> T {
     let (expirer, writes) = (Expirer { space, reader, clock }, LocalExecutor::new());
-    let count = async {
+    let expire = async {
         loop {
             if let Err(error) = expirer.step(&writes).await {
                 log::debug!("leases do not expire at present: {error}");
-                Timer::after(PAUSE).await;
+                Timer::after(POLL_INTERVAL).await;
             }
         }
     };
-    writes.run(count.or(expirer.ask_for_quorum())).await
+    writes.run(expire.or(expirer.monitor_quorum())).await
 }
 
 impl Expirer<'_> {
@@ -66,47 +64,44 @@ impl Expirer<'_> {
         if self.reader.with_timers(|timers| timers.is_empty()) {
             self.space.wait_for(|state| Ok(hypernode_kv::next_expiries(state, 1)?.pop())).await?;
         }
-        let look =
-            self.space.read(move |state| reader.with_timers(|it| it.look(state, clock.now())));
-        look.await?;
-        match self.reader.with_timers(|timers| timers.order(clock.now())) {
-            Some(Order::Barrier(since)) => writes.spawn(self.confirm(since)).detach(),
-            Some(Order::End(ends)) => {
-                for end in ends {
-                    let call = Command { expire: Some(end), ..Command::default() }.encode_to_vec();
-                    writes.spawn(within(END_TIME, self.space.call(call))).detach();
+        let scan =
+            self.space.read(move |state| reader.with_timers(|it| it.scan(state, clock.now())));
+        scan.await?;
+        match self.reader.with_timers(|timers| timers.next_action(clock.now())) {
+            Some(LeaseAction::Barrier(since)) => writes.spawn(self.write_barrier(since)).detach(),
+            Some(LeaseAction::Expire(calls)) => {
+                for call in calls {
+                    writes.spawn(within(EXPIRY_TIMEOUT, self.space.call(call))).detach();
                 }
             }
             Some(_) | None => {}
         }
-        Timer::after(LOOK_PAUSE).await;
+        Timer::after(SCAN_INTERVAL).await;
         Ok(())
     }
 
-    async fn confirm(&self, since: u64) {
-        let is_moot = async {
+    async fn write_barrier(&self, since: u64) {
+        let cancelled = async {
             while self.reader.with_timers(|timers| timers.awaits_barrier(since)) {
-                Timer::after(PAUSE).await;
+                Timer::after(POLL_INTERVAL).await;
             }
             None
         };
-        let written = async { Some(self.space.barrier().await) }.or(is_moot).await;
+        let written = async { Some(self.space.barrier().await) }.or(cancelled).await;
         self.reader.with_timers(|timers| match written {
-            Some(Ok(())) => timers.barrier_has_run(since, self.clock.now()),
-            Some(Err(_)) => timers.note_quorum(false, self.clock.now()),
+            Some(Ok(())) => timers.on_barrier_done(since, self.clock.now()),
+            Some(Err(_)) => timers.on_quorum_check(false, self.clock.now()),
             None => {}
         });
     }
 
-    async fn ask_for_quorum<T>(&self) -> T {
-        let mut asked_at = 0;
+    async fn monitor_quorum<T>(&self) -> T {
         loop {
-            Timer::after(PAUSE).await;
-            if self.reader.with_timers(|timers| timers.wants_quorum(asked_at, self.clock.now())) {
-                asked_at = self.clock.now();
-                let has_answered = within(QUORUM_TIME, self.space.ask_quorum()).await.is_ok();
+            Timer::after(POLL_INTERVAL).await;
+            if self.reader.with_timers(|timers| timers.poll_quorum_check(self.clock.now())) {
+                let has_answered = within(QUORUM_TIMEOUT, self.space.ask_quorum()).await.is_ok();
                 self.reader
-                    .with_timers(|timers| timers.note_quorum(has_answered, self.clock.now()));
+                    .with_timers(|timers| timers.on_quorum_check(has_answered, self.clock.now()));
             }
         }
     }

@@ -16,11 +16,11 @@ use smol::{LocalExecutor, channel};
 
 use crate::wire::{Requests, Responses};
 
-/// So many leases of one stream are renewed at a time.
+/// How many leases of one stream can be in renewal at once.
 const LEASES_MAX: usize = 4_096;
 
-enum Next {
-    Asked(Option<LeaseRequest>),
+enum Wakeup {
+    Request(Option<LeaseRequest>),
     Renewed(i64, LeaseResponse),
 }
 
@@ -31,34 +31,34 @@ pub async fn run(
     renew: impl AsyncFn(i64) -> Result<LeaseResponse, Refusal>,
 ) -> Result<(), Refusal> {
     let ((done, results), renew) = (channel::bounded(LEASES_MAX), &renew);
-    // For each lease that is under way, how many requests wait for it.
-    let (mut under_way, mut has_ended) = (BTreeMap::<i64, u64>::new(), false);
+    // Maps each lease that is being renewed to the number of requests that wait for it.
+    let (mut in_flight, mut has_ended) = (BTreeMap::<i64, u64>::new(), false);
     let tasks = LocalExecutor::new();
-    while !has_ended || !under_way.is_empty() {
+    while !has_ended || !in_flight.is_empty() {
         let renewed = async {
             let (id, result): (i64, Result<_, Refusal>) =
                 results.recv().await.expect("we hold a sender");
-            Ok(Next::Renewed(id, result?))
+            Ok(Wakeup::Renewed(id, result?))
         };
-        let asked = async {
-            match has_ended || under_way.len() >= LEASES_MAX {
+        let request = async {
+            match has_ended || in_flight.len() >= LEASES_MAX {
                 true => pending().await,
-                false => requests.next().await.map(Next::Asked),
+                false => requests.next().await.map(Wakeup::Request),
             }
         };
-        match tasks.run(renewed.or(asked)).await? {
-            Next::Asked(None) => has_ended = true,
-            Next::Asked(Some(LeaseRequest { id, .. })) => {
-                let waiting = under_way.entry(id).or_default();
+        match tasks.run(renewed.or(request)).await? {
+            Wakeup::Request(None) => has_ended = true,
+            Wakeup::Request(Some(LeaseRequest { id, .. })) => {
+                let waiting = in_flight.entry(id).or_default();
                 *waiting += 1;
                 if *waiting == 1 {
                     let done = done.clone();
                     tasks.spawn(async move { _ = done.send((id, renew(id).await)).await }).detach();
                 }
             }
-            Next::Renewed(id, answer) => {
-                for _ in 0..under_way.remove(&id).unwrap_or_default() {
-                    out.next(&answer).await?;
+            Wakeup::Renewed(id, answer) => {
+                for _ in 0..in_flight.remove(&id).unwrap_or_default() {
+                    out.send_streamed(&answer).await?;
                 }
             }
         }

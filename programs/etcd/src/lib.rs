@@ -13,7 +13,9 @@ mod service;
 mod watch;
 mod wire;
 
-pub use backend::{Backend, Later, Share};
+#[doc(hidden)]
+pub use backend::BoxFuture as Later;
+pub use backend::{Backend, BoxFuture, Share};
 pub use local::LocalStore;
 pub use plain::is_write;
 pub use server::{Listeners, serve};

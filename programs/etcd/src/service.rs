@@ -10,18 +10,18 @@ use hypernode_kv::messages::{
     PutResponse, Query, RangeResponse, RequestOp, ResponseHeader, StatusResponse, TxnRequest,
     TxnResponse,
 };
-use hypernode_kv::{self as kv, Refusal};
+use hypernode_kv::{self as kv, Code, Refusal};
 use serde_json::json;
 use smol::Timer;
 use smol::future::FutureExt;
 
 use crate::backend::{Backend, Share};
-use crate::wire::{Requests, Responses, Wired};
+use crate::wire::{Requests, Responses, WireMessage};
 use crate::{keep_alive, watch};
 
-/// The version whose behaviour this has. Clients choose their paths by it.
-const VERSION: &str = "3.4.16";
-/// A call may wait for the slots of a dead member.
+/// The etcd version that we imitate. Clients choose their URL paths by it.
+const ETCD_VERSION: &str = "3.4.16";
+/// The timeout of a request. It is long because a call may wait out the slots of a dead member.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
 /// What a client may do.
@@ -35,7 +35,7 @@ pub enum Access {
 /// Says what a client at an address may do, with the token that it shows.
 pub type Guard = Box<dyn Fn(IpAddr, Option<&str>) -> Access>;
 
-/// One key space, and how this server calls itself.
+/// The key space that a server serves, its access check, and the identity that it reports.
 pub struct Service {
     pub space: Box<dyn Backend>,
     pub space_name: String,
@@ -45,23 +45,23 @@ pub struct Service {
     pub name: String,
 }
 
-/// Who asks.
+/// The sender of a request, and the credentials that it shows.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Client<'a> {
-    /// Its address, and ours as it has dialled it. Nothing for our node, which has checked its own clients.
+    /// The client's address, and ours as it dialled it. `None` for our node, which checks its own.
     pub ends: Option<(IpAddr, SocketAddr)>,
     pub token: Option<&'a str>,
-    /// Its `Idempotency-Key`.
+    /// The request's `Idempotency-Key` header.
     pub key: Option<&'a str>,
 }
 
-/// What a request may do.
+/// The access level, idempotency key and memory permit of one request.
 #[derive(Clone, Copy)]
 pub(crate) struct Right<'a> {
     pub access: Access,
-    /// The key with which it is done once.
+    /// The request's `Idempotency-Key` header.
     pub key: Option<&'a str>,
-    /// Where the memory of its answer is held until that is sent.
+    /// Holds the memory permit of the answer until the answer is sent.
     pub share: &'a RefCell<Share>,
 }
 
@@ -85,7 +85,7 @@ enum Method {
 }
 
 impl Method {
-    fn at(path: &str) -> Option<Method> {
+    fn from_path(path: &str) -> Option<Method> {
         let prefixes = ["/etcdserverpb.", "/v3/", "/v3beta/", "/v3alpha/"];
         Some(match prefixes.into_iter().find_map(|it| path.strip_prefix(it)).unwrap_or(path) {
             "KV/Range" | "kv/range" => Method::Range,
@@ -118,41 +118,39 @@ impl Service {
         mut requests: Requests,
         out: &Responses,
     ) -> Result<(), Refusal> {
-        let method = Method::at(path).ok_or_else(|| Refusal {
-            code: 12,
-            message: format!("hypernode does not implement {path}"),
+        let method = Method::from_path(path).ok_or_else(|| {
+            Refusal::new(Code::Unimplemented, format!("hypernode does not implement {path}"))
         })?;
-        let access = self.right(client, &out.share);
-        match (method, access.access, client.token) {
+        let context = self.right(client, &out.share);
+        match (method, context.access, client.token) {
             (Method::Version, ..) => {
-                out.plain(&json!({ "etcdserver": VERSION, "etcdcluster": "3.4.0" })).await
+                out.send_json(&json!({ "etcdserver": ETCD_VERSION, "etcdcluster": "3.4.0" })).await
             }
             (Method::Authenticate, ..) => {
-                out.one(&self.authenticate(client, requests.one().await?)?).await
+                out.send_unary(&self.authenticate(client, requests.read_unary().await?)?).await
             }
-            (_, Access::None, None) => Err(Refusal::of_etcd((3, "user name is empty"))),
-            (_, Access::None, Some(_)) => Err(Refusal::of_etcd((16, "invalid auth token"))),
+            (_, Access::None, None) => {
+                Err(Refusal::etcd(Code::InvalidArgument, "user name is empty"))
+            }
+            (_, Access::None, Some(_)) => {
+                Err(Refusal::etcd(Code::Unauthenticated, "invalid auth token"))
+            }
             (Method::Range | Method::Put | Method::Delete | Method::Txn, ..) => {
-                self.keys(method, access, requests, out).await
+                self.handle_kv(method, context, requests, out).await
             }
             (Method::Watch, ..) => {
-                watch::run(
-                    &*self.space,
-                    &|revision| self.header(ResponseHeader::at(revision)),
-                    requests,
-                    out,
-                )
-                .await
+                let header = |revision| self.header(ResponseHeader::at(revision));
+                watch::run(&*self.space, &header, requests, out).await
             }
             (Method::Members | Method::Status, ..) => {
-                requests.one::<Empty>().await?;
-                self.describe(method, client.ends.map(|it| it.1), out).await
+                requests.read_unary::<Empty>().await?;
+                self.describe_server(method, client.ends.map(|it| it.1), out).await
             }
             (Method::Compact, ..) => {
                 let command =
-                    Command { compact: Some(requests.one().await?), ..Command::default() };
-                let done: HeaderResponse = self.call(access, command).await?;
-                out.one(&HeaderResponse { header: self.header(done.header) }).await
+                    Command { compact: Some(requests.read_unary().await?), ..Command::default() };
+                let done: HeaderResponse = self.call(context, command).await?;
+                out.send_unary(&HeaderResponse { header: self.header(done.header) }).await
             }
             (
                 Method::Grant
@@ -161,7 +159,7 @@ impl Service {
                 | Method::TimeToLive
                 | Method::Leases,
                 ..,
-            ) => self.leases(method, access, requests, out).await,
+            ) => self.handle_lease(method, context, requests, out).await,
         }
     }
 
@@ -173,48 +171,46 @@ impl Service {
         client.ends.map_or(Access::Write, |(ip, _)| (self.guard)(ip, client.token))
     }
 
-    async fn keys(
+    async fn handle_kv(
         &self,
         method: Method,
-        access: Right<'_>,
+        context: Right<'_>,
         mut requests: Requests,
         out: &Responses,
     ) -> Result<(), Refusal> {
-        let alone = async |step: RequestOp| {
-            let TxnResponse { header, mut responses, .. } = self.txn(access, step.into()).await?;
+        let run_step = async |step: RequestOp| {
+            let TxnResponse { header, mut responses, .. } = self.txn(context, step.into()).await?;
             Ok::<_, Refusal>((header, responses.pop().unwrap_or_default()))
         };
         match method {
             Method::Range => {
-                let request_range = Some(requests.one().await?);
+                let request_range = Some(requests.read_unary().await?);
                 let (header, done) =
-                    alone(RequestOp { request_range, ..RequestOp::default() }).await?;
-                out.one(&RangeResponse { header, ..done.response_range.unwrap_or_default() }).await
+                    run_step(RequestOp { request_range, ..RequestOp::default() }).await?;
+                out.send_unary(&RangeResponse { header, ..done.response_range.unwrap_or_default() })
+                    .await
             }
             Method::Delete => {
-                let request_delete_range = Some(requests.one().await?);
+                let request_delete_range = Some(requests.read_unary().await?);
                 let (header, done) =
-                    alone(RequestOp { request_delete_range, ..RequestOp::default() }).await?;
-                out.one(&DeleteRangeResponse {
-                    header,
-                    ..done.response_delete_range.unwrap_or_default()
-                })
-                .await
+                    run_step(RequestOp { request_delete_range, ..RequestOp::default() }).await?;
+                let deleted = done.response_delete_range.unwrap_or_default();
+                out.send_unary(&DeleteRangeResponse { header, ..deleted }).await
             }
             Method::Put => {
-                let put = requests.one().await?;
+                let put = requests.read_unary().await?;
                 kv::check_put(&put)?;
                 let command = Command { put: Some(put), ..Command::default() };
-                let done: PutResponse = self.call(access, command).await?;
-                out.one(&PutResponse { header: self.header(done.header), ..done }).await
+                let done: PutResponse = self.call(context, command).await?;
+                out.send_unary(&PutResponse { header: self.header(done.header), ..done }).await
             }
-            _ => out.one(&self.txn(access, requests.one().await?).await?).await,
+            _ => out.send_unary(&self.txn(context, requests.read_unary().await?).await?).await,
         }
     }
 
     pub(crate) async fn txn(
         &self,
-        access: Right<'_>,
+        context: Right<'_>,
         txn: TxnRequest,
     ) -> Result<TxnResponse, Refusal> {
         kv::check(&txn)?;
@@ -224,78 +220,74 @@ impl Service {
         let fresh = steps.peek().is_none() || !steps.all(is_serializable);
         let done: TxnResponse = match kv::is_read_only(&txn) {
             true => self
-                .read(access.share, Query { fresh, txn: Some(txn), ..Query::default() })
+                .read(context.share, Query { fresh, txn: Some(txn), ..Query::default() })
                 .await?
                 .txn
                 .unwrap_or_default(),
             false => {
-                require_write(access)?;
-                // It cannot be tried with little room first, as a read is.
-                if kv::may_answer_much(&txn) {
-                    access.share.replace(in_time(self.space.large_share()).await?);
+                require_write(context)?;
+                // Unlike a read, a write cannot be tried with a small memory budget first.
+                if kv::may_return_many_keys(&txn) {
+                    context.share.replace(in_time(self.space.large_write_permit()).await?);
                 }
-                self.call(access, Command { txn: Some(txn), ..Command::default() }).await?
+                self.call(context, Command { txn: Some(txn), ..Command::default() }).await?
             }
         };
         Ok(TxnResponse { header: self.header(done.header), ..done })
     }
 
-    async fn leases(
+    async fn handle_lease(
         &self,
         method: Method,
-        access: Right<'_>,
+        context: Right<'_>,
         mut requests: Requests,
         out: &Responses,
     ) -> Result<(), Refusal> {
         let mut command = Command::default();
-        let of_lease =
+        let with_header =
             |done: LeaseResponse| LeaseResponse { header: self.header(done.header), ..done };
         match method {
             Method::Grant => {
-                let asked: LeaseGrantRequest = requests.one().await?;
-                command.grant = Some(LeaseGrantRequest {
-                    id: if asked.id == 0 { lease_id() } else { asked.id },
-                    ..asked
-                });
-                out.one(&of_lease(self.call(access, command).await?)).await
+                let asked: LeaseGrantRequest = requests.read_unary().await?;
+                let id = if asked.id == 0 { random_lease_id() } else { asked.id };
+                command.grant = Some(LeaseGrantRequest { id, ..asked });
+                out.send_unary(&with_header(self.call(context, command).await?)).await
             }
             Method::Revoke => {
-                command.revoke = Some(requests.one().await?);
-                let done: HeaderResponse = self.call(access, command).await?;
-                out.one(&HeaderResponse { header: self.header(done.header) }).await
+                command.revoke = Some(requests.read_unary().await?);
+                let done: HeaderResponse = self.call(context, command).await?;
+                out.send_unary(&HeaderResponse { header: self.header(done.header) }).await
             }
             Method::KeepAlive => {
                 let renew = async |id| {
                     let keep_alive = Some(LeaseRequest { id, keys: false });
-                    Ok(of_lease(
-                        self.call(access, Command { keep_alive, ..Command::default() }).await?,
+                    Ok(with_header(
+                        self.call(context, Command { keep_alive, ..Command::default() }).await?,
                     ))
                 };
                 keep_alive::run(requests, out, renew).await
             }
             Method::TimeToLive => {
-                let query = Query {
-                    fresh: true,
-                    time_to_live: Some(requests.one().await?),
-                    ..Query::default()
-                };
+                let time_to_live = Some(requests.read_unary().await?);
+                let query = Query { fresh: true, time_to_live, ..Query::default() };
                 let mut found =
-                    self.read(access.share, query).await?.time_to_live.unwrap_or_default();
+                    self.read(context.share, query).await?.time_to_live.unwrap_or_default();
                 found.header = self.header(found.header);
-                out.one(&found).await
+                out.send_unary(&found).await
             }
             _ => {
-                requests.one::<Empty>().await?;
+                requests.read_unary::<Empty>().await?;
                 let query = Query { fresh: true, leases: true, ..Query::default() };
-                let mut found = self.read(access.share, query).await?.leases.unwrap_or_default();
+                let mut found = self.read(context.share, query).await?.leases.unwrap_or_default();
                 found.header = self.header(found.header);
-                out.one(&found).await
+                out.send_unary(&found).await
             }
         }
     }
 
-    /// There is no leader, and the other members' ports are not ours to name: each server is a cluster of one.
-    async fn describe(
+    /// Answers `MemberList` and `Status`. Each server presents itself as a cluster of one, since
+    /// there is no leader and it does not know the other members' ports.
+    async fn describe_server(
         &self,
         method: Method,
         at: Option<SocketAddr>,
@@ -309,10 +301,10 @@ impl Service {
             };
             let (name, client_urls) = (self.name.clone(), at.map(url).into_iter().collect());
             let member = Member { id: self.member_id, name, client_urls, peer_urls: Vec::new() };
-            return out.one(&MemberListResponse { header, members: vec![member] }).await;
+            return out.send_unary(&MemberListResponse { header, members: vec![member] }).await;
         }
-        let (version, db_size) = (VERSION.to_owned(), bytes.try_into().unwrap_or(i64::MAX));
-        out.one(&StatusResponse {
+        let (version, db_size) = (ETCD_VERSION.to_owned(), bytes.try_into().unwrap_or(i64::MAX));
+        out.send_unary(&StatusResponse {
             header,
             version,
             db_size,
@@ -323,23 +315,24 @@ impl Service {
         .await
     }
 
-    /// The password is a token, and any name will do.
+    /// Answers a login. The password must be an access token, and the user name is ignored.
     fn authenticate(
         &self,
         client: Client<'_>,
         login: AuthenticateRequest,
     ) -> Result<AuthenticateResponse, Refusal> {
         match self.access(Client { token: Some(&login.password), ..client }) {
-            Access::None => {
-                Err(Refusal::of_etcd((3, "authentication failed, invalid user ID or password")))
-            }
+            Access::None => Err(Refusal::etcd(
+                Code::InvalidArgument,
+                "authentication failed, invalid user ID or password",
+            )),
             Access::Read | Access::Write => {
                 Ok(AuthenticateResponse { header: self.header(None), token: login.password })
             }
         }
     }
 
-    pub(crate) async fn call<M: Wired>(
+    pub(crate) async fn call<M: WireMessage>(
         &self,
         right: Right<'_>,
         command: Command,
@@ -367,7 +360,7 @@ impl Service {
 pub(crate) fn require_write(right: Right<'_>) -> Result<(), Refusal> {
     (right.access == Access::Write)
         .then_some(())
-        .ok_or_else(|| Refusal::of_etcd((7, "permission denied")))
+        .ok_or_else(|| Refusal::etcd(Code::PermissionDenied, "permission denied"))
 }
 
 pub(crate) async fn in_time<T>(
@@ -375,17 +368,17 @@ pub(crate) async fn in_time<T>(
 ) -> Result<T, Refusal> {
     let late = async {
         Timer::after(TIMEOUT).await;
-        Err(Refusal::of_etcd((14, "request timed out")))
+        Err(Refusal::etcd(Code::Unavailable, "request timed out"))
     };
     work.or(late).await
 }
 
-fn decode<M: Wired>(bytes: &[u8]) -> Result<M, Refusal> {
-    M::decode(bytes).map_err(|error| Refusal { code: 13, message: error.to_string() })
+fn decode<M: WireMessage>(bytes: &[u8]) -> Result<M, Refusal> {
+    M::decode(bytes).map_err(|error| Refusal::new(Code::Internal, error.to_string()))
 }
 
-/// A positive number that no other server draws.
-fn lease_id() -> i64 {
+/// A random positive id, large enough that two servers will not pick the same.
+fn random_lease_id() -> i64 {
     let drawn = getrandom::u64().expect("Linux has random bytes");
     i64::try_from(drawn >> 1).expect("it has 63 bits").max(1)
 }

@@ -15,34 +15,34 @@ use crate::backend::Backend;
 use crate::wire::{Requests, Responses};
 
 const WATCHES_MAX: usize = 1_024;
-/// As in etcd.
-const PROGRESS: Duration = Duration::from_secs(600);
-/// The id in a response that is of no watch, or of all.
-const NO_ID: i64 = -1;
+/// How often an idle watch gets a progress notification, if it asked for them. etcd uses the same.
+const PROGRESS_INTERVAL: Duration = Duration::from_secs(600);
+/// The watch id of a response that concerns the whole stream, or a watch that was refused.
+const NO_WATCH_ID: i64 = -1;
 
-/// By their ids. `start_revision` is the next revision of each.
+/// The watches of a stream by id. `start_revision` is the next revision that each must be sent.
 type Watches = BTreeMap<i64, WatchCreateRequest>;
 
-enum Next {
-    Asked(Option<WatchRequest>),
-    Read(Box<Found>),
+enum Wakeup {
+    Request(Option<WatchRequest>),
+    Changes(Box<Found>),
     Progress,
 }
 
-/// Serves a stream until the client goes. Its last request does not end the watches.
+/// Serves a watch stream until the client disconnects, even after it has stopped sending.
 pub async fn run(
     space: &dyn Backend,
     header: &dyn Fn(i64) -> Option<ResponseHeader>,
     mut requests: Requests,
     out: &Responses,
 ) -> Result<(), Refusal> {
-    let (mut watches, mut next_id, mut may_ask) = (Watches::new(), 0, true);
-    let mut progress = Timer::interval(PROGRESS);
+    let (mut watches, mut next_id, mut is_client_sending) = (Watches::new(), 0, true);
+    let mut progress = Timer::interval(PROGRESS_INTERVAL);
     let revision = async || space.query(Query::default()).await.map(|it| it.revision);
     loop {
         let asked = async {
-            match may_ask {
-                true => requests.next().await.map(Next::Asked),
+            match is_client_sending {
+                true => requests.next().await.map(Wakeup::Request),
                 false => smol::future::pending().await,
             }
         };
@@ -53,42 +53,42 @@ pub async fn run(
             let query = Query { watches: watches.values().cloned().collect(), ..Query::default() };
             let (found, share) = space.query_with_share(query).await?;
             out.share.replace(share);
-            Ok(Next::Read(Box::new(found)))
+            Ok(Wakeup::Changes(Box::new(found)))
         };
-        let is_quiet = async {
+        let progress_tick = async {
             progress.next().await;
-            Ok(Next::Progress)
+            Ok(Wakeup::Progress)
         };
-        let (at, responses) = match asked.or(is_quiet).or(read).await? {
-            Next::Asked(None) => {
-                may_ask = false;
+        let (at, responses) = match asked.or(progress_tick).or(read).await? {
+            Wakeup::Request(None) => {
+                is_client_sending = false;
                 continue;
             }
-            Next::Asked(Some(request)) => {
+            Wakeup::Request(Some(request)) => {
                 let at = revision().await?;
-                (at, Vec::from_iter(take(request, at, &mut watches, &mut next_id)))
+                (at, Vec::from_iter(handle_request(request, at, &mut watches, &mut next_id)))
             }
-            Next::Read(news) => (news.revision, advance(*news, &mut watches)),
-            Next::Progress => {
+            Wakeup::Changes(news) => (news.revision, advance(*news, &mut watches)),
+            Wakeup::Progress => {
                 let at = revision().await?;
-                let told =
+                let notified =
                     watches.iter().filter(|(_, it)| it.progress_notify && it.start_revision > at);
-                (at, told.map(|(id, _)| of(*id)).collect())
+                (at, notified.map(|(id, _)| empty_response(*id)).collect())
             }
         };
         for response in responses {
-            out.next(&WatchResponse { header: header(at), ..response }).await?;
+            out.send_streamed(&WatchResponse { header: header(at), ..response }).await?;
         }
         drop(out.share.take());
     }
 }
 
-fn of(watch_id: i64) -> WatchResponse {
+fn empty_response(watch_id: i64) -> WatchResponse {
     WatchResponse { watch_id, ..WatchResponse::default() }
 }
 
-/// Does what a client asks at a revision.
-fn take(
+/// Creates or cancels a watch, or reports progress. `revision` is the store's current one.
+fn handle_request(
     request: WatchRequest,
     revision: i64,
     watches: &mut Watches,
@@ -97,11 +97,12 @@ fn take(
     if let Some(cancel) = request.cancel_request {
         return watches
             .remove(&cancel.watch_id)
-            .map(|_| WatchResponse { canceled: true, ..of(cancel.watch_id) });
+            .map(|_| WatchResponse { canceled: true, ..empty_response(cancel.watch_id) });
     }
     let Some(mut watch) = request.create_request else {
-        // Progress promises that nothing before it is still to come.
-        return watches.values().all(|it| it.start_revision > revision).then(|| of(NO_ID));
+        // A progress response promises that all events up to its revision have been sent.
+        let is_up_to_date = watches.values().all(|it| it.start_revision > revision);
+        return is_up_to_date.then(|| empty_response(NO_WATCH_ID));
     };
     if watch.key.is_empty() {
         watch.key = vec![0];
@@ -121,7 +122,7 @@ fn take(
             created: true,
             canceled: true,
             cancel_reason: reason.to_owned(),
-            ..of(NO_ID)
+            ..empty_response(NO_WATCH_ID)
         });
     }
     let mut id = watch.watch_id;
@@ -133,10 +134,10 @@ fn take(
         watch.start_revision = revision + 1;
     }
     watches.insert(id, WatchCreateRequest { watch_id: id, ..watch });
-    Some(WatchResponse { created: true, ..of(id) })
+    Some(WatchResponse { created: true, ..empty_response(id) })
 }
 
-/// Moves the watches on, and returns what there is to tell.
+/// Moves each watch past the revisions that were read, and returns the responses to send.
 fn advance(mut found: Found, watches: &mut Watches) -> Vec<WatchResponse> {
     for (response, next) in found.news.iter().zip(found.next) {
         if response.canceled {

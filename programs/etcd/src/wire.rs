@@ -10,7 +10,7 @@ use http_body_util::BodyExt;
 use hyper::body::{Body, Bytes, Frame, Incoming};
 use hyper::header::{CONTENT_LENGTH, CONTENT_TYPE, HeaderValue};
 use hyper::{HeaderMap, Response, StatusCode};
-use hypernode_kv::{Json, Refusal};
+use hypernode_kv::{Code, Json, Refusal};
 use prost::Message;
 use serde_json::{Value, json};
 use smol::Timer;
@@ -20,50 +20,51 @@ use smol::stream::Stream;
 
 use crate::backend::Share;
 
-/// The longest request. The longest call takes less in JSON.
+/// The maximum size of a request. The longest call fits, even in JSON.
 pub const REQUEST_BYTES_MAX: usize = 128 * 1024;
-/// Of a gRPC message: whether it is compressed, and its length.
-const PREFIX_BYTES: usize = 5;
-/// A large answer is handed to the connection in pieces. A client that takes none for so long loses it, since others wait for its memory.
+/// The size of a gRPC message's prefix: a compression flag, and a length of four bytes.
+const GRPC_PREFIX_BYTES: usize = 5;
+/// A large answer is sent in pieces of this size. A client that reads none for `STALL_TIMEOUT`
+/// loses the answer, since other requests wait for its memory.
 const PIECE_BYTES: usize = 64 * 1024;
-const STALL: Duration = Duration::from_secs(10);
-/// The same if it takes so long for all of them.
-const ANSWER_TIME: Duration = Duration::from_secs(120);
+const STALL_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a client may take to read all of a large answer.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(120);
 
-/// A message of the API.
-pub trait Wired: Message + Json + Default {}
-impl<M: Message + Json + Default> Wired for M {}
+/// A message that can be encoded both as protobuf and as JSON.
+pub trait WireMessage: Message + Json + Default {}
+impl<M: Message + Json + Default> WireMessage for M {}
 
-/// How a client speaks.
+/// The encoding that a client uses.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Codec {
     Grpc,
     Json,
 }
 
-/// The messages of a request.
+/// Decodes the messages in the body of a request.
 pub struct Requests {
     codec: Codec,
     body: Incoming,
     unread: Vec<u8>,
 }
 
-/// Where the messages of a response go.
+/// Encodes messages, and sends them into the body of a response.
 pub struct Responses {
     codec: Codec,
-    parts: Sender<Part>,
-    /// The memory of what is being sent.
+    parts: Sender<BodyItem>,
+    /// The memory permit of the answer that is being sent.
     pub share: RefCell<Share>,
 }
 
 /// A message, or the status that ends a response.
-type Part = Result<Frame<Bytes>, Refusal>;
+type BodyItem = Result<Frame<Bytes>, Refusal>;
 
 /// The body of a response.
 pub struct Parts {
     codec: Codec,
     first: Option<Frame<Bytes>>,
-    rest: Pin<Box<Receiver<Part>>>,
+    rest: Pin<Box<Receiver<BodyItem>>>,
 }
 
 impl Requests {
@@ -71,8 +72,8 @@ impl Requests {
         Requests { codec, body, unread: Vec::new() }
     }
 
-    /// The next one. Nothing is lost if the wait for it is given up.
-    pub async fn next<M: Wired>(&mut self) -> Result<Option<M>, Refusal> {
+    /// Reads the next message, or `None` at the end of the body. It is safe to cancel.
+    pub async fn next<M: WireMessage>(&mut self) -> Result<Option<M>, Refusal> {
         loop {
             if let Some((message, bytes)) = self.parse()? {
                 self.unread.drain(..bytes);
@@ -91,13 +92,13 @@ impl Requests {
         }
     }
 
-    /// The only one. The gateway takes an empty body for an empty message.
-    pub async fn one<M: Wired>(&mut self) -> Result<M, Refusal> {
+    /// Reads the message of a unary request. As in etcd, an empty body is an empty message.
+    pub async fn read_unary<M: WireMessage>(&mut self) -> Result<M, Refusal> {
         Ok(self.next().await?.unwrap_or_default())
     }
 
-    /// The first message and its length, if all of it is here.
-    fn parse<M: Wired>(&self) -> Result<Option<(M, usize)>, Refusal> {
+    /// Decodes the first buffered message and returns it with its length, or `None` if incomplete.
+    fn parse<M: WireMessage>(&self) -> Result<Option<(M, usize)>, Refusal> {
         if self.codec == Codec::Json {
             let mut values =
                 serde_json::Deserializer::from_slice(&self.unread).into_iter::<Value>();
@@ -110,40 +111,38 @@ impl Requests {
             };
         }
         let Some((&[is_compressed, length @ ..], rest)) =
-            self.unread.split_first_chunk::<PREFIX_BYTES>()
+            self.unread.split_first_chunk::<GRPC_PREFIX_BYTES>()
         else {
             return Ok(None);
         };
         if is_compressed != 0 {
-            return Err(Refusal { code: 12, message: "compression is not supported".to_owned() });
+            return Err(Refusal::new(Code::Unimplemented, "compression is not supported"));
         }
         let Some(bytes) = rest.get(..u32::from_be_bytes(length) as usize) else { return Ok(None) };
-        Ok(Some((M::decode(bytes).map_err(invalid)?, PREFIX_BYTES + bytes.len())))
+        Ok(Some((M::decode(bytes).map_err(invalid)?, GRPC_PREFIX_BYTES + bytes.len())))
     }
 }
 
 impl Responses {
-    /// Both ends. One message waits between them, so a client that does not read holds up only itself.
+    /// Creates a sender and its body. They buffer one frame, so a slow client delays only itself.
     pub fn new(codec: Codec) -> (Responses, Parts) {
         let (parts, rest) = channel::bounded(1);
-        (
-            Responses { codec, parts, share: RefCell::default() },
-            Parts { codec, first: None, rest: Box::pin(rest) },
-        )
+        let body = Parts { codec, first: None, rest: Box::pin(rest) };
+        (Responses { codec, parts, share: RefCell::default() }, body)
     }
 
-    /// The only message of a response.
-    pub async fn one(&self, message: &impl Wired) -> Result<(), Refusal> {
-        self.send(message, ["", "\n"]).await
+    /// Sends the message of a unary response.
+    pub async fn send_unary(&self, message: &impl WireMessage) -> Result<(), Refusal> {
+        self.send(message, "", "\n").await
     }
 
-    /// A message of a stream.
-    pub async fn next(&self, message: &impl Wired) -> Result<(), Refusal> {
-        self.send(message, ["{\"result\":", "}\n"]).await
+    /// Sends one message of a streaming response.
+    pub async fn send_streamed(&self, message: &impl WireMessage) -> Result<(), Refusal> {
+        self.send(message, "{\"result\":", "}\n").await
     }
 
-    /// A document that is the same in both encodings.
-    pub async fn plain(&self, json: &Value) -> Result<(), Refusal> {
+    /// Sends a JSON document as it is, whatever the client's encoding.
+    pub async fn send_json(&self, json: &Value) -> Result<(), Refusal> {
         self.data(format!("{json}\n").into_bytes()).await
     }
 
@@ -151,7 +150,7 @@ impl Responses {
     pub async fn end(self, outcome: Result<(), Refusal>) {
         let part = match outcome {
             Ok(()) if self.codec == Codec::Json => return,
-            Ok(()) => Ok(trailers(&Refusal { code: 0, message: String::new() })),
+            Ok(()) => Ok(trailers(&Refusal::new(Code::Ok, String::new()))),
             Err(refusal) => Err(refusal),
         };
         drop(self.share);
@@ -162,11 +161,16 @@ impl Responses {
     /// Returns when the client has gone.
     pub async fn gone(&self) -> Refusal {
         self.parts.closed().await;
-        gone()
+        client_disconnected()
     }
 
-    /// `before` and `after` stand around a message in JSON.
-    async fn send(&self, message: &impl Wired, [before, after]: [&str; 2]) -> Result<(), Refusal> {
+    /// Encodes and sends a message. In JSON it is enclosed by `before` and `after`.
+    async fn send(
+        &self,
+        message: &impl WireMessage,
+        before: &str,
+        after: &str,
+    ) -> Result<(), Refusal> {
         if self.codec == Codec::Json {
             let mut text = Vec::from(before);
             message.write_json(&mut text);
@@ -179,18 +183,19 @@ impl Responses {
         self.data(bytes).await
     }
 
-    /// Some bytes of the body.
+    /// Sends raw bytes. While a memory permit is held, a client that reads too slowly times out.
     pub async fn data(&self, bytes: Vec<u8>) -> Result<(), Refusal> {
-        let send =
-            async |bytes: Bytes| self.parts.send(Ok(Frame::data(bytes))).await.map_err(|_| gone());
-        if !self.share.borrow().is_scarce() {
+        let send = async |bytes: Bytes| {
+            self.parts.send(Ok(Frame::data(bytes))).await.map_err(|_| client_disconnected())
+        };
+        if !self.share.borrow().is_reserved() {
             return send(bytes.into()).await;
         }
-        let mut deadline = Timer::after(ANSWER_TIME);
+        let mut deadline = Timer::after(ANSWER_TIMEOUT);
         for piece in bytes.chunks(PIECE_BYTES) {
             let stalled = async {
-                Timer::after(STALL).or(&mut deadline).await;
-                Err(Refusal { code: 14, message: "the client does not read its answer".to_owned() })
+                Timer::after(STALL_TIMEOUT).or(&mut deadline).await;
+                Err(Refusal::new(Code::Unavailable, "the client does not read its answer"))
             };
             // A slice would keep all of the answer in memory.
             send(Bytes::copy_from_slice(piece)).or(stalled).await?;
@@ -200,44 +205,45 @@ impl Responses {
 }
 
 impl Parts {
-    /// A response that has all its body at once.
-    pub fn whole(status: StatusCode, kind: &'static str, body: Vec<u8>) -> Response<Parts> {
+    /// Builds a response from a complete body.
+    pub fn whole(status: StatusCode, content_type: &'static str, body: Vec<u8>) -> Response<Parts> {
         let (length, (_, parts)) = (body.len(), Responses::new(Codec::Json));
-        Parts { first: Some(Frame::data(body.into())), ..parts }.of_length(status, kind, length)
+        let first = Some(Frame::data(body.into()));
+        Parts { first, ..parts }.of_length(status, content_type, length)
     }
 
-    /// A response whose body will have so many bytes.
+    /// Wraps this body in a response with a `Content-Length`.
     pub fn of_length(
         self,
         status: StatusCode,
-        kind: &'static str,
+        content_type: &'static str,
         length: usize,
     ) -> Response<Parts> {
         let mut response = Response::new(self);
         *response.status_mut() = status;
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
         response.headers_mut().insert(CONTENT_LENGTH, length.into());
         response
     }
 
-    /// The response. In JSON its status tells of an error, so it waits for the first part.
+    /// Wraps this body in a response. In JSON it waits for the first frame, which decides the
+    /// status.
     pub async fn into_response(mut self) -> Response<Parts> {
-        let (mut status, mut kind) = (StatusCode::OK, "application/grpc");
+        let (mut status, mut content_type) = (StatusCode::OK, "application/grpc");
         if self.codec == Codec::Json {
             let first = self.rest.recv().await.ok();
-            status = first
-                .as_ref()
-                .and_then(|it| it.as_ref().err())
-                .map_or(status, |it| status_of(it.code));
-            (self.first, kind) = (first.map(|part| self.frame_of(part)), "application/json");
+            let refusal = first.as_ref().and_then(|it| it.as_ref().err());
+            status = refusal.map_or(status, |it| http_status(it.status()));
+            (self.first, content_type) =
+                (first.map(|part| self.to_frame(part)), "application/json");
         }
         let mut response = Response::new(self);
         *response.status_mut() = status;
-        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(kind));
+        response.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
         response
     }
 
-    fn frame_of(&self, part: Part) -> Frame<Bytes> {
+    fn to_frame(&self, part: BodyItem) -> Frame<Bytes> {
         part.unwrap_or_else(|refusal| match (self.codec, &refusal) {
             (Codec::Grpc, _) => trailers(&refusal),
             (Codec::Json, Refusal { code, message }) => Frame::data(
@@ -262,7 +268,7 @@ impl Body for Parts {
                 .rest
                 .as_mut()
                 .poll_next(context)
-                .map(|part| part.map(|part| Ok(self.frame_of(part)))),
+                .map(|part| part.map(|part| Ok(self.to_frame(part)))),
         }
     }
 }
@@ -279,24 +285,26 @@ fn trailers(Refusal { code, message }: &Refusal) -> Frame<Bytes> {
     Frame::trailers(trailers)
 }
 
-/// As etcd's gateway has them.
-fn status_of(code: u8) -> StatusCode {
+/// The HTTP status that etcd's JSON gateway gives a refusal.
+fn http_status(code: Code) -> StatusCode {
     match code {
-        3 | 9 | 11 => StatusCode::BAD_REQUEST,
-        5 => StatusCode::NOT_FOUND,
-        7 => StatusCode::FORBIDDEN,
-        8 => StatusCode::TOO_MANY_REQUESTS,
-        12 => StatusCode::NOT_IMPLEMENTED,
-        14 => StatusCode::SERVICE_UNAVAILABLE,
-        16 => StatusCode::UNAUTHORIZED,
+        Code::InvalidArgument | Code::FailedPrecondition | Code::OutOfRange => {
+            StatusCode::BAD_REQUEST
+        }
+        Code::NotFound => StatusCode::NOT_FOUND,
+        Code::PermissionDenied => StatusCode::FORBIDDEN,
+        Code::ResourceExhausted => StatusCode::TOO_MANY_REQUESTS,
+        Code::Unimplemented => StatusCode::NOT_IMPLEMENTED,
+        Code::Unavailable => StatusCode::SERVICE_UNAVAILABLE,
+        Code::Unauthenticated => StatusCode::UNAUTHORIZED,
         _ => StatusCode::INTERNAL_SERVER_ERROR,
     }
 }
 
 pub fn invalid(why: impl ToString) -> Refusal {
-    Refusal { code: 3, message: why.to_string() }
+    Refusal::new(Code::InvalidArgument, why.to_string())
 }
 
-fn gone() -> Refusal {
-    Refusal { code: 1, message: "the client has gone".to_owned() }
+fn client_disconnected() -> Refusal {
+    Refusal::new(Code::Cancelled, "the client has gone")
 }

@@ -21,15 +21,19 @@ pub struct Arguments {
     pub api: PathBuf,
 
     /// name of the chain; default otherwise
-    #[argh(option, default = "\"default\".into()", from_str_fn(name))]
+    #[argh(option, default = "\"default\".into()", from_str_fn(parse_name))]
     pub chain: String,
 
     /// address and port for JSON-RPC; 127.0.0.1:8545 otherwise. Whoever reaches it can use up this member's share
-    #[argh(option, default = "(Ipv4Addr::LOCALHOST, 8545).into()", from_str_fn(place))]
+    #[argh(
+        option,
+        default = "(Ipv4Addr::LOCALHOST, 8545).into()",
+        from_str_fn(parse_listen_address)
+    )]
     pub listen: SocketAddr,
 
     /// a web site that may ask from a browser, such as https://app.example.org; can be repeated
-    #[argh(option, from_str_fn(origin))]
+    #[argh(option, from_str_fn(parse_origin))]
     pub allow_origin: Vec<String>,
 
     /// print the version
@@ -57,15 +61,15 @@ pub struct New {
     pub api: Option<PathBuf>,
 
     /// number by which wallets know the chain. Take one that no other chain has, or its transactions count there, too
-    #[argh(option, from_str_fn(chain_id))]
+    #[argh(option, from_str_fn(parse_chain_id))]
     pub chain_id: u64,
 
     /// what an address has at the start, as ADDRESS=AMOUNT in wei or such as 100ether; can be repeated
-    #[argh(option, from_str_fn(fund))]
+    #[argh(option, from_str_fn(parse_fund))]
     pub fund: Vec<Fund>,
 
     /// name of the chain
-    #[argh(positional, from_str_fn(name))]
+    #[argh(positional, from_str_fn(parse_name))]
     pub name: String,
 }
 
@@ -78,9 +82,9 @@ pub struct Fixtures {
     pub directory: PathBuf,
 }
 
-/// The arguments; or what to print instead, and the exit code.
+/// Parses the command line. The error is the help or complaint to print, with the exit code.
 #[allow(clippy::disallowed_methods, reason = "this is where the arguments are read")]
-pub fn read() -> Result<Arguments, (String, u8)> {
+pub fn parse() -> Result<Arguments, (String, u8)> {
     let words: Option<Vec<String>> =
         std::env::args_os().skip(1).map(|it| it.into_string().ok()).collect();
     let words = words.ok_or_else(|| ("arguments are text in UTF-8".to_owned(), 2))?;
@@ -95,40 +99,40 @@ pub fn read() -> Result<Arguments, (String, u8)> {
     )
 }
 
-fn name(text: &str) -> Result<String, String> {
+fn parse_name(text: &str) -> Result<String, String> {
     hypernode_runner::topic(Chain::NAME, text).map(|_| text.to_owned())
 }
 
-fn place(text: &str) -> Result<SocketAddr, String> {
+fn parse_listen_address(text: &str) -> Result<SocketAddr, String> {
     let bare =
         text.trim_start_matches("http://").trim_end_matches('/').replace("localhost", "127.0.0.1");
     let port = bare.parse::<u16>().map(|port| (Ipv4Addr::LOCALHOST, port).into());
     port.or_else(|_| bare.parse()).map_err(|_| "write IP:PORT, such as 127.0.0.1:8545".to_owned())
 }
 
-fn origin(text: &str) -> Result<String, String> {
+fn parse_origin(text: &str) -> Result<String, String> {
     let mut site = text.trim_end_matches('/');
     // Browsers leave the usual port out.
     site =
         site.strip_suffix(if site.starts_with("https:") { ":443" } else { ":80" }).unwrap_or(site);
-    let is_one = site
+    let is_origin = site
         .split_once("://")
         .is_some_and(|(_, host)| !host.is_empty() && !host.contains(['/', '*']));
-    is_one
+    is_origin
         .then(|| site.to_owned())
         .ok_or_else(|| "name one site without a path, such as https://app.example.org".to_owned())
 }
 
-fn chain_id(text: &str) -> Result<u64, String> {
+fn parse_chain_id(text: &str) -> Result<u64, String> {
     let id = text.parse::<U256>().ok().and_then(|it| it.try_into().ok());
     id.filter(|id| (1..=CHAIN_ID_MAX).contains(id))
         .ok_or_else(|| format!("expected a number from 1 to {CHAIN_ID_MAX}"))
 }
 
-fn fund(text: &str) -> Result<Fund, String> {
+fn parse_fund(text: &str) -> Result<Fund, String> {
     let (address, amount) = text.split_once('=').ok_or("write ADDRESS=AMOUNT")?;
-    let (written, amount) =
-        (address.trim().trim_start_matches("0x"), amount.trim().to_ascii_lowercase());
+    let written = address.trim().trim_start_matches("0x");
+    let amount = amount.trim().to_ascii_lowercase();
     let address: Address = written.parse().map_err(|_| "an address has 40 hex digits")?;
     // The capitals of an address are its checksum.
     let is_mixed =

@@ -1,4 +1,4 @@
-//! The blocks of a chain. Each has one transaction, but the first, which has none. The oldest are forgotten.
+//! Stores the blocks of a chain, and prunes the oldest. Each but the genesis has one transaction.
 
 use alloy_consensus::proofs::{calculate_receipt_root, calculate_transaction_root};
 use alloy_consensus::{EMPTY_ROOT_HASH, Header, Receipt, ReceiptEnvelope, TxEnvelope};
@@ -9,14 +9,14 @@ use hypernode_runner::{Fault, State};
 use revm::context::BlockEnv;
 use revm::context_interface::block::BlobExcessGasAndPrice;
 
-use crate::rows::{self, BLOCKS, HEAD, NUMBERS, key, refused};
+use crate::rows::{self, BLOCK_NUMBERS, BLOCKS, HEAD, key, refused};
 
 /// The gas of a block, and so of a transaction. It is enough to deploy the longest code, and bounds time and memory.
 pub const GAS_MAX: u64 = 8_000_000;
-/// The oldest blocks go when all have more bytes than this.
+/// The oldest blocks are pruned when all blocks together exceed this size.
 pub const HISTORY_BYTES_MAX: u64 = 128 * 1024 * 1024;
 
-/// Which blocks a chain has.
+/// The chain's id, and the numbers and total size of its stored blocks.
 #[derive(Debug, Clone, Copy, Default, RlpEncodable, RlpDecodable)]
 pub struct Head {
     pub chain_id: u64,
@@ -25,7 +25,7 @@ pub struct Head {
     pub history_bytes: u64,
 }
 
-/// A block with its transaction and what came of that.
+/// A block with its one transaction, and the result of that transaction.
 #[derive(Debug, Clone, Default, RlpEncodable, RlpDecodable)]
 pub struct Block {
     pub number: u64,
@@ -37,19 +37,19 @@ pub struct Block {
     /// The transaction as it was signed.
     pub bytes: Bytes,
     pub sender: Address,
-    /// Why it has failed is not stored: on 32 bits that can be another reason.
+    /// The reason for a failure is not stored, because it can differ on 32-bit machines.
     pub has_succeeded: bool,
     pub gas_used: u64,
     pub logs: Vec<Log>,
 }
 
 impl Block {
-    /// Its transaction.
+    /// Decodes the block's transaction. The genesis block has none.
     pub fn transaction(&self) -> Option<TxEnvelope> {
         TxEnvelope::decode_2718(&mut &self.bytes[..]).ok()
     }
 
-    /// Its header, as Ethereum has it.
+    /// Builds the Ethereum header from which the block's hash is computed.
     pub fn header(&self) -> Header {
         let tx = self.transaction();
         let receipt = Receipt {
@@ -78,7 +78,7 @@ impl Block {
         }
     }
 
-    /// The block after it at a time, before its transaction has run.
+    /// The next block as it is before its transaction runs. Its time is never before this one's.
     pub fn child(&self, time: u64) -> Block {
         Block {
             number: self.number + 1,
@@ -89,7 +89,7 @@ impl Block {
         }
     }
 
-    /// What a contract sees of it.
+    /// The properties of this block that contracts can read, in revm's form.
     pub fn environment(&self) -> BlockEnv {
         BlockEnv {
             number: U256::from(self.number),
@@ -111,19 +111,19 @@ impl Block {
     }
 }
 
-/// Which blocks there are. It is refused until the chain has begun.
+/// Reads the chain's head. The read is refused if the chain has no genesis yet.
 pub fn head(state: &State<'_>) -> Result<Head, Fault> {
     rows::get(state, &[HEAD])?.ok_or_else(|| {
         refused("this chain has not begun: check --chain, or run `hypernode-evm new`")
     })
 }
 
-/// The block with a number, unless it is forgotten.
+/// Reads the block with this number, unless it is pruned or does not exist yet.
 pub fn block(state: &State<'_>, number: u64) -> Result<Option<Block>, Fault> {
     rows::get(state, &key(BLOCKS, &number.to_be_bytes()))
 }
 
-/// The hash of that block. Its logs are not decoded: they can have a megabyte, and a contract gets a hash for 20 gas.
+/// Reads only a block's hash. Decoding up to a megabyte of logs would be too much work for 20 gas.
 pub fn hash(state: &State<'_>, number: u64) -> Result<Option<B256>, Fault> {
     let second_field = |mut row: &[u8]| {
         alloy_rlp::Header::decode(&mut row)?;
@@ -136,34 +136,33 @@ pub fn hash(state: &State<'_>, number: u64) -> Result<Option<B256>, Fault> {
         .map_err(|error| Fault::Broken(format!("a block is damaged: {error}")))
 }
 
-/// The newest block.
+/// Reads the newest block, which is never pruned.
 pub fn newest(state: &State<'_>) -> Result<Block, Fault> {
     block(state, head(state)?.newest)?
         .ok_or_else(|| Fault::Broken("the newest block is missing".to_owned()))
 }
 
-/// The block that has this hash, or whose transaction has.
+/// Finds a block by its own hash, or by the hash of its transaction.
 pub fn find(state: &State<'_>, hash: &B256) -> Result<Option<Block>, Fault> {
-    rows::get(state, &key(NUMBERS, &hash.0))?.map_or(Ok(None), |number| block(state, number))
+    rows::get(state, &key(BLOCK_NUMBERS, &hash.0))?.map_or(Ok(None), |number| block(state, number))
 }
 
-/// Gives a block its hash, and makes it the newest.
-pub fn add(state: &mut State<'_>, mut head: Head, mut new: Block) -> Result<(), Fault> {
+/// Hashes a block, appends it to the chain, and prunes old blocks if needed.
+pub fn append(state: &mut State<'_>, mut head: Head, mut new: Block) -> Result<(), Fault> {
     new.hash = new.header().hash_slow();
     let others = state.bytes() - head.history_bytes;
     rows::put(state, &key(BLOCKS, &new.number.to_be_bytes()), &new)?;
-    new.hashes().try_for_each(|hash| rows::put(state, &key(NUMBERS, &hash.0), &new.number))?;
+    new.hashes()
+        .try_for_each(|hash| rows::put(state, &key(BLOCK_NUMBERS, &hash.0), &new.number))?;
     while state.bytes() - others > HISTORY_BYTES_MAX {
         block(state, head.oldest)?
             .iter()
             .flat_map(Block::hashes)
-            .try_for_each(|hash| state.delete(&key(NUMBERS, &hash.0)))?;
+            .try_for_each(|hash| state.delete(&key(BLOCK_NUMBERS, &hash.0)))?;
         state.delete(&key(BLOCKS, &head.oldest.to_be_bytes()))?;
         head.oldest += 1;
     }
-    rows::put(
-        state,
-        &[HEAD],
-        &Head { newest: new.number, history_bytes: state.bytes() - others, ..head },
-    )
+    head.newest = new.number;
+    head.history_bytes = state.bytes() - others;
+    rows::put(state, &[HEAD], &head)
 }

@@ -10,27 +10,28 @@ use hypernode_runner::{Call, Fault, Program, State};
 use revm::context::TxEnv;
 
 use crate::blocks::{self, Block, GAS_MAX, HISTORY_BYTES_MAX, Head};
-use crate::machine::{self, Setting};
+use crate::machine::{self, Environment};
 use crate::rows::{HEAD, refused};
 use crate::transaction;
-use crate::world::{self, Change, World};
+use crate::world::{self, AccountChange, World};
 
 /// From this size on, without the blocks, no transaction may make the state larger.
 const STATE_BYTES_MAX: u64 = 256 * 1024 * 1024;
-/// So much more room there is for members that have stored little.
+/// Extra space in a full state, for members that have stored little.
 const RESERVE_BYTES: u64 = 16 * 1024 * 1024;
-/// The prices in fuel. They include the rows, so that no transaction within the gas limit is too expensive. A changed slot costs more
-/// than its gas says, since the branches of its trie are written at once.
+/// The fuel for recovering a sender. This and the following prices include the rows, so that no
+/// transaction within the gas limit costs too much. A changed slot costs more than its gas, since
+/// the branches of its trie are written at once.
 const SIGNATURE_FUEL: u64 = 400;
 const GAS_PER_FUEL: u64 = 64;
 const SLOT_FUEL: u64 = 50;
-/// A unit of gas takes far longer in a precompiled contract, so that gas costs this again.
+/// Gas takes far longer in a precompiled contract, so it is charged again at this rate.
 const PRECOMPILE_GAS_PER_FUEL: u64 = 4;
-/// Begins the call with a genesis. No transaction begins so.
-const GENESIS: u8 = 0x80;
-const SENDERS_MAX: usize = 4_096;
+/// The first byte of a call that holds a genesis. No transaction begins with it.
+const GENESIS_TAG: u8 = 0x80;
+const CACHED_SENDERS_MAX: usize = 4_096;
 
-/// How a chain begins. The first one in its key space counts.
+/// The id and the initial balances of a chain. Only the first genesis in a key space counts.
 #[derive(Debug, Clone, PartialEq, Eq, RlpEncodable, RlpDecodable)]
 pub struct Genesis {
     pub chain_id: u64,
@@ -44,87 +45,82 @@ pub struct Fund {
     pub amount: U256,
 }
 
-/// The program. Copies share the senders that are known already, which changes no result.
+/// The EVM as a program. Clones share a cache of transactions' senders, which affects no result.
 #[derive(Clone, Default)]
 pub struct Chain {
     senders: Arc<Mutex<BTreeMap<B256, Address>>>,
 }
 
 impl Genesis {
-    /// As a call.
+    /// Encodes the genesis as a call: its tag, then its RLP.
     pub fn to_call(&self) -> Vec<u8> {
-        [vec![GENESIS], alloy_rlp::encode(self)].concat()
+        [vec![GENESIS_TAG], alloy_rlp::encode(self)].concat()
     }
 
-    /// The one in a call, if that has one that can count. All money must fit a number, so that no balance overflows.
-    pub fn of_call(call: &[u8]) -> Option<Genesis> {
-        let genesis: Genesis = alloy_rlp::decode_exact(call.strip_prefix(&[GENESIS])?).ok()?;
-        genesis
-            .funds
-            .iter()
-            .try_fold(U256::ZERO, |sum, it| sum.checked_add(it.amount))
-            .map(|_| genesis)
+    /// Decodes a genesis, and rejects it unless its funds sum within 256 bits, so no balance
+    /// overflows.
+    pub fn from_call(call: &[u8]) -> Option<Genesis> {
+        let genesis: Genesis = alloy_rlp::decode_exact(call.strip_prefix(&[GENESIS_TAG])?).ok()?;
+        let total = genesis.funds.iter().try_fold(U256::ZERO, |sum, it| sum.checked_add(it.amount));
+        total.map(|_| genesis)
     }
 
-    fn begin(&self, state: &mut State<'_>, time: u64) -> Result<(), Fault> {
+    fn create_chain(&self, state: &mut State<'_>, time: u64) -> Result<(), Fault> {
         if state.get(&[HEAD])?.is_some() {
             return Err(refused("this chain has begun already"));
         }
         let mut changes = world::Changes::new();
         for Fund { address, amount } in self.funds.iter().filter(|it| !it.amount.is_zero()) {
-            changes.entry(*address).or_default().get_or_insert_with(Change::default).balance +=
-                amount;
+            let change = changes.entry(*address).or_default();
+            change.get_or_insert_with(AccountChange::default).balance += amount;
         }
         let state_root = world::apply(state, &changes)?.unwrap_or(EMPTY_ROOT_HASH);
-        blocks::add(
-            state,
-            Head { chain_id: self.chain_id, ..Head::default() },
-            Block { time, state_root, ..Block::default() },
-        )
+        let head = Head { chain_id: self.chain_id, ..Head::default() };
+        blocks::append(state, head, Block { time, state_root, ..Block::default() })
     }
 }
 
 impl Chain {
-    /// Spares the program the work of finding the sender of a transaction that is about to come.
-    pub fn expect(&self, hash: B256, sender: Address) {
+    /// Caches the sender of a transaction that we submit, so that it is not recovered twice.
+    pub fn cache_sender(&self, hash: B256, sender: Address) {
         let mut senders = self.senders.lock().unwrap_or_else(PoisonError::into_inner);
-        if senders.len() >= SENDERS_MAX {
+        if senders.len() >= CACHED_SENDERS_MAX {
             senders.pop_first();
         }
         senders.insert(hash, sender);
     }
 
-    fn add(&self, state: &mut State<'_>, bytes: &[u8], time: u64) -> Result<(), Fault> {
+    fn run_transaction(&self, state: &mut State<'_>, bytes: &[u8], time: u64) -> Result<(), Fault> {
         let (head, block) = (blocks::head(state)?, blocks::newest(state)?.child(time));
         let tx = transaction::decode(bytes, head.chain_id)?;
         state.spend_fuel(SIGNATURE_FUEL)?;
         state.require_fuel(tx.gas_limit().min(GAS_MAX) / GAS_PER_FUEL)?;
         let known =
             self.senders.lock().unwrap_or_else(PoisonError::into_inner).remove(tx.tx_hash());
-        let sender = known.map_or_else(|| transaction::sender(&tx), Ok)?;
+        let sender = known.map_or_else(|| transaction::recover_sender(&tx), Ok)?;
         // Gas costs nothing, whatever a wallet offers.
-        let offered = transaction::environment(&tx, sender);
+        let offered = transaction::to_tx_env(&tx, sender);
         let free = TxEnv {
             gas_price: 0,
             gas_priority_fee: offered.gas_priority_fee.map(|_| 0),
             ..offered
         };
-        let setting =
-            Setting { chain_id: head.chain_id, block: block.environment(), is_trial: false };
+        let env =
+            Environment { chain_id: head.chain_id, block: block.environment(), is_dry_run: false };
         machine::take_precompile_gas();
         let (result, changes) =
-            state.prepaid(|state| machine::run(World { state, block: None }, &setting, free))?;
+            state.prepaid(|state| machine::run(World { state, block: None }, &env, free))?;
         let slots: usize = changes.values().flatten().map(|change| change.slots.len()).sum();
         let precompiles = machine::take_precompile_gas().min(GAS_MAX) / PRECOMPILE_GAS_PER_FUEL;
         state.spend_fuel(
             result.gas_used() / GAS_PER_FUEL + precompiles + SLOT_FUEL * slots as u64,
         )?;
-        state.prepaid(|state| world::remember(state, &changes, block.number))?;
+        state.prepaid(|state| world::save_old_values(state, &changes, block.number))?;
         let before = state.bytes();
         let state_root =
             state.prepaid(|state| world::apply(state, &changes))?.unwrap_or(block.state_root);
         let has_room = state.has_room(STATE_BYTES_MAX + head.history_bytes + 1, RESERVE_BYTES);
-        // A number may need a few more bytes.
+        // Allow 32 bytes of growth even in a full state, since a nonce or balance can get longer.
         if state.bytes() > before + 32 && !has_room {
             return Err(refused(
                 "the state is full: only transactions that add no account, slot or code are taken",
@@ -134,7 +130,7 @@ impl Chain {
             (result.is_success(), result.gas_used(), Bytes::copy_from_slice(bytes));
         let logs = result.into_logs();
         let block = Block { state_root, bytes, sender, has_succeeded, gas_used, logs, ..block };
-        state.prepaid(|state| blocks::add(state, head, block))
+        state.prepaid(|state| blocks::append(state, head, block))
     }
 }
 
@@ -142,17 +138,17 @@ impl Program for Chain {
     const NAME: &'static str = "evm1";
     const BYTES_MAX: u64 = STATE_BYTES_MAX + HISTORY_BYTES_MAX + 32 * 1024 * 1024;
     const HAS_PRICES: bool = true;
-    // Each transaction has a signature to check, so less would hold up honest ones.
+    // Each transaction has a signature to check, so a lower rate would delay honest members.
     const FUEL_PER_MS: u64 = 3_000;
-    // With this, plain transfers of ether and tokens are in proportion to their size.
+    // This keeps plain transfers of ether and tokens within their allowance.
     const FUEL_PER_BYTE: u64 = 8;
 
     fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault> {
-        // Time never goes back here, so it must not be one that a member can choose.
+        // The chain's time never decreases, so a member must not be able to push it ahead.
         let time = call.block_time_ms / 1000;
-        match Genesis::of_call(call.bytes) {
-            Some(genesis) => state.prepaid(|state| genesis.begin(state, time))?,
-            None => self.add(state, call.bytes, time)?,
+        match Genesis::from_call(call.bytes) {
+            Some(genesis) => state.prepaid(|state| genesis.create_chain(state, time))?,
+            None => self.run_transaction(state, call.bytes, time)?,
         }
         Ok(Vec::new())
     }

@@ -16,74 +16,73 @@ use revm::primitives::eip4844::BLOB_BASE_FEE_UPDATE_FRACTION_CANCUN;
 use serde_json::Value;
 
 use crate::chain::Chain;
-use crate::machine::{self, Setting};
+use crate::machine::{self, Environment};
 use crate::transaction;
-use crate::world::{self, Change, Changes, World};
+use crate::world::{self, AccountChange, Changes, World};
 
 /// The tests are for Ethereum's main chain.
 const CHAIN_ID: u64 = 1;
 
-/// What came of a case.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Verdict {
+enum CaseResult {
     Passed,
     Failed,
-    /// It needs what we refuse on purpose, which is this.
-    Refused(&'static str),
+    /// The case needs this feature, which we deliberately do not support.
+    Unsupported(&'static str),
 }
 
 /// Runs all files below a directory, lists each case that has not passed, and returns whether none has failed.
 pub fn run(dir: &Path, out: &mut impl Write) -> io::Result<bool> {
-    let (scratch, mut counts) = (tempfile::tempdir()?, BTreeMap::<(&str, Verdict), u32>::new());
-    for file in files(dir)? {
+    let (scratch, mut counts) = (tempfile::tempdir()?, BTreeMap::<(&str, CaseResult), u32>::new());
+    for file in list_json_files(dir)? {
         let text = std::fs::read_to_string(&file);
         let tests: Value = text
             .and_then(|text| Ok(serde_json::from_str(text.trim_start_matches('\u{feff}'))?))
             .map_err(|error| io::Error::other(format!("{file:?}: {error}")))?;
         for (name, test) in tests.as_object().into_iter().flatten() {
             let states = test["post"]["Cancun"].as_array().into_iter().flatten().map(|case| {
-                let verdict = hypernode_runner::with_state::<Chain, _>(scratch.path(), |state| {
-                    state_case(state, test, case)
+                let result = hypernode_runner::with_state::<Chain, _>(scratch.path(), |state| {
+                    run_state_case(state, test, case)
                 });
-                ("state", verdict.ok().flatten())
+                ("state", result.ok().flatten())
             });
             let signed = test["result"]
                 .get("Cancun")
-                .map(|expected| ("transaction", transaction_case(test, expected)));
-            for (number, (kind, verdict)) in states.chain(signed).enumerate() {
-                let verdict = verdict.unwrap_or(Verdict::Failed);
-                *counts.entry((kind, verdict)).or_default() += 1;
-                if verdict != Verdict::Passed {
-                    writeln!(out, "{file:?}, {name:?}, case {number}: {}", verdict.text())?;
+                .map(|expected| ("transaction", run_transaction_case(test, expected)));
+            for (number, (kind, result)) in states.chain(signed).enumerate() {
+                let result = result.unwrap_or(CaseResult::Failed);
+                *counts.entry((kind, result)).or_default() += 1;
+                if result != CaseResult::Passed {
+                    writeln!(out, "{file:?}, {name:?}, case {number}: {}", result.text())?;
                 }
             }
         }
     }
-    counts.iter().try_for_each(|((kind, verdict), count)| {
-        writeln!(out, "{count} {kind} cases: {}", verdict.text())
+    counts.iter().try_for_each(|((kind, result), count)| {
+        writeln!(out, "{count} {kind} cases: {}", result.text())
     })?;
     if counts.is_empty() {
         return Err(io::Error::other(format!("there is no case for Cancun in {dir:?}")));
     }
-    Ok(counts.keys().all(|(_, verdict)| *verdict != Verdict::Failed))
+    Ok(counts.keys().all(|(_, result)| *result != CaseResult::Failed))
 }
 
-impl Verdict {
-    fn of(has_passed: bool) -> Verdict {
-        if has_passed { Verdict::Passed } else { Verdict::Failed }
+impl CaseResult {
+    fn from_passed(has_passed: bool) -> CaseResult {
+        if has_passed { CaseResult::Passed } else { CaseResult::Failed }
     }
 
     fn text(self) -> String {
         match self {
-            Verdict::Passed => "passed".to_owned(),
-            Verdict::Failed => "FAILED".to_owned(),
-            Verdict::Refused(what) => format!("left out, for {what}"),
+            CaseResult::Passed => "passed".to_owned(),
+            CaseResult::Failed => "FAILED".to_owned(),
+            CaseResult::Unsupported(what) => format!("left out, for {what}"),
         }
     }
 }
 
-/// A file itself, or those of JSON below a directory. Links to directories are not followed there, since they may loop.
-fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
+/// Lists the JSON files below `path`, or `path` itself. Links to directories may loop: skip them.
+fn list_json_files(path: &Path) -> io::Result<Vec<PathBuf>> {
     if !path.is_dir() {
         return Ok(vec![path.to_owned()]);
     }
@@ -93,26 +92,27 @@ fn files(path: &Path) -> io::Result<Vec<PathBuf>> {
         if is_dir
             || path.extension().is_some_and(|it| it.eq_ignore_ascii_case("json")) && !path.is_dir()
         {
-            found.extend(files(&path)?);
+            found.extend(list_json_files(&path)?);
         }
     }
     found.sort();
     Ok(found)
 }
 
-/// Nothing if it cannot be read.
-fn transaction_case(test: &Value, expected: &Value) -> Option<Verdict> {
-    let bytes: Bytes = read(&test["txbytes"])?;
+/// Checks the sender and hash of one transaction. Returns `None` if the case is malformed.
+fn run_transaction_case(test: &Value, expected: &Value) -> Option<CaseResult> {
+    let bytes: Bytes = parse(&test["txbytes"])?;
     let found = transaction::decode(&bytes, CHAIN_ID)
-        .and_then(|tx| Ok((transaction::sender(&tx)?, *tx.tx_hash())));
-    let sender_and_hash = read::<Address>(&expected["sender"]).zip(read::<B256>(&expected["hash"]));
+        .and_then(|tx| Ok((transaction::recover_sender(&tx)?, *tx.tx_hash())));
+    let sender_and_hash =
+        parse::<Address>(&expected["sender"]).zip(parse::<B256>(&expected["hash"]));
     Some(match found.ok() == sender_and_hash {
-        false if has_huge_price(&bytes) => Verdict::Refused("a price of more than 128 bits"),
-        has_passed => Verdict::of(has_passed),
+        false if has_huge_price(&bytes) => CaseResult::Unsupported("a price of more than 128 bits"),
+        has_passed => CaseResult::from_passed(has_passed),
     })
 }
 
-/// Neither alloy nor revm has room for such a one, and no wallet offers it.
+/// Whether a transaction has a gas price above 128 bits, which alloy and revm cannot represent.
 fn has_huge_price(bytes: &[u8]) -> bool {
     let (mut list, prices) = match bytes {
         [1, list @ ..] => (list, 2..3),
@@ -120,87 +120,80 @@ fn has_huge_price(bytes: &[u8]) -> bool {
         list => (list, 1..2),
     };
     let Ok(PayloadView::List(fields)) = Header::decode_raw(&mut list) else { return false };
-    // With the byte of its length.
+    // A price of 128 bits takes 16 bytes, plus one for its RLP length.
     fields.get(prices).is_some_and(|it| it.iter().any(|price| price.len() > 17))
 }
 
-fn state_case(state: &mut State<'_>, test: &Value, case: &Value) -> Result<Option<Verdict>, Fault> {
-    let (Some(accounts), Some(block), Some(bytes)) =
-        (accounts(&test["pre"]), block(&test["env"]), read::<Bytes>(&case["txbytes"]))
-    else {
+fn run_state_case(
+    state: &mut State<'_>,
+    test: &Value,
+    case: &Value,
+) -> Result<Option<CaseResult>, Fault> {
+    let (Some(accounts), Some(block), Some(bytes)) = (
+        parse_accounts(&test["pre"]),
+        parse_block_env(&test["env"]),
+        parse::<Bytes>(&case["txbytes"]),
+    ) else {
         return Ok(None);
     };
     let mut root = world::apply(state, &accounts)?.unwrap_or(EMPTY_ROOT_HASH);
-    let (setting, mut logs) =
-        (Setting { chain_id: CHAIN_ID, block, is_trial: false }, Vec::<Log>::new());
+    let env = Environment { chain_id: CHAIN_ID, block, is_dry_run: false };
+    let mut logs = Vec::<Log>::new();
     let ran = transaction::decode(&bytes, CHAIN_ID).and_then(|tx| {
-        machine::run(
-            World { state, block: None },
-            &setting,
-            transaction::environment(&tx, transaction::sender(&tx)?),
-        )
+        let tx = transaction::to_tx_env(&tx, transaction::recover_sender(&tx)?);
+        machine::run(World { state, block: None }, &env, tx)
     });
     let is_refused = ran.is_err();
     if let Ok((result, changes)) = ran {
         (root, logs) = (world::apply(state, &changes)?.unwrap_or(root), result.into_logs());
     }
     let has_passed = is_refused == case.get("expectException").is_some()
-        && read(&case["hash"]) == Some(root)
-        && read(&case["logs"]) == Some(keccak256(alloy_rlp::encode(&logs)));
-    // Since Spurious Dragon an account with slots has a nonce, so none of our chains can have such a one.
-    let is_impossible = |it: &Change| {
+        && parse(&case["hash"]) == Some(root)
+        && parse(&case["logs"]) == Some(keccak256(alloy_rlp::encode(&logs)));
+    // Since Spurious Dragon an account with slots has a nonce, so our chains have no others.
+    let is_impossible = |it: &AccountChange| {
         it.nonce == 0 && it.code.as_ref().is_none_or(|code| code.is_empty()) && !it.slots.is_empty()
     };
     Ok(Some(match has_passed {
-        false if bytes.first() == Some(&3) => Verdict::Refused("a transaction with blobs"),
+        false if bytes.first() == Some(&3) => CaseResult::Unsupported("a transaction with blobs"),
         false if accounts.values().flatten().any(is_impossible) => {
-            Verdict::Refused("an account with slots but no code or nonce")
+            CaseResult::Unsupported("an account with slots but no code or nonce")
         }
-        has_passed => Verdict::of(has_passed),
+        has_passed => CaseResult::from_passed(has_passed),
     }))
 }
 
-fn accounts(pre: &Value) -> Option<Changes> {
+fn parse_accounts(pre: &Value) -> Option<Changes> {
     let account = |(address, it): (&String, &Value)| {
-        let slots = it["storage"]
-            .as_object()?
-            .iter()
-            .map(|(slot, value)| Some((slot.parse().ok()?, read(value)?)));
-        let (nonce, code) = (number(&it["nonce"])?, Some(read(&it["code"])?));
-        Some((
-            address.parse().ok()?,
-            Some(Change {
-                nonce,
-                balance: read(&it["balance"])?,
-                code,
-                slots: slots.collect::<Option<_>>()?,
-            }),
-        ))
+        let storage = it["storage"].as_object()?;
+        let slots = storage.iter().map(|(slot, value)| Some((slot.parse().ok()?, parse(value)?)));
+        let (nonce, code) = (parse_u64(&it["nonce"])?, Some(parse(&it["code"])?));
+        let balance = parse(&it["balance"])?;
+        let change = AccountChange { nonce, balance, code, slots: slots.collect::<Option<_>>()? };
+        Some((address.parse().ok()?, Some(change)))
     };
     pre.as_object()?.iter().map(account).collect()
 }
 
-fn block(env: &Value) -> Option<BlockEnv> {
-    let blobs = BlobExcessGasAndPrice::new(
-        number(&env["currentExcessBlobGas"]).unwrap_or(0),
-        BLOB_BASE_FEE_UPDATE_FRACTION_CANCUN,
-    );
+fn parse_block_env(env: &Value) -> Option<BlockEnv> {
+    let excess_gas = parse_u64(&env["currentExcessBlobGas"]).unwrap_or(0);
+    let blobs = BlobExcessGasAndPrice::new(excess_gas, BLOB_BASE_FEE_UPDATE_FRACTION_CANCUN);
     Some(BlockEnv {
-        number: read(&env["currentNumber"])?,
-        beneficiary: read(&env["currentCoinbase"])?,
-        timestamp: read(&env["currentTimestamp"])?,
-        gas_limit: number(&env["currentGasLimit"])?,
-        basefee: number(&env["currentBaseFee"])?,
-        difficulty: read(&env["currentDifficulty"])?,
-        prevrandao: Some(read::<U256>(&env["currentRandom"])?.into()),
+        number: parse(&env["currentNumber"])?,
+        beneficiary: parse(&env["currentCoinbase"])?,
+        timestamp: parse(&env["currentTimestamp"])?,
+        gas_limit: parse_u64(&env["currentGasLimit"])?,
+        basefee: parse_u64(&env["currentBaseFee"])?,
+        difficulty: parse(&env["currentDifficulty"])?,
+        prevrandao: Some(parse::<U256>(&env["currentRandom"])?.into()),
         blob_excess_gas_and_price: Some(blobs),
     })
 }
 
-fn read<T: std::str::FromStr>(value: &Value) -> Option<T> {
+fn parse<T: std::str::FromStr>(value: &Value) -> Option<T> {
     value.as_str()?.parse().ok()
 }
 
-fn number(value: &Value) -> Option<u64> {
-    read::<U256>(value)?.try_into().ok()
+fn parse_u64(value: &Value) -> Option<u64> {
+    parse::<U256>(value)?.try_into().ok()
 }

@@ -16,35 +16,35 @@ use revm::primitives::hardfork::SpecId;
 use revm::{Context, ExecuteEvm, MainBuilder, MainContext};
 
 use crate::rows::refused;
-use crate::world::{self, Changes, Unreadable, World};
+use crate::world::{self, Changes, StorageError, World};
 
 /// The rules of Ethereum that hold here.
 pub const FORK: SpecId = SpecId::CANCUN;
 
-/// Those of Cancun. The check of blob proofs needs C code and has nothing to check here, so it fails as for a wrong proof. In revm's
-/// own list it would end the whole transaction with an error.
+/// Cancun's precompiled contracts. The check of blob proofs needs C code and we have no blobs, so
+/// it always fails as for a wrong proof. revm's own stub would abort the whole transaction.
 static PRECOMPILES: LazyLock<Precompiles> = LazyLock::new(|| {
     let mut all = Precompiles::berlin().clone();
     all.extend([PrecompileWithAddress(u64_to_address(10), |_, _| {
         Err(PrecompileError::BlobVerifyKzgProofFailed)
     })]);
-    // The one that is left out, number 4, only copies.
+    // Contract 4 only copies its input, so its gas is not counted.
     let counted: [(u64, PrecompileFn); 8] = [
-        (1, counted::<1>),
-        (2, counted::<2>),
-        (3, counted::<3>),
-        (5, counted::<5>),
-        (6, counted::<6>),
-        (7, counted::<7>),
-        (8, counted::<8>),
-        (9, counted::<9>),
+        (1, run_metered::<1>),
+        (2, run_metered::<2>),
+        (3, run_metered::<3>),
+        (5, run_metered::<5>),
+        (6, run_metered::<6>),
+        (7, run_metered::<7>),
+        (8, run_metered::<8>),
+        (9, run_metered::<9>),
     ];
     all.extend(counted.map(|(number, run)| PrecompileWithAddress(u64_to_address(number), run)));
     all
 });
 
 thread_local! {
-    /// revm gives a precompiled contract nothing but its input and its gas, so there is no other place for this sum.
+    /// The gas used by precompiled contracts. It is thread-local since revm passes them no context.
     static PRECOMPILE_GAS: Cell<u64> = const { Cell::new(0) };
 }
 
@@ -54,7 +54,7 @@ pub fn take_precompile_gas() -> u64 {
 }
 
 /// Runs a precompiled contract, and adds up its gas. One that fails uses all that it was given.
-fn counted<const NUMBER: u64>(input: &[u8], gas: u64) -> PrecompileResult {
+fn run_metered<const NUMBER: u64>(input: &[u8], gas: u64) -> PrecompileResult {
     let run =
         Precompiles::berlin().get(&u64_to_address(NUMBER)).expect("Berlin has the numbers 1 to 9");
     let result = run(input, gas);
@@ -63,42 +63,40 @@ fn counted<const NUMBER: u64>(input: &[u8], gas: u64) -> PrecompileResult {
     result
 }
 
-/// Where a transaction runs.
-pub struct Setting {
+/// The chain and the block in which a transaction runs.
+pub struct Environment {
     pub chain_id: u64,
     pub block: BlockEnv,
-    /// Whether nobody has signed it, and nothing of it stays. Then any nonce and any sender will do.
-    pub is_trial: bool,
+    /// Whether the transaction is only simulated. Its nonce and sender are then not checked.
+    pub is_dry_run: bool,
 }
 
-/// What comes of a transaction, and what it changes.
+/// Executes a transaction, and returns its result and its changes without storing them.
 pub fn run(
     world: World<'_, '_>,
-    setting: &Setting,
+    env: &Environment,
     tx: TxEnv,
 ) -> Result<(ExecutionResult, Changes), Fault> {
-    let context = Context::mainnet()
-        .with_db(world)
-        .with_block(setting.block.clone())
-        .modify_cfg_chained(|cfg| {
-            (cfg.spec, cfg.chain_id) = (FORK, setting.chain_id);
-            (cfg.disable_nonce_check, cfg.disable_eip3607) = (setting.is_trial, setting.is_trial);
+    let context =
+        Context::mainnet().with_db(world).with_block(env.block.clone()).modify_cfg_chained(|cfg| {
+            (cfg.spec, cfg.chain_id) = (FORK, env.chain_id);
+            (cfg.disable_nonce_check, cfg.disable_eip3607) = (env.is_dry_run, env.is_dry_run);
         });
     let mut evm = context
         .build_mainnet()
         .with_precompiles(EthPrecompiles { precompiles: &PRECOMPILES, spec: FORK });
     // A bug of revm must not let one transaction stop the chain at every member.
     match catch_unwind(AssertUnwindSafe(|| evm.transact(tx))) {
-        Ok(Ok(done)) => Ok((done.result, world::changes_of(done.state))),
-        Ok(Err(EVMError::Database(Unreadable(fault)))) => Err(fault),
-        Ok(Err(EVMError::Transaction(why))) => Err(refused(in_words(&why))),
+        Ok(Ok(done)) => Ok((done.result, world::collect_changes(done.state))),
+        Ok(Err(EVMError::Database(StorageError(fault)))) => Err(fault),
+        Ok(Err(EVMError::Transaction(why))) => Err(refused(geth_message(&why))),
         Ok(Err(error)) => Err(refused(error)),
         Err(_) => Err(refused("the virtual machine has failed on this transaction")),
     }
 }
 
-/// Wallets look for the words of geth.
-fn in_words(why: &InvalidTransaction) -> String {
+/// Describes an invalid transaction in the words of geth, which wallets match on.
+fn geth_message(why: &InvalidTransaction) -> String {
     match why {
         InvalidTransaction::NonceTooLow { tx, state } => {
             format!("nonce too low: next nonce {state}, tx nonce {tx}")

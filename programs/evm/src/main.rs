@@ -33,11 +33,11 @@ use smol::stream::StreamExt;
 use arguments::{Arguments, Command, New};
 use chain::{Chain, Genesis};
 
-/// For a node to answer, and to seal a genesis.
+/// How long we wait for the node to answer, or to seal a genesis.
 const TIMEOUT: Duration = Duration::from_secs(120);
 
 fn main() -> ExitCode {
-    let done = match arguments::read() {
+    let done = match arguments::parse() {
         Err((text, code)) => {
             // There is nobody to tell when this fails.
             let _ = if code == 0 {
@@ -48,10 +48,10 @@ fn main() -> ExitCode {
             return code.into();
         }
         Ok(Arguments { version: true, .. }) => {
-            say(concat!("hypernode-evm ", env!("CARGO_PKG_VERSION")))
+            print_line(concat!("hypernode-evm ", env!("CARGO_PKG_VERSION")))
         }
         Ok(Arguments { command: Some(Command::New(new)), api, .. }) => {
-            begin(&new, new.api.as_deref().unwrap_or(&api))
+            create_chain(&new, new.api.as_deref().unwrap_or(&api))
         }
         Ok(Arguments { command: Some(Command::Fixtures(it)), .. }) => {
             match fixtures::run(&it.directory, &mut io::stdout()) {
@@ -71,17 +71,14 @@ fn main() -> ExitCode {
 /// Runs a chain until it stops or the process is killed. Neither loses anything.
 fn serve(arguments: &Arguments) -> Result<(), String> {
     let Arguments { api, listen, chain: name, allow_origin, .. } = arguments;
-    simplelog::WriteLogger::init(
-        log::LevelFilter::Info,
-        simplelog::ConfigBuilder::new().set_time_format_rfc3339().build(),
-        io::stderr(),
-    )
-    .map_err(|error| error.to_string())?;
-    // Where memory runs out, the kernel shall end this process and not the node.
+    let config = simplelog::ConfigBuilder::new().set_time_format_rfc3339().build();
+    simplelog::WriteLogger::init(log::LevelFilter::Info, config, io::stderr())
+        .map_err(|error| error.to_string())?;
+    // If memory runs out, the kernel should kill this process and not the node.
     let _ = std::fs::write("/proc/self/oom_score_adj", "500");
     let (node, chain) = (Node::at(api), Chain::default());
-    let dir =
-        block_on(within(TIMEOUT, node.directory(&topic(Chain::NAME, name)?))).map_err(no_node)?;
+    let dir = block_on(within(TIMEOUT, node.directory(&topic(Chain::NAME, name)?)))
+        .map_err(explain_node_error)?;
     let listener = block_on(smol::net::TcpListener::bind(listen)).map_err(|error| {
         format!("cannot listen on {listen}: {error}; --listen names another port")
     })?;
@@ -111,24 +108,24 @@ fn serve(arguments: &Arguments) -> Result<(), String> {
     block_on(async { Err(serving.await.to_string()) }.or(asked_to_stop))
 }
 
-/// Writes a genesis, unless the chain has one. To do it again with the same one is no error.
-fn begin(new: &New, api: &Path) -> Result<(), String> {
+/// Writes a genesis, unless the chain has one. Repeating the same genesis is not an error.
+fn create_chain(new: &New, api: &Path) -> Result<(), String> {
     let (node, topic, name) = (Node::at(api), topic(Chain::NAME, &new.name)?, &new.name);
     let ours = Genesis { chain_id: new.chain_id, funds: new.fund.clone() };
-    Genesis::of_call(&ours.to_call()).ok_or("the funds are more than 256 bits can hold")?;
+    Genesis::from_call(&ours.to_call()).ok_or("the funds are more than 256 bits can hold")?;
     let mut funded = BTreeSet::new();
     if let Some(twice) = ours.funds.iter().find(|it| !funded.insert(it.address)) {
         return Err(format!("{} is funded twice; name each address once", twice.address));
     }
-    block_on(within(TIMEOUT, node.directory(&topic))).map_err(no_node)?;
+    block_on(within(TIMEOUT, node.directory(&topic))).map_err(explain_node_error)?;
     let first = async {
-        if find_call(&node, &topic, Genesis::of_call).await?.is_none() {
+        if find_call(&node, &topic, Genesis::from_call).await?.is_none() {
             write_call(&node, &topic, ours.to_call()).await?;
         }
-        find_call(&node, &topic, Genesis::of_call).await
+        find_call(&node, &topic, Genesis::from_call).await
     };
     match block_on(within(TIMEOUT, first)) {
-        Ok(Some(first)) if first == ours => say(&format!(
+        Ok(Some(first)) if first == ours => print_line(&format!(
             "the chain {name} has begun with id {}, and {}\neach member runs it with `hypernode-evm --chain {name} --api SOCKET`",
             ours.chain_id,
             match ours.funds.iter().map(|it| it.amount).sum::<U256>() {
@@ -152,13 +149,13 @@ fn begin(new: &New, api: &Path) -> Result<(), String> {
     }
 }
 
-fn no_node(error: Error) -> String {
+fn explain_node_error(error: Error) -> String {
     match error {
         Error::Unavailable(why) => format!("{why}; --api names the socket of a running node"),
         error => error.to_string(),
     }
 }
 
-fn say(text: &str) -> Result<(), String> {
+fn print_line(text: &str) -> Result<(), String> {
     writeln!(io::stdout(), "{text}").map_err(|error| error.to_string())
 }

@@ -1,11 +1,11 @@
 //! Ethereum's JSON-RPC: requests, batches, and which part answers each method (`docs/use/evm.md`).
 
+mod dry_run;
 mod filters;
 mod params;
 mod reads;
+mod render;
 mod sending;
-mod shapes;
-mod trials;
 
 use std::cell::RefCell;
 use std::sync::Arc;
@@ -22,54 +22,68 @@ use smol::lock::{OnceCell, Semaphore};
 use crate::chain::Chain;
 use filters::Filters;
 use params::Params;
-use sending::Nonces;
-use shapes::hex;
+use render::hex;
+use sending::PendingNonces;
 
-/// Requests in a batch, and the bytes of their answers. Further ones get an error.
+/// The most requests in one JSON-RPC batch.
 const BATCH_MAX: usize = 1_000;
 const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// The answers that all clients together have not taken yet. Beyond that only short ones are given.
+/// The limit for answers that clients have not read yet. Above it, only short answers are given.
 const UNSENT_BYTES_MAX: usize = 64 * 1024 * 1024;
-const SHORT_BYTES: usize = 1024;
-/// So many reads of one batch wait for the chain's thread at a time. Transactions of other members queue behind them.
+const SHORT_ANSWER_BYTES: usize = 1024;
+/// How many reads of one batch may be queued at once. Other members' transactions wait behind them.
 const BATCH_READS_MAX: usize = 2;
-/// A request may wait for the slot of a dead member.
+/// The timeout of a request. It is long because a call may wait out the slot of a dead member.
 const TIMEOUT: Duration = Duration::from_secs(30);
 
-/// One chain, and what its server remembers of clients.
+/// The JSON-RPC server of one chain, with its clients' pending transactions and filters.
 pub struct Rpc {
     pub space: Space,
     chain: Chain,
-    nonces: RefCell<Nonces>,
+    nonces: RefCell<PendingNonces>,
     filters: RefCell<Filters>,
     unsent_bytes: Arc<AtomicUsize>,
 }
 
-/// Why a request has no result.
+/// The error codes of JSON-RPC, and those that Ethereum's servers add.
+#[derive(Debug, Clone, Copy)]
+enum Code {
+    ParseError = -32700,
+    InvalidRequest = -32600,
+    MethodNotFound = -32601,
+    InvalidParams = -32602,
+    Internal = -32603,
+    Rejected = -32000,
+    LimitExceeded = -32005,
+    PrunedHistory = 4444,
+    Reverted = 3,
+}
+
+/// The error object of a JSON-RPC response.
 #[derive(Debug, Clone)]
-pub struct Failure {
-    code: i32,
+pub struct RpcError {
+    code: Code,
     message: String,
     /// What a contract has reverted with.
     data: Option<Bytes>,
 }
 
-/// The requests of one batch share the wait for what is final elsewhere, and the room for their answers.
+/// What the requests of one batch share: one catch-up with the network, and their limits.
 struct Batch {
     caught_up: OnceCell<Result<(), Error>>,
     reads: Semaphore,
-    unsent: RefCell<Unsent>,
+    unsent: RefCell<PendingAnswer>,
 }
 
-/// The text of an answer. Its long parts count among the unsent bytes until it is dropped.
-pub struct Unsent {
+/// The text of an answer. It counts against `UNSENT_BYTES_MAX` until it is dropped.
+pub struct PendingAnswer {
     text: String,
     bytes: usize,
     all: Arc<AtomicUsize>,
 }
 
-impl Unsent {
-    /// Counts a part. Returns what is wrong if there is no room for it.
+impl PendingAnswer {
+    /// Reserves memory for one long result, or says which limit is exceeded.
     fn add(&mut self, bytes: usize) -> Result<(), &'static str> {
         if self.bytes > ANSWER_BYTES_MAX {
             return Err("the answers are too long: send a shorter batch");
@@ -83,22 +97,22 @@ impl Unsent {
     }
 }
 
-impl AsRef<[u8]> for Unsent {
+impl AsRef<[u8]> for PendingAnswer {
     fn as_ref(&self) -> &[u8] {
         self.text.as_bytes()
     }
 }
 
-impl Drop for Unsent {
+impl Drop for PendingAnswer {
     fn drop(&mut self) {
         self.all.fetch_sub(self.bytes, Ordering::Relaxed);
     }
 }
 
-type Answer = Result<Value, Failure>;
+type RpcResult = Result<Value, RpcError>;
 
 impl Rpc {
-    /// `chain` is a copy of the program that the space runs.
+    /// `chain` must be a clone of the program that `space` runs, to share its cache of senders.
     pub fn new(space: Space, chain: Chain) -> Rpc {
         Rpc {
             space,
@@ -109,9 +123,10 @@ impl Rpc {
         }
     }
 
-    /// The JSON that answers a body. It is empty if that has only notifications.
-    pub async fn answer(&self, body: &[u8]) -> Unsent {
-        let unsent = Unsent { text: String::new(), bytes: 0, all: Arc::clone(&self.unsent_bytes) };
+    /// Answers a request or a batch. The answer is empty if there were only notifications.
+    pub async fn answer(&self, body: &[u8]) -> PendingAnswer {
+        let unsent =
+            PendingAnswer { text: String::new(), bytes: 0, all: Arc::clone(&self.unsent_bytes) };
         let batch = Batch {
             caught_up: OnceCell::new(),
             reads: Semaphore::new(BATCH_READS_MAX),
@@ -125,30 +140,21 @@ impl Rpc {
 
     async fn answer_text(&self, body: &[u8], batch: &Batch) -> String {
         let executor = LocalExecutor::new();
-        let requests = match serde_json::from_slice(
-            body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body),
-        ) {
-            Err(error) => {
-                return response(
-                    &Value::Null,
-                    Err(Failure::new(-32700, format_args!("parse error: {error}"))),
-                );
-            }
+        let body = body.strip_prefix("\u{feff}".as_bytes()).unwrap_or(body);
+        let fail =
+            |code, message: String| response(&Value::Null, Err(RpcError::new(code, message)));
+        let requests = match serde_json::from_slice(body) {
+            Err(error) => return fail(Code::ParseError, format!("parse error: {error}")),
             Ok(Value::Array(list)) if (1..=BATCH_MAX).contains(&list.len()) => list,
             Ok(Value::Array(_)) => {
-                return response(
-                    &Value::Null,
-                    Err(Failure::new(
-                        -32600,
-                        format_args!("a batch has 1 to {BATCH_MAX} requests"),
-                    )),
-                );
+                let message = format!("a batch has 1 to {BATCH_MAX} requests");
+                return fail(Code::InvalidRequest, message);
             }
-            Ok(request) => return self.one(request, batch).await.unwrap_or_default(),
+            Ok(request) => return self.answer_request(request, batch).await.unwrap_or_default(),
         };
-        // Side by side, so that transactions share a seal.
-        let tasks: Vec<_> =
-            requests.into_iter().map(|request| executor.spawn(self.one(request, batch))).collect();
+        // The requests run concurrently, so that their transactions share a seal.
+        let spawn = |request| executor.spawn(self.answer_request(request, batch));
+        let tasks: Vec<_> = requests.into_iter().map(spawn).collect();
         let mut answers = Vec::new();
         for task in tasks {
             answers.extend(executor.run(task).await);
@@ -156,30 +162,30 @@ impl Rpc {
         if answers.is_empty() { String::new() } else { format!("[{}]", answers.join(",")) }
     }
 
-    async fn one(&self, mut request: Value, batch: &Batch) -> Option<String> {
+    async fn answer_request(&self, mut request: Value, batch: &Batch) -> Option<String> {
         let Some(method) = request["method"].as_str().map(str::to_owned) else {
-            return Some(response(
-                &request["id"],
-                Err(Failure::new(-32600, "invalid request: it names no method")),
-            ));
+            let error = RpcError::new(Code::InvalidRequest, "invalid request: it names no method");
+            return Some(response(&request["id"], Err(error)));
         };
         let _turn = match method.as_str() {
             "eth_sendRawTransaction" => None,
             _ => Some(batch.reads.acquire().await),
         };
         let answer = match request["params"].take() {
-            Value::Null => self.method(method, Params(Vec::new()), batch).await,
-            Value::Array(list) => self.method(method, Params(list), batch).await,
+            Value::Null => self.dispatch(method, Params(Vec::new()), batch).await,
+            Value::Array(list) => self.dispatch(method, Params(list), batch).await,
             _ => Err(params::invalid("expected a list")),
         };
         let text = response(request.get("id")?, answer);
-        match (text.len() > SHORT_BYTES).then(|| batch.unsent.borrow_mut().add(text.len())) {
-            Some(Err(why)) => Some(response(&request["id"], Err(Failure::new(-32005, why)))),
+        match (text.len() > SHORT_ANSWER_BYTES).then(|| batch.unsent.borrow_mut().add(text.len())) {
+            Some(Err(why)) => {
+                Some(response(&request["id"], Err(RpcError::new(Code::LimitExceeded, why))))
+            }
             Some(Ok(())) | None => Some(text),
         }
     }
 
-    async fn method(&self, method: String, params: Params, batch: &Batch) -> Answer {
+    async fn dispatch(&self, method: String, params: Params, batch: &Batch) -> RpcResult {
         Ok(match method.as_str() {
             "web3_clientVersion" => concat!("hypernode-evm/", env!("CARGO_PKG_VERSION")).into(),
             "web3_sha3" => hex(keccak256(params.read::<Bytes>(0)?)),
@@ -189,7 +195,8 @@ impl Rpc {
             "eth_gasPrice" | "eth_maxPriorityFeePerGas" => "0x0".into(),
             "eth_sendRawTransaction" => hex(self.send(params.read(0)?).await?),
             "eth_sendTransaction" | "eth_sign" => {
-                return Err(Failure::new(-32601, "this server has no keys: sign in a wallet"));
+                let message = "this server has no keys: sign in a wallet";
+                return Err(RpcError::new(Code::MethodNotFound, message));
             }
             "eth_uninstallFilter" => self.filters.borrow_mut().remove(&params)?.into(),
             "eth_newFilter" | "eth_newBlockFilter" | "eth_newPendingTransactionFilter" => {
@@ -198,11 +205,14 @@ impl Rpc {
             }
             "eth_getFilterChanges" | "eth_getFilterLogs" => {
                 self.catch_up(batch).await?;
-                self.filtered(&params, method == "eth_getFilterChanges").await?
+                self.poll_filter(&params, method == "eth_getFilterChanges").await?
             }
             name => {
                 let read = reads::method(name).ok_or_else(|| {
-                    Failure::new(-32601, format_args!("the method {name:.60} does not exist"))
+                    RpcError::new(
+                        Code::MethodNotFound,
+                        format_args!("the method {name:.60} does not exist"),
+                    )
                 })?;
                 self.catch_up(batch).await?;
                 self.read(move |state| read(state, &params)).await?
@@ -210,50 +220,52 @@ impl Rpc {
         })
     }
 
-    /// After this, a read sees each transaction that has a receipt at any member.
-    async fn catch_up(&self, batch: &Batch) -> Result<(), Failure> {
+    /// Waits until reads see every transaction that has a receipt on any member.
+    async fn catch_up(&self, batch: &Batch) -> Result<(), RpcError> {
         Ok(batch.caught_up.get_or_init(|| within(TIMEOUT, self.space.catch_up())).await.clone()?)
     }
 
     async fn read<T: Send + 'static>(
         &self,
-        read: impl Fn(&State<'_>) -> Result<T, Failure> + Send + 'static,
-    ) -> Result<T, Failure> {
+        read: impl Fn(&State<'_>) -> Result<T, RpcError> + Send + 'static,
+    ) -> Result<T, RpcError> {
         within(TIMEOUT, self.space.read(move |state| Ok(read(state)))).await?
     }
 }
 
-fn response(id: &Value, answer: Answer) -> String {
+fn response(id: &Value, answer: RpcResult) -> String {
     let (name, value) = match answer {
         Ok(result) => ("result", result),
-        Err(Failure { code, message, data: None }) => {
-            ("error", json!({ "code": code, "message": message }))
+        Err(RpcError { code, message, data: None }) => {
+            ("error", json!({ "code": code as i32, "message": message }))
         }
-        Err(Failure { code, message, data: Some(data) }) => {
-            ("error", json!({ "code": code, "message": message, "data": hex(data) }))
+        Err(RpcError { code, message, data: Some(data) }) => {
+            ("error", json!({ "code": code as i32, "message": message, "data": hex(data) }))
         }
     };
     format!(r#"{{"jsonrpc":"2.0","id":{id},"{name}":{value}}}"#)
 }
 
-impl Failure {
-    fn new(code: i32, message: impl ToString) -> Failure {
-        Failure { code, message: message.to_string(), data: None }
+impl RpcError {
+    fn new(code: Code, message: impl ToString) -> RpcError {
+        RpcError { code, message: message.to_string(), data: None }
     }
 }
 
-impl From<Error> for Failure {
-    fn from(error: Error) -> Failure {
+impl From<Error> for RpcError {
+    fn from(error: Error) -> RpcError {
         match error {
-            Error::Refused(why) => Failure::new(-32000, String::from_utf8_lossy(&why)),
-            Error::TooLong => Failure::new(-32000, format_args!("oversized data: {error}")),
-            error => Failure::new(-32603, error),
+            Error::Refused(why) => RpcError::new(Code::Rejected, String::from_utf8_lossy(&why)),
+            Error::TooLong => {
+                RpcError::new(Code::Rejected, format_args!("oversized data: {error}"))
+            }
+            error => RpcError::new(Code::Internal, error),
         }
     }
 }
 
-impl From<Fault> for Failure {
-    fn from(fault: Fault) -> Failure {
+impl From<Fault> for RpcError {
+    fn from(fault: Fault) -> RpcError {
         Error::from(fault).into()
     }
 }

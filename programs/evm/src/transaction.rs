@@ -1,4 +1,4 @@
-//! Signed transactions: which bytes are one, and who has signed it.
+//! Decodes and validates signed transactions, and recovers their senders.
 
 use alloy_consensus::transaction::SignerRecoverable;
 use alloy_consensus::{Transaction, TxEnvelope};
@@ -11,7 +11,7 @@ use revm::interpreter::gas::calculate_initial_tx_gas_for_tx;
 use crate::machine::FORK;
 use crate::rows::refused;
 
-/// A transaction for this chain, if the bytes are one in the only form that it can have. One without a chain id is for all chains.
+/// Decodes a transaction, and checks what needs no state. One without a chain id fits any chain.
 pub fn decode(bytes: &[u8], chain_id: u64) -> Result<TxEnvelope, Fault> {
     if let Some(kind @ (3 | 4)) = bytes.first() {
         return Err(refused(format_args!(
@@ -20,7 +20,7 @@ pub fn decode(bytes: &[u8], chain_id: u64) -> Result<TxEnvelope, Fault> {
     }
     let tx = TxEnvelope::decode_2718(&mut &bytes[..])
         .map_err(|error| refused(format_args!("invalid transaction: {error}")))?;
-    let needed = calculate_initial_tx_gas_for_tx(environment(&tx, Address::ZERO), FORK).initial_gas;
+    let needed = calculate_initial_tx_gas_for_tx(to_tx_env(&tx, Address::ZERO), FORK).initial_gas;
     let why = match () {
         () if tx.encoded_2718() != bytes => {
             "the transaction is not in its canonical form".to_owned()
@@ -38,13 +38,13 @@ pub fn decode(bytes: &[u8], chain_id: u64) -> Result<TxEnvelope, Fault> {
     Err(refused(why))
 }
 
-/// Who has signed it. This takes longer than to run most transactions.
-pub fn sender(tx: &TxEnvelope) -> Result<Address, Fault> {
+/// Recovers the address that signed a transaction, which is slower than running most of them.
+pub fn recover_sender(tx: &TxEnvelope) -> Result<Address, Fault> {
     tx.recover_signer().map_err(|_| refused("invalid sender: the signature is wrong"))
 }
 
-/// As revm takes it, with the prices that it offers.
-pub fn environment(tx: &TxEnvelope, caller: Address) -> TxEnv {
+/// Converts a transaction into revm's form, with the gas prices that it offers.
+pub fn to_tx_env(tx: &TxEnvelope, caller: Address) -> TxEnv {
     TxEnv {
         tx_type: tx.tx_type().into(),
         caller,

@@ -7,12 +7,12 @@ use alloy_primitives::{B256, keccak256};
 use alloy_rlp::{EMPTY_STRING_CODE, Encodable, Header};
 use hypernode_runner::{Fault, State};
 
-/// Half bytes, one in each.
+/// A path in the trie, with one nibble in each byte.
 type Path = Vec<u8>;
-/// A node as its parent has it: its RLP, or that of its hash if it has 32 bytes or more. Empty if there is no node.
-type Link = Vec<u8>;
+/// How a parent refers to a node: by its RLP, or from 32 bytes on by its hash. Empty for no node.
+type NodeRef = Vec<u8>;
 
-/// The rows of one trie, by what their keys begin with.
+/// One trie, identified by the key prefixes of its leaf rows and of its branch rows.
 pub struct Trie {
     pub leaves: Vec<u8>,
     pub branches: Vec<u8>,
@@ -20,9 +20,9 @@ pub struct Trie {
 
 #[derive(Default)]
 struct Branch {
-    /// What all keys below it have between its own path and the place where they part.
-    shared: Path,
-    children: [Link; 16],
+    /// The nibbles that all keys below this node share before they diverge.
+    extension: Path,
+    children: [NodeRef; 16],
 }
 
 impl Trie {
@@ -42,8 +42,8 @@ impl Trie {
             Some(value) => state.put(&self.leaf_key(key), value)?,
             None => state.delete(&self.leaf_key(key))?,
         }
-        // A root has a whole key in it, and so is never short.
-        let root = self.update(state, (&nibbles(&key.0), value.is_some()), 0)?;
+        // The root node covers a whole key, so it has over 32 bytes and is referred to by hash.
+        let root = self.update(state, &nibbles(&key.0), value.is_some(), 0)?;
         Ok(root.get(1..).map_or(keccak256([EMPTY_STRING_CODE]), B256::from_slice))
     }
 
@@ -51,96 +51,98 @@ impl Trie {
     fn update(
         &self,
         state: &mut State<'_>,
-        (key, is_there): (&[u8], bool),
+        key: &[u8],
+        exists: bool,
         depth: usize,
-    ) -> Result<Link, Fault> {
+    ) -> Result<NodeRef, Fault> {
         let path = &key[..depth];
         let Some(mut branch) = self.branch(state, path)? else {
-            return self.of_leaves(state, path);
+            return self.build_from_leaves(state, path);
         };
-        let common = common_length(&branch.shared, &key[depth..]);
-        if common < branch.shared.len() && is_there {
-            // The key parts from the others earlier, so the branch moves down.
-            let (shared, rest) = branch.shared.split_at(common);
-            let lower = Branch { shared: rest[1..].to_vec(), children: branch.children };
-            let mut upper = Branch { shared: shared.to_vec(), ..Branch::default() };
+        let common = common_prefix_len(&branch.extension, &key[depth..]);
+        if common < branch.extension.len() && exists {
+            // The key diverges within the extension, so a new branch goes above the old one.
+            let (extension, rest) = branch.extension.split_at(common);
+            let lower = Branch { extension: rest[1..].to_vec(), children: branch.children };
+            let mut upper = Branch { extension: extension.to_vec(), ..Branch::default() };
             upper.children[usize::from(rest[0])] =
-                self.store(state, &[path, shared, &rest[..1]].concat(), &lower)?;
+                self.store(state, &[path, extension, &rest[..1]].concat(), &lower)?;
             branch = upper;
         }
-        let at = depth + branch.shared.len();
-        if common == branch.shared.len() {
-            branch.children[usize::from(key[at])] = self.update(state, (key, is_there), at + 1)?;
+        let at = depth + branch.extension.len();
+        if common == branch.extension.len() {
+            branch.children[usize::from(key[at])] = self.update(state, key, exists, at + 1)?;
         }
         let mut children = (0..16).filter(|it| !branch.children[usize::from(*it)].is_empty());
         let (Some(only), None) = (children.next(), children.next()) else {
             return self.store(state, path, &branch);
         };
-        // Its last child takes its place.
-        let between = [&branch.shared[..], &[only]].concat();
+        // A branch with only one child left is replaced by that child.
+        let between = [&branch.extension[..], &[only]].concat();
         let below = [path, &between].concat();
         let child = self.branch(state, &below)?;
         state.delete(&self.branch_key(path))?;
         state.delete(&self.branch_key(&below))?;
         match child {
-            Some(Branch { shared, children }) => {
-                self.store(state, path, &Branch { shared: [between, shared].concat(), children })
-            }
-            None => self.of_leaves(state, path),
+            Some(Branch { extension, children }) => self.store(
+                state,
+                path,
+                &Branch { extension: [between, extension].concat(), children },
+            ),
+            None => self.build_from_leaves(state, path),
         }
     }
 
-    /// The node at a path that has no branch. It has had one leaf at most, and so has two at most.
-    fn of_leaves(&self, state: &mut State<'_>, path: &[u8]) -> Result<Link, Fault> {
+    /// Builds the node at a path without a stored branch. After one change it has at most two
+    /// leaves.
+    fn build_from_leaves(&self, state: &mut State<'_>, path: &[u8]) -> Result<NodeRef, Fault> {
         let first: Vec<u8> =
             path.chunks(2).map(|it| it[0] << 4 | it.get(1).unwrap_or(&0)).collect();
-        let rows = state.range(
-            &[&self.leaves[..], &first].concat(),
-            &[&self.leaves[..], &[u8::MAX; 33]].concat(),
-        )?;
+        let start = [&self.leaves[..], &first].concat();
+        let rows = state.range(&start, &[&self.leaves[..], &[u8::MAX; 33]].concat())?;
         let rows = rows
             .take(2)
             .map(|row| row.map(|(key, value)| (nibbles(&key[self.leaves.len()..]), value)));
         let mut leaves = rows.collect::<Result<Vec<_>, Fault>>()?;
         leaves.retain(|(key, _)| key.starts_with(path));
         match &leaves[..] {
-            [] => Ok(Link::new()),
-            [(key, value)] => Ok(leaf(&key[path.len()..], value)),
+            [] => Ok(NodeRef::new()),
+            [(key, value)] => Ok(leaf_ref(&key[path.len()..], value)),
             [(one, _), (other, _), ..] => {
-                let at = common_length(one, other);
+                let at = common_prefix_len(one, other);
                 let mut branch =
-                    Branch { shared: one[path.len()..at].to_vec(), ..Branch::default() };
+                    Branch { extension: one[path.len()..at].to_vec(), ..Branch::default() };
                 leaves.iter().for_each(|(key, value)| {
-                    branch.children[usize::from(key[at])] = leaf(&key[at + 1..], value)
+                    branch.children[usize::from(key[at])] = leaf_ref(&key[at + 1..], value)
                 });
                 self.store(state, path, &branch)
             }
         }
     }
 
-    /// Its row is its shared path and its children, each after its length.
-    fn store(&self, state: &mut State<'_>, path: &[u8], branch: &Branch) -> Result<Link, Fault> {
+    /// Stores a branch as its length-prefixed extension and children, and returns its reference.
+    fn store(&self, state: &mut State<'_>, path: &[u8], branch: &Branch) -> Result<NodeRef, Fault> {
         let (mut row, mut items) = (Vec::with_capacity(640), Vec::with_capacity(640));
-        for part in [&branch.shared].into_iter().chain(&branch.children) {
+        for part in [&branch.extension].into_iter().chain(&branch.children) {
             row.push(u8::try_from(part.len()).expect("a path has 64 nibbles, and a link 33 bytes"));
             row.extend_from_slice(part);
         }
         state.put(&self.branch_key(path), &row)?;
-        for child in branch.children.iter().chain([&Link::new()]) {
+        for child in branch.children.iter().chain([&NodeRef::new()]) {
             items.extend_from_slice(if child.is_empty() { &[EMPTY_STRING_CODE] } else { child });
         }
-        let fork = link(&items);
-        Ok(if branch.shared.is_empty() {
+        let fork = node_ref(&items);
+        Ok(if branch.extension.is_empty() {
             fork
         } else {
-            link(&[packed(&branch.shared, false), fork].concat())
+            node_ref(&[encode_path(&branch.extension, false), fork].concat())
         })
     }
 
     fn branch(&self, state: &State<'_>, path: &[u8]) -> Result<Option<Branch>, Fault> {
         let Some(mut row) = state.get(&self.branch_key(path))? else { return Ok(None) };
         let mut branch = Branch::default();
-        for part in [&mut branch.shared].into_iter().chain(&mut branch.children) {
+        for part in [&mut branch.extension].into_iter().chain(&mut branch.children) {
             let split = row
                 .split_first()
                 .and_then(|(length, rest)| rest.split_at_checked(usize::from(*length)));
@@ -156,22 +158,22 @@ impl Trie {
     }
 }
 
-fn leaf(rest: &[u8], value: &[u8]) -> Link {
-    let mut items = packed(rest, true);
+fn leaf_ref(rest: &[u8], value: &[u8]) -> NodeRef {
+    let mut items = encode_path(rest, true);
     value.encode(&mut items);
-    link(&items)
+    node_ref(&items)
 }
 
-/// Of the node that is the list of these items.
-fn link(items: &[u8]) -> Link {
+/// The reference to the node whose RLP list has these encoded items.
+fn node_ref(items: &[u8]) -> NodeRef {
     let mut node = Vec::with_capacity(items.len() + 3);
     Header { list: true, payload_length: items.len() }.encode(&mut node);
     node.extend_from_slice(items);
     if node.len() < 32 { node } else { alloy_rlp::encode(keccak256(node)) }
 }
 
-/// A path in RLP. Its first nibble says whether it is a leaf's, and whether it is odd.
-fn packed(path: &[u8], is_leaf: bool) -> Vec<u8> {
+/// Encodes a path with Ethereum's hex prefix, which flags a leaf and an odd length, as RLP.
+fn encode_path(path: &[u8], is_leaf: bool) -> Vec<u8> {
     let flags = 2 * u8::from(is_leaf);
     let mut all = if path.len() % 2 == 1 { vec![flags + 1] } else { vec![flags, 0] };
     all.extend_from_slice(path);
@@ -182,7 +184,7 @@ fn nibbles(bytes: &[u8]) -> Path {
     bytes.iter().flat_map(|byte| [byte >> 4, byte & 15]).collect()
 }
 
-fn common_length(one: &[u8], other: &[u8]) -> usize {
+fn common_prefix_len(one: &[u8], other: &[u8]) -> usize {
     one.iter().zip(other).take_while(|(one, other)| one == other).count()
 }
 
@@ -197,8 +199,8 @@ mod tests {
 
     #[test]
     fn root_is_that_of_alloy_after_each_change_and_nothing_is_left_behind() {
-        let (dir, trie) =
-            (tempfile::tempdir().unwrap(), Trie { leaves: vec![1], branches: vec![2] });
+        let dir = tempfile::tempdir().unwrap();
+        let trie = Trie { leaves: vec![1], branches: vec![2] };
         let work = |state: &mut State<'_>| {
             let mut leaves = BTreeMap::new();
             for step in 0..3_000_u32 {

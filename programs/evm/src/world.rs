@@ -16,58 +16,57 @@ use crate::rows::{
 };
 use crate::trie::Trie;
 
-/// The state can be read as it was so many blocks ago. Wallets ask for the block that they have seen last.
+/// For how many past blocks the state can be read. Wallets ask for the last one that they saw.
 pub const PAST_BLOCKS: u64 = 64;
 
-/// The state after a block.
+/// A view of all accounts, code and storage as of one block.
 #[derive(Clone, Copy)]
 pub struct World<'a, 'b> {
     pub state: &'a State<'b>,
-    /// Nothing for the newest.
+    /// The number of the block, or `None` for the newest.
     pub block: Option<u64>,
 }
 
-/// What an account is to be. Only the slots that change are listed.
+/// The new state of an account. Only the slots that change are listed.
 #[derive(Default)]
-pub struct Change {
+pub struct AccountChange {
     pub nonce: u64,
     pub balance: U256,
-    /// Nothing if it stays.
+    /// The new code, or `None` if the code is unchanged.
     pub code: Option<Bytes>,
     pub slots: BTreeMap<U256, U256>,
 }
 
-/// In the order of the addresses, since revm's is that of a hash map. Nothing deletes an account.
-pub type Changes = BTreeMap<Address, Option<Change>>;
+/// Changed accounts in address order, unlike revm's hash map. A value of `None` deletes the
+/// account.
+pub type Changes = BTreeMap<Address, Option<AccountChange>>;
 
-/// A fault on its way through revm.
+/// Wraps a fault of our storage, so that it can pass through revm.
 #[derive(Debug)]
-pub struct Unreadable(pub Fault);
+pub struct StorageError(pub Fault);
 
 impl World<'_, '_> {
-    /// The account of an address, if it has one.
+    /// Reads the account of an address, if it has one.
     pub fn account(&self, address: Address) -> Result<Option<Account>, Fault> {
-        self.get(&accounts().leaf_key(&keccak256(address)))
+        self.get(&account_trie().leaf_key(&keccak256(address)))
     }
 
-    /// The value of a slot.
+    /// Reads one of a contract's storage slots. A slot that was never written is zero.
     pub fn slot(&self, address: Address, slot: U256) -> Result<U256, Fault> {
-        Ok(self.get(&slots(&keccak256(address)).leaf_key(&slot_hash(slot)))?.unwrap_or_default())
+        Ok(self
+            .get(&storage_trie(&keccak256(address)).leaf_key(&slot_hash(slot)))?
+            .unwrap_or_default())
     }
 
-    /// The code with a hash.
+    /// Reads contract code by its hash. An unknown hash gives empty code.
     pub fn code(&self, hash: B256) -> Result<Bytes, Fault> {
         Ok(Bytes::copy_from_slice(self.state.get(&key(CODE, &hash.0))?.unwrap_or_default()))
     }
 
     fn get<T: Decodable>(&self, row: &[u8]) -> Result<Option<T>, Fault> {
         let Some(block) = self.block else { return rows::get(self.state, row) };
-        match self
-            .state
-            .range(&old_key(row, block + 1), &old_key(row, u64::MAX))?
-            .next()
-            .transpose()?
-        {
+        let mut later = self.state.range(&old_key(row, block + 1), &old_key(row, u64::MAX))?;
+        match later.next().transpose()? {
             Some((_, old)) => (!old.is_empty()).then(|| rows::decode(old)).transpose(),
             None => rows::get(self.state, row),
         }
@@ -75,82 +74,73 @@ impl World<'_, '_> {
 }
 
 impl revm::Database for World<'_, '_> {
-    type Error = Unreadable;
+    type Error = StorageError;
 
-    fn basic(&mut self, address: Address) -> Result<Option<AccountInfo>, Unreadable> {
+    fn basic(&mut self, address: Address) -> Result<Option<AccountInfo>, StorageError> {
         let info = |it: Account| AccountInfo {
             balance: it.balance,
             nonce: it.nonce,
             code_hash: it.code_hash,
             code: None,
         };
-        Ok(self.account(address).map_err(Unreadable)?.map(info))
+        Ok(self.account(address).map_err(StorageError)?.map(info))
     }
 
-    fn code_by_hash(&mut self, hash: B256) -> Result<Bytecode, Unreadable> {
-        self.code(hash).map(Bytecode::new_legacy).map_err(Unreadable)
+    fn code_by_hash(&mut self, hash: B256) -> Result<Bytecode, StorageError> {
+        self.code(hash).map(Bytecode::new_legacy).map_err(StorageError)
     }
 
-    fn storage(&mut self, address: Address, slot: U256) -> Result<U256, Unreadable> {
-        self.slot(address, slot).map_err(Unreadable)
+    fn storage(&mut self, address: Address, slot: U256) -> Result<U256, StorageError> {
+        self.slot(address, slot).map_err(StorageError)
     }
 
-    fn block_hash(&mut self, number: u64) -> Result<B256, Unreadable> {
-        Ok(blocks::hash(self.state, number).map_err(Unreadable)?.unwrap_or_default())
+    fn block_hash(&mut self, number: u64) -> Result<B256, StorageError> {
+        Ok(blocks::hash(self.state, number).map_err(StorageError)?.unwrap_or_default())
     }
 }
 
-/// What a transaction has changed.
-pub fn changes_of(touched: EvmState) -> Changes {
+/// Extracts the changed accounts from revm's state after a transaction.
+pub fn collect_changes(touched: EvmState) -> Changes {
     let change = |account: revm::state::Account| {
-        let slots = account
-            .changed_storage_slots()
-            .map(|(slot, value)| (*slot, value.present_value))
-            .collect();
+        let changed = account.changed_storage_slots();
+        let slots = changed.map(|(slot, value)| (*slot, value.present_value)).collect();
         let code = account
             .is_created()
             .then(|| account.info.code.as_ref().map(Bytecode::original_bytes).unwrap_or_default());
         let stays = !account.is_selfdestructed() && !account.is_empty();
-        stays.then_some(Change {
-            nonce: account.info.nonce,
-            balance: account.info.balance,
-            code,
-            slots,
-        })
+        let AccountInfo { nonce, balance, .. } = account.info;
+        stays.then_some(AccountChange { nonce, balance, code, slots })
     };
-    touched
-        .into_iter()
-        .filter(|(_, account)| account.is_touched())
-        .map(|(address, account)| (address, change(account)))
-        .collect()
+    let touched = touched.into_iter().filter(|(_, account)| account.is_touched());
+    touched.map(|(address, account)| (address, change(account))).collect()
 }
 
-/// Stores changes, and returns the new root if there is one.
+/// Stores changes, and returns the new state root if any account has changed.
 ///
 /// No slots are deleted with an account: since Cancun it can only end in the transaction that has made it.
 pub fn apply(state: &mut State<'_>, changes: &Changes) -> Result<Option<B256>, Fault> {
     let mut root = None;
     for (address, change) in changes {
         let (hash, old) = (keccak256(address), World { state, block: None }.account(*address)?);
-        let new = change.as_ref().map(|it| changed(state, &hash, old, it)).transpose()?;
+        let new = change.as_ref().map(|it| apply_to_account(state, &hash, old, it)).transpose()?;
         if new != old {
-            root = Some(accounts().set(state, &hash, new.map(alloy_rlp::encode).as_deref())?);
+            root = Some(account_trie().set(state, &hash, new.map(alloy_rlp::encode).as_deref())?);
         }
     }
     Ok(root)
 }
 
-fn changed(
+fn apply_to_account(
     state: &mut State<'_>,
     hash: &B256,
     old: Option<Account>,
-    change: &Change,
+    change: &AccountChange,
 ) -> Result<Account, Fault> {
     let (mut storage_root, mut code_hash) =
         old.map_or((EMPTY_ROOT_HASH, KECCAK256_EMPTY), |it| (it.storage_root, it.code_hash));
     for (slot, value) in &change.slots {
         let value = (!value.is_zero()).then(|| alloy_rlp::encode(value));
-        storage_root = slots(hash).set(state, &slot_hash(*slot), value.as_deref())?;
+        storage_root = storage_trie(hash).set(state, &slot_hash(*slot), value.as_deref())?;
     }
     if let Some(code) = &change.code {
         code_hash = keccak256(code);
@@ -159,30 +149,25 @@ fn changed(
     Ok(Account { nonce: change.nonce, balance: change.balance, storage_root, code_hash })
 }
 
-/// Keeps what a block is about to change, and forgets what is too old.
-pub fn remember(state: &mut State<'_>, changes: &Changes, number: u64) -> Result<(), Fault> {
+/// Saves the values that block `number` will overwrite, and prunes those older than `PAST_BLOCKS`.
+pub fn save_old_values(state: &mut State<'_>, changes: &Changes, number: u64) -> Result<(), Fault> {
     let mut keys: Vec<Bytes> = Vec::new();
     for (address, change) in changes {
         let hash = keccak256(address);
-        keys.push(accounts().leaf_key(&hash).into());
-        keys.extend(
-            change
-                .iter()
-                .flat_map(|it| it.slots.keys())
-                .map(|slot| Bytes::from(slots(&hash).leaf_key(&slot_hash(*slot)))),
-        );
+        keys.push(account_trie().leaf_key(&hash).into());
+        for slot in change.iter().flat_map(|it| it.slots.keys()) {
+            keys.push(storage_trie(&hash).leaf_key(&slot_hash(*slot)).into());
+        }
     }
     for row in &keys {
         let old = state.get(row)?.unwrap_or_default().to_vec();
         state.put(&old_key(row, number), &old)?;
     }
     rows::put(state, &key(OLD_KEYS, &number.to_be_bytes()), &keys)?;
-    let over = number.saturating_sub(PAST_BLOCKS);
-    let list = key(OLD_KEYS, &over.to_be_bytes());
-    rows::get::<Vec<Bytes>>(state, &list)?
-        .iter()
-        .flatten()
-        .try_for_each(|row| state.delete(&old_key(row, over)))?;
+    let expired = number.saturating_sub(PAST_BLOCKS);
+    let list = key(OLD_KEYS, &expired.to_be_bytes());
+    let expired_keys = rows::get::<Vec<Bytes>>(state, &list)?;
+    expired_keys.iter().flatten().try_for_each(|row| state.delete(&old_key(row, expired)))?;
     state.delete(&list)
 }
 
@@ -190,11 +175,11 @@ fn old_key(row: &[u8], number: u64) -> Vec<u8> {
     [&[OLD_VALUES], row, &number.to_be_bytes()].concat()
 }
 
-fn accounts() -> Trie {
+fn account_trie() -> Trie {
     Trie { leaves: vec![ACCOUNTS], branches: vec![ACCOUNT_BRANCHES] }
 }
 
-fn slots(account: &B256) -> Trie {
+fn storage_trie(account: &B256) -> Trie {
     Trie { leaves: key(SLOTS, &account.0), branches: key(SLOT_BRANCHES, &account.0) }
 }
 
@@ -202,11 +187,11 @@ fn slot_hash(slot: U256) -> B256 {
     keccak256(slot.to_be_bytes::<32>())
 }
 
-impl fmt::Display for Unreadable {
+impl fmt::Display for StorageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:?}", self.0)
     }
 }
 
-impl std::error::Error for Unreadable {}
-impl DBErrorMarker for Unreadable {}
+impl std::error::Error for StorageError {}
+impl DBErrorMarker for StorageError {}

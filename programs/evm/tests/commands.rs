@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-/// The exit code, and what it has printed as an error.
+/// Runs the program, and returns its exit code and its standard error.
 fn run(words: &[&str]) -> (Option<i32>, String) {
     let done = Command::new(env!("CARGO_BIN_EXE_hypernode-evm")).args(words).output();
     let done = done.expect("the program is built");

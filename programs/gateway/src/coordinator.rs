@@ -4,7 +4,8 @@ use std::time::Duration;
 
 use hypernode_kv::Json;
 use hypernode_kv::messages::{
-    Compare, PutRequest, RangeRequest, RequestOp, TxnRequest, TxnResponse,
+    Compare, CompareResult, CompareTarget, PutRequest, RangeRequest, RequestOp, TxnRequest,
+    TxnResponse,
 };
 use hypernode_runner::Error;
 use hypernode_runner::ranges::Epoch;
@@ -12,26 +13,27 @@ use serde_json::{Value, json};
 
 use crate::servers::Servers;
 
-/// etcd elects a new leader within a few seconds.
-const ANSWER_TIME: Duration = Duration::from_secs(10);
+/// How long a coordinator may take to answer. etcd elects a new leader within a few seconds.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(crate) struct Coordinator<'a> {
     pub servers: &'a Servers,
-    /// Where they take a transaction in JSON.
+    /// The URL path at which the servers accept a transaction in JSON.
     pub path: String,
     pub space: &'a str,
 }
 
 impl Coordinator<'_> {
-    /// The range of a gateway is the revision in which its key was made. So no other gets it, and to ask again does no harm.
-    pub async fn lease(&self, owner: u64) -> Result<u64, Error> {
+    /// Creates a key for `owner` unless it exists, and returns its creation revision as the range.
+    /// So no two gateways get the same range, and asking again is harmless.
+    pub async fn lease_range(&self, owner: u64) -> Result<u64, Error> {
         let key = self.key(&format!("gateways/{owner:016x}"));
         let read = RequestOp {
             request_range: Some(RangeRequest { key: key.clone(), ..RangeRequest::default() }),
             ..RequestOp::default()
         };
         let txn = TxnRequest {
-            compare: vec![is_new(&key)],
+            compare: vec![is_absent(&key)],
             success: vec![put(&key, String::new()), read.clone()],
             failure: vec![read],
         };
@@ -49,8 +51,8 @@ impl Coordinator<'_> {
         let success =
             vec![put(&key, height.clone()), put(&self.key("epoch"), json!(epoch).to_string())];
         let is_older = Compare {
-            result: 2,
-            target: 3,
+            result: CompareResult::Less.into(),
+            target: CompareTarget::Value.into(),
             key: key.clone(),
             value: height.into_bytes(),
             ..Compare::default()
@@ -58,7 +60,7 @@ impl Coordinator<'_> {
         let later =
             TxnRequest { compare: vec![is_older], success: success.clone(), failure: Vec::new() };
         let failure = vec![RequestOp { request_txn: Some(later), ..RequestOp::default() }];
-        self.run(TxnRequest { compare: vec![is_new(&key)], success, failure }).await.map(drop)
+        self.run(TxnRequest { compare: vec![is_absent(&key)], success, failure }).await.map(drop)
     }
 
     fn key(&self, name: &str) -> Vec<u8> {
@@ -66,28 +68,21 @@ impl Coordinator<'_> {
     }
 
     async fn run(&self, txn: TxnRequest) -> Result<TxnResponse, Error> {
-        let (_, answer) = self
-            .servers
-            .ask(&self.path, Some(txn.to_json().to_string().into()), ANSWER_TIME)
-            .await?;
+        let body = Some(txn.to_json().to_string().into());
+        let (_, answer) = self.servers.ask(&self.path, body, ANSWER_TIMEOUT).await?;
         let answer: Value = serde_json::from_slice(&answer).unwrap_or_default();
         TxnResponse::from_json(&answer)
             .map_err(|why| Error::Unavailable(format!("the coordinator is not understood: {why}")))
     }
 }
 
-/// Holds for a key that is not there. It asks for a version below 1, since JSON leaves a 0 out.
-fn is_new(key: &[u8]) -> Compare {
-    Compare { result: 2, key: key.to_vec(), version: 1, ..Compare::default() }
+/// A comparison that holds if `key` is absent. It tests `version < 1`, since JSON omits a 0.
+fn is_absent(key: &[u8]) -> Compare {
+    let (target, result) = (CompareTarget::Version.into(), CompareResult::Less.into());
+    Compare { target, result, key: key.to_vec(), version: 1, ..Compare::default() }
 }
 
 fn put(key: &[u8], value: String) -> RequestOp {
-    RequestOp {
-        request_put: Some(PutRequest {
-            key: key.to_vec(),
-            value: value.into_bytes(),
-            ..PutRequest::default()
-        }),
-        ..RequestOp::default()
-    }
+    let put = PutRequest { key: key.to_vec(), value: value.into_bytes(), ..PutRequest::default() };
+    RequestOp { request_put: Some(put), ..RequestOp::default() }
 }

@@ -1,4 +1,4 @@
-//! The gateway's disk: its range, the calls that are not known to have run, and what came of those with a key.
+//! The gateway's database: its range, its unconfirmed calls, and results by idempotency key.
 #![allow(unsafe_code, reason = "a memory map is unsafe to open")]
 
 use std::fs::File;
@@ -7,30 +7,31 @@ use std::path::Path;
 use heed::byteorder::BigEndian;
 use heed::types::{Bytes, U64};
 use heed::{Database, Env, EnvOpenOptions, RwTxn, WithoutTls};
-use hypernode_runner::ranges::{GROUP_MAX, Numbered, Outcome, RangeKey, decode, digest, encode};
+use hypernode_kv::{Code, Refusal};
+use hypernode_runner::ranges::{CallGroup, GROUP_MAX, Outcome, RangeKey, decode, digest, encode};
 use hypernode_runner::{CALL_BYTES_MAX, Error, Fault};
 use serde::{Deserialize, Serialize};
 
-/// So many calls may wait, with so many bytes. The keys of as many earlier ones are remembered.
+/// How many calls may be unconfirmed, and for how many past calls idempotency keys are kept.
 const CALLS_MAX: u64 = 65_536;
 const WAITING_BYTES_MAX: u64 = 64 * 1024 * 1024;
 /// The longest result that is kept for a client that asks again.
-const KEPT_BYTES_MAX: usize = 1024;
+const RESULT_BYTES_MAX: usize = 1024;
 const MAP_BYTES: usize = 512 * 1024 * 1024;
-const HEAD: &[u8] = b"head";
+const HEAD_KEY: &[u8] = b"head";
 /// The seed of the gateway's key. A journal of release 0.2.0 has none, and keeps its range without one.
-const SEED: &[u8] = b"seed";
+const SEED_KEY: &[u8] = b"seed";
 
-/// The digest of a client's key.
-pub(crate) type Key = [u8; 16];
+/// The hash of a client's idempotency key.
+pub(crate) type KeyHash = [u8; 16];
 
-/// Invariant: `done <= next`, and each number between them has its call.
+/// The journal's metadata. Invariant: `done <= next`, and each call in `done..next` is stored.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Head {
     pub space: String,
     pub owner: u64,
     pub range: Option<u64>,
-    /// The first number that is not known to have run, and the first that is free.
+    /// The number of the first call that is not known to have run. `next` is the first unused one.
     pub done: u64,
     pub next: u64,
     waiting_bytes: u64,
@@ -38,17 +39,18 @@ pub(crate) struct Head {
 
 #[derive(Serialize, Deserialize)]
 struct Entry {
-    /// With the digest of the call.
-    key: Option<(Key, Key)>,
+    /// The hash of the idempotency key, and the hash of the call that it was used for.
+    key: Option<(KeyHash, KeyHash)>,
+    /// `Ok` with the outcome once the call has run, and until then `Err` with the call itself.
     state: Result<Outcome, Vec<u8>>,
 }
 
-/// A call that is on disk, and what came of it if it has run.
-pub(crate) type Stored = (u64, Option<Outcome>);
+/// The number of a stored call, and its outcome if it has run.
+pub(crate) type StoredCall = (u64, Option<Outcome>);
 
 pub(crate) struct Journal {
     pub head: Head,
-    /// Invariant: its owner is that of the head.
+    /// The key that signs our groups. Invariant: its `owner()` equals `head.owner`.
     pub key: Option<RangeKey>,
     env: Env<WithoutTls>,
     calls: Database<U64<BigEndian>, Bytes>,
@@ -58,19 +60,17 @@ pub(crate) struct Journal {
 }
 
 impl Journal {
-    /// Opens or makes it.
+    /// Opens the journal in `dir`, or creates one with a new key.
     pub fn open(dir: &Path, space: &str) -> Result<Journal, Fault> {
         let lock = hypernode_runner::lock(dir).map_err(|error| Fault::Broken(error.to_string()))?;
         let mut options = EnvOpenOptions::new().read_txn_without_tls();
         // SAFETY: the map is valid while nobody else changes the file, and the lock keeps other gateways out.
         let env = unsafe { options.max_dbs(3).map_size(MAP_BYTES).open(dir) }?;
         let mut txn = env.write_txn()?;
-        let (calls, keys) = (
-            env.create_database(&mut txn, Some("calls"))?,
-            env.create_database(&mut txn, Some("keys"))?,
-        );
+        let calls = env.create_database(&mut txn, Some("calls"))?;
+        let keys = env.create_database(&mut txn, Some("keys"))?;
         let meta: Database<Bytes, Bytes> = env.create_database(&mut txn, Some("gateway"))?;
-        let head = meta.get(&txn, HEAD)?.map(decode::<Head>).transpose()?;
+        let head = meta.get(&txn, HEAD_KEY)?.map(decode::<Head>).transpose()?;
         let head = match head {
             Some(head) => head,
             None => Head {
@@ -79,7 +79,7 @@ impl Journal {
                 ..Head::default()
             },
         };
-        let seed = meta.get(&txn, SEED)?.map(decode).transpose()?;
+        let seed = meta.get(&txn, SEED_KEY)?.map(decode).transpose()?;
         // Release 0.2.0 may have drawn another owner since.
         let key = seed.map(RangeKey::from_seed).filter(|key| key.owner() == head.owner);
         if head.space != space {
@@ -88,18 +88,18 @@ impl Journal {
                 head.space
             )));
         }
-        meta.put(&mut txn, HEAD, &encode(&head))?;
+        meta.put(&mut txn, HEAD_KEY, &encode(&head))?;
         txn.commit()?;
         File::open(dir)?.sync_all()?;
         Ok(Journal { head, key, env, calls, keys, meta, _lock: lock })
     }
 
-    /// Stores calls with one flush. One whose key is known keeps its number.
+    /// Stores calls with one flush. A call with a known idempotency key keeps its earlier number.
     pub fn add<'a>(
         &mut self,
-        calls: impl Iterator<Item = (Option<Key>, &'a [u8])>,
-    ) -> Result<Vec<Result<Stored, Error>>, Fault> {
-        self.change(|journal, txn, head| {
+        calls: impl Iterator<Item = (Option<KeyHash>, &'a [u8])>,
+    ) -> Result<Vec<Result<StoredCall, Error>>, Fault> {
+        self.transact(|journal, txn, head| {
             calls.map(|(key, call)| journal.add_one(txn, head, key, call)).collect()
         })
     }
@@ -108,23 +108,22 @@ impl Journal {
         &self,
         txn: &mut RwTxn<'_>,
         head: &mut Head,
-        key: Option<Key>,
+        key: Option<KeyHash>,
         call: &[u8],
-    ) -> Result<Result<Stored, Error>, Fault> {
+    ) -> Result<Result<StoredCall, Error>, Fault> {
+        let refuse = |code, why| Ok(Err(Error::Refused(Refusal::new(code, why).to_bytes())));
         let key = key.map(|key| (key, digest(call)));
         if let Some(number) = key.map(|(key, _)| self.keys.get(txn, &key)).transpose()?.flatten() {
             let known = self.entry(txn, number)?;
-            let refused = || {
-                Error::Refused(b"\x06this Idempotency-Key was used for another request".to_vec())
-            };
-            return Ok((known.key == key)
-                .then_some((number, known.state.ok()))
-                .ok_or_else(refused));
+            if known.key != key {
+                let message = "this Idempotency-Key was used for another request";
+                return refuse(Code::AlreadyExists, message);
+            }
+            return Ok(Ok((number, known.state.ok())));
         }
         if head.next - head.done >= CALLS_MAX || head.waiting_bytes >= WAITING_BYTES_MAX {
-            return Ok(Err(Error::Refused(
-                b"\x08too many writes wait in this gateway; this one is not taken".to_vec(),
-            )));
+            let message = "too many writes wait in this gateway; this one is not taken";
+            return refuse(Code::ResourceExhausted, message);
         }
         key.iter().try_for_each(|(key, _)| self.keys.put(txn, key, &head.next))?;
         self.calls.put(txn, &head.next, &encode(&Entry { key, state: Err(call.to_vec()) }))?;
@@ -133,14 +132,14 @@ impl Journal {
         Ok(Ok((head.next - 1, None)))
     }
 
-    /// The first calls that wait, as many as fit a record.
-    pub fn group(&self, range: u64) -> Result<Numbered, Fault> {
+    /// The oldest unconfirmed calls, as many as fit into a record.
+    pub fn next_group(&self, range: u64) -> Result<CallGroup, Fault> {
         let mut group =
-            Numbered { range, owner: self.head.owner, first: self.head.done, calls: Vec::new() };
+            CallGroup { range, owner: self.head.owner, first: self.head.done, calls: Vec::new() };
         let (txn, mut bytes) = (self.env.read_txn()?, group.bytes());
         for row in self.calls.range(&txn, &(self.head.done..))?.take(GROUP_MAX) {
             let call = decode::<Entry>(row?.1)?.state.err().unwrap_or_default();
-            bytes += Numbered::bytes_of(&call);
+            bytes += CallGroup::bytes_of(&call);
             if bytes > CALL_BYTES_MAX {
                 break;
             }
@@ -149,13 +148,13 @@ impl Journal {
         Ok(group)
     }
 
-    /// The next calls have run.
+    /// Records that the oldest unconfirmed calls have run, with these outcomes.
     pub fn confirm(&mut self, outcomes: &[Outcome]) -> Result<(), Fault> {
-        self.change(|journal, txn, head| {
+        self.transact(|journal, txn, head| {
             for outcome in outcomes {
                 let Entry { key, state } = journal.entry(txn, head.done)?;
                 head.waiting_bytes -= state.err().map_or(0, |call| call.len() as u64);
-                let state = Ok(outcome.clone().unless(outcome.bytes() > KEPT_BYTES_MAX));
+                let state = Ok(outcome.clone().unless(outcome.bytes() > RESULT_BYTES_MAX));
                 match key {
                     Some(_) => {
                         journal.calls.put(txn, &head.done, &encode(&Entry { key, state }))?
@@ -169,9 +168,9 @@ impl Journal {
         })
     }
 
-    /// Takes a range, or gives up one that is another gateway's.
+    /// Stores our range. `None` gives up a range that is another gateway's, and makes a new key.
     pub fn set_range(&mut self, range: Option<u64>) -> Result<(), Fault> {
-        self.key = self.change(|journal, txn, head| {
+        self.key = self.transact(|journal, txn, head| {
             head.range = range;
             if range.is_some() {
                 return Ok(journal.key.clone());
@@ -180,6 +179,7 @@ impl Journal {
             head.owner = key.owner();
             Ok(Some(key))
         })?;
+        debug_assert!(self.key.as_ref().is_none_or(|key| key.owner() == self.head.owner));
         Ok(())
     }
 
@@ -197,13 +197,13 @@ impl Journal {
         decode(self.calls.get(txn, &number)?.unwrap_or_default())
     }
 
-    fn change<T>(
+    fn transact<T>(
         &mut self,
         work: impl FnOnce(&Journal, &mut RwTxn<'_>, &mut Head) -> Result<T, Fault>,
     ) -> Result<T, Fault> {
         let (mut txn, mut head) = (self.env.write_txn()?, self.head.clone());
         let result = work(self, &mut txn, &mut head)?;
-        self.meta.put(&mut txn, HEAD, &encode(&head))?;
+        self.meta.put(&mut txn, HEAD_KEY, &encode(&head))?;
         txn.commit()?;
         self.head = head;
         Ok(result)
@@ -214,6 +214,6 @@ impl Journal {
 fn new_key(meta: Database<Bytes, Bytes>, txn: &mut RwTxn<'_>) -> Result<RangeKey, Fault> {
     let mut seed = [0; 32];
     getrandom::fill(&mut seed).expect("Linux has random bytes");
-    meta.put(txn, SEED, &encode(&seed))?;
+    meta.put(txn, SEED_KEY, &encode(&seed))?;
     Ok(RangeKey::from_seed(seed))
 }

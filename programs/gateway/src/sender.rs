@@ -2,50 +2,75 @@
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use hypernode_kv::Store;
-use hypernode_runner::ranges::{self, Numbered, Outcome, Ran};
+use hypernode_runner::ranges::{self, CallGroup, Epoch, GroupResult, Outcome};
 use hypernode_runner::{Error, Fault, Program};
 use smol::Timer;
 use smol::channel::{self, Receiver, Sender};
 use smol::future::FutureExt;
 
 use crate::coordinator::Coordinator;
-use crate::gateway::Nodes;
-use crate::journal::{Journal, Key};
+use crate::journal::{Journal, KeyHash};
 use crate::servers::Servers;
 
-/// A member has so long to answer before the next is asked. The time doubles when none has.
-const ANSWER_TIME: Duration = Duration::from_secs(4);
-const ANSWER_TIME_MAX: Duration = Duration::from_secs(32);
-const PAUSE: Duration = Duration::from_millis(250);
+/// How long a member may take before the next is asked. The time doubles when none answers.
+const ANSWER_TIMEOUT: Duration = Duration::from_secs(4);
+const ANSWER_TIMEOUT_MAX: Duration = Duration::from_secs(32);
+/// How long a member may take to answer a read before the next one is asked.
+pub(crate) const READ_TIMEOUT: Duration = Duration::from_secs(6);
+const RETRY_PAUSE: Duration = Duration::from_millis(250);
 
-/// A call on its way to the disk.
-pub(crate) struct Order {
-    pub key: Option<Key>,
+/// The members, and the key space that they are asked about.
+pub(crate) struct Nodes {
+    pub servers: Servers,
+    pub space: String,
+    /// The reason why writes cannot be delivered at present, if any.
+    pub stall_reason: Mutex<Option<String>>,
+}
+
+impl Nodes {
+    pub fn path(&self, route: &str) -> String {
+        format!("/v1/kv/{route}?space={}", self.space)
+    }
+
+    pub fn set_stall_reason(&self, why: Option<String>) {
+        *self.stall_reason.lock().unwrap_or_else(PoisonError::into_inner) = why;
+    }
+
+    pub async fn epoch(&self) -> Result<Epoch, Error> {
+        let (_, answer) = self.servers.ask(&self.path("epoch"), None, READ_TIMEOUT).await?;
+        serde_json::from_slice(&answer).map_err(|error| Error::Unavailable(error.to_string()))
+    }
+}
+
+/// A call that waits to be written to the journal, with the channels that answer its client.
+pub(crate) struct Submission {
+    pub key: Option<KeyHash>,
     pub call: Vec<u8>,
     pub stored: Sender<Result<u64, Error>>,
     pub result: Sender<Outcome>,
 }
 
-/// Wakes one task. Wake-ups that it has not seen count as one.
+/// A channel that wakes one task. Several pending wake-ups count as one.
 type Signal = (Sender<()>, Receiver<()>);
 
-pub(crate) struct Work<'a> {
+pub(crate) struct Worker<'a> {
     journal: RefCell<Journal>,
     nodes: &'a Nodes,
     etcd: Option<Servers>,
-    /// The clients that wait for a result.
+    /// The clients that wait for a result, by call number.
     waiting: RefCell<BTreeMap<u64, Vec<Sender<Outcome>>>>,
     stored: Signal,
     confirmed: Signal,
 }
 
-impl<'a> Work<'a> {
-    pub fn new(journal: Journal, nodes: &'a Nodes, etcd: Option<Servers>) -> Work<'a> {
+impl<'a> Worker<'a> {
+    pub fn new(journal: Journal, nodes: &'a Nodes, etcd: Option<Servers>) -> Worker<'a> {
         let (stored, confirmed) = (channel::bounded(1), channel::bounded(1));
-        Work {
+        Worker {
             journal: RefCell::new(journal),
             nodes,
             etcd,
@@ -55,23 +80,23 @@ impl<'a> Work<'a> {
         }
     }
 
-    /// Runs until no more orders can come, or the gateway has to stop.
-    pub async fn run(&self, orders: &Receiver<Order>) -> Result<(), Fault> {
-        self.send().or(self.publish()).or(self.store(orders)).await
+    /// Runs until the channel of submissions closes, or a fault stops the gateway.
+    pub async fn run(&self, submissions: &Receiver<Submission>) -> Result<(), Fault> {
+        self.send().or(self.publish()).or(self.store(submissions)).await
     }
 
-    async fn store(&self, orders: &Receiver<Order>) -> Result<(), Fault> {
-        while let Ok(first) = orders.recv().await {
-            let more = std::iter::from_fn(|| orders.try_recv().ok());
+    async fn store(&self, submissions: &Receiver<Submission>) -> Result<(), Fault> {
+        while let Ok(first) = submissions.recv().await {
+            let more = std::iter::from_fn(|| submissions.try_recv().ok());
             let all: Vec<_> = std::iter::once(first).chain(more.take(ranges::GROUP_MAX)).collect();
             let numbers =
                 self.journal.borrow_mut().add(all.iter().map(|it| (it.key, &it.call[..])))?;
-            for (order, stored) in all.into_iter().zip(numbers) {
+            for (submission, stored) in all.into_iter().zip(numbers) {
                 // Its client may have gone.
-                let _ = order.stored.try_send(stored.clone().map(|it| it.0));
+                let _ = submission.stored.try_send(stored.clone().map(|it| it.0));
                 match stored {
-                    Ok((_, Some(outcome))) => _ = order.result.try_send(outcome),
-                    Ok((number, None)) => self.wait(number, order.result),
+                    Ok((_, Some(outcome))) => _ = submission.result.try_send(outcome),
+                    Ok((number, None)) => self.add_waiter(number, submission.result),
                     Err(_) => {}
                 }
             }
@@ -81,7 +106,7 @@ impl<'a> Work<'a> {
         Ok(())
     }
 
-    fn wait(&self, number: u64, result: Sender<Outcome>) {
+    fn add_waiter(&self, number: u64, result: Sender<Outcome>) {
         let mut waiting = self.waiting.borrow_mut();
         let clients = waiting.entry(number).or_default();
         clients.retain(|it| !it.is_closed());
@@ -92,12 +117,9 @@ impl<'a> Work<'a> {
         loop {
             let head = self.journal.borrow().head.clone();
             let Some(range) = head.range else {
-                let range = persist(
-                    "no range is leased yet",
-                    |why| self.nodes.hold_up(why),
-                    async || self.coordinator().lease(head.owner).await,
-                )
-                .await;
+                let report = |why| self.nodes.set_stall_reason(why);
+                let lease = async || self.coordinator().lease_range(head.owner).await;
+                let range = retry("no range is leased yet", report, lease).await;
                 log::info!("the gateway has range {range}");
                 self.journal.borrow_mut().set_range(Some(range))?;
                 continue;
@@ -106,17 +128,19 @@ impl<'a> Work<'a> {
                 self.stored.1.recv().await.unwrap_or_default();
                 continue;
             }
-            let group = self.journal.borrow().group(range)?;
-            match self.hand_over(&group).await {
-                Ran::All(outcomes) => self.confirm(group.first, outcomes)?,
+            let group = self.journal.borrow().next_group(range)?;
+            match self.send_group(&group).await {
+                GroupResult::All(outcomes) => self.confirm(group.first, outcomes)?,
                 // Two coordinators have given out the same number.
-                Ran::Taken if group.first == 0 => self.journal.borrow_mut().set_range(None)?,
-                Ran::Full => {
+                GroupResult::Taken if group.first == 0 => {
+                    self.journal.borrow_mut().set_range(None)?
+                }
+                GroupResult::Full => {
                     return Err(Fault::Broken(
                         "the key space has no room for another gateway".to_owned(),
                     ));
                 }
-                Ran::Taken | Ran::Gap | Ran::Used => {
+                GroupResult::Taken | GroupResult::Gap | GroupResult::Used => {
                     return Err(Fault::Broken(format!(
                         "the members do not expect call {} of range {range}: this directory is a copy, a backup, or of another network",
                         group.first
@@ -127,30 +151,31 @@ impl<'a> Work<'a> {
     }
 
     /// Asks until the group has run, or each member that answers has said that it cannot.
-    async fn hand_over(&self, group: &Numbered) -> Ran {
+    async fn send_group(&self, group: &CallGroup) -> GroupResult {
         let mut body = ranges::encode(group);
         if let Some(key) = &self.journal.borrow().key {
             let topic = format!("{}:{}", Store::NAME, self.nodes.space);
             body.extend(ranges::encode(&key.sign(&topic, group)));
         }
         let (path, body) = (self.nodes.path("calls"), hyper::body::Bytes::from(body));
-        let (servers, mut time, mut refusers) = (&self.nodes.servers, ANSWER_TIME, BTreeSet::new());
+        let (servers, mut time, mut refusers) =
+            (&self.nodes.servers, ANSWER_TIMEOUT, BTreeSet::new());
         let attempt = async || {
             let answer = servers.ask(&path, Some(body.clone()), time).await;
-            let (at, answer) = answer.inspect_err(|_| time = ANSWER_TIME_MAX.min(2 * time))?;
+            let (at, answer) = answer.inspect_err(|_| time = ANSWER_TIMEOUT_MAX.min(2 * time))?;
             match ranges::decode(&answer) {
-                Ok(Ran::All(outcomes)) if outcomes.len() == group.calls.len() => {
-                    return Ok(Ran::All(outcomes));
+                Ok(GroupResult::All(outcomes)) if outcomes.len() == group.calls.len() => {
+                    return Ok(GroupResult::All(outcomes));
                 }
-                Ok(Ran::All(_)) | Err(_) => {}
-                // All others have been asked since its first refusal.
+                Ok(GroupResult::All(_)) | Err(_) => {}
+                // This member refuses for the second time, so all others have been asked too.
                 Ok(refusal) if refusers.contains(&at) => return Ok(refusal),
                 Ok(_) => _ = refusers.insert(at),
             }
             servers.pass(at);
             Err(Error::Unavailable("a member has not run them".to_owned()))
         };
-        persist("no member takes writes", |why| self.nodes.hold_up(why), attempt).await
+        retry("no member takes writes", |why| self.nodes.set_stall_reason(why), attempt).await
     }
 
     fn confirm(&self, first: u64, outcomes: Vec<Outcome>) -> Result<(), Fault> {
@@ -163,10 +188,10 @@ impl<'a> Work<'a> {
         self.journal.borrow_mut().confirm(&outcomes)
     }
 
-    /// Writes do not wait for this. While etcd is away, epochs are skipped.
+    /// Publishes an epoch to etcd after confirmed writes. While etcd is down, epochs are skipped.
     async fn publish(&self) -> Result<(), Fault> {
         while self.etcd.is_some() {
-            persist("no epoch is published", drop, async || {
+            retry("no epoch is published", drop, async || {
                 self.coordinator().publish(&self.nodes.epoch().await?).await
             })
             .await;
@@ -184,25 +209,25 @@ impl<'a> Work<'a> {
     }
 }
 
-/// Tries something until it works. It logs each new reason why it does not, and `tell` gets it.
-async fn persist<T>(
+/// Retries until `attempt` succeeds. Each new failure is logged and passed to `report`.
+async fn retry<T>(
     what: &str,
-    tell: impl Fn(Option<String>),
+    report: impl Fn(Option<String>),
     mut attempt: impl AsyncFnMut() -> Result<T, Error>,
 ) -> T {
-    let mut said = None;
+    let mut logged = None;
     loop {
         match attempt().await {
             Ok(result) => {
-                tell(None);
+                report(None);
                 return result;
             }
-            Err(Error::Unavailable(why) | Error::Stopped(why)) if said.as_ref() != Some(&why) => {
-                tell(Some(format!("{what}: {why}")));
-                log::warn!("{what}: {}", said.insert(why))
+            Err(Error::Unavailable(why) | Error::Stopped(why)) if logged.as_ref() != Some(&why) => {
+                report(Some(format!("{what}: {why}")));
+                log::warn!("{what}: {}", logged.insert(why))
             }
             Err(_) => {}
         }
-        Timer::after(PAUSE).await;
+        Timer::after(RETRY_PAUSE).await;
     }
 }

@@ -1,51 +1,51 @@
-//! The room of one answer, which bounds the memory of a read or a call.
+//! Bounds the memory that the answer to one read or call may use.
 
 use hypernode_runner::Fault;
 
 use crate::messages::TxnRequest;
 use crate::refusal::{self, require};
 
-/// The keys and values that the steps of one call may return, or hold to sort them.
+/// The most bytes of keys and values that one request may return, or hold for sorting.
 pub const ANSWER_BYTES_MAX: usize = 16 * 1024 * 1024;
-/// What a key takes in memory beside its encoding.
-pub(crate) const ITEM_BYTES: usize = 160;
-/// So many keys make no large answer.
+/// The memory that a returned key needs in addition to its encoded size.
+pub(crate) const ITEM_OVERHEAD_BYTES: usize = 160;
+/// A range with a limit of at most this many keys counts as a small answer.
 const FEW_KEYS: i64 = 16;
 
-/// What an answer may still hold.
-pub(crate) struct Room {
+/// How many more bytes an answer may use.
+pub(crate) struct AnswerBudget {
     left: usize,
     item_bytes: usize,
 }
 
-impl Room {
-    /// The largest room counts only encodings, since the results of calls depend on it.
-    pub fn new(bytes: usize) -> Room {
+impl AnswerBudget {
+    /// The maximum budget counts no overhead per item, because the results of calls depend on it.
+    pub fn new(bytes: usize) -> AnswerBudget {
         match bytes < ANSWER_BYTES_MAX {
-            true => Room { left: bytes, item_bytes: ITEM_BYTES },
-            false => Room { left: ANSWER_BYTES_MAX, item_bytes: 0 },
+            true => AnswerBudget { left: bytes, item_bytes: ITEM_OVERHEAD_BYTES },
+            false => AnswerBudget { left: ANSWER_BYTES_MAX, item_bytes: 0 },
         }
     }
 
-    /// Takes room for an item whose encoding has so many bytes.
+    /// Deducts an item with this encoded size, or refuses the request if it does not fit.
     pub fn spend(&mut self, bytes: usize) -> Result<(), Fault> {
         require(bytes + self.item_bytes <= self.left, refusal::ANSWER_TOO_LARGE)?;
         self.left -= bytes + self.item_bytes;
         Ok(())
     }
 
-    /// Gives it back.
+    /// Refunds an item that was removed from the answer.
     pub fn free(&mut self, bytes: usize) {
         self.left += bytes + self.item_bytes;
     }
 }
 
-/// Whether a transaction returns many keys, if there are many.
-pub fn may_answer_much(txn: &TxnRequest) -> bool {
+/// Whether a transaction has a step that could return many keys.
+pub fn may_return_many_keys(txn: &TxnRequest) -> bool {
     let is_long = |end: &[u8], limit: i64| !end.is_empty() && !(1..=FEW_KEYS).contains(&limit);
     txn.success.iter().chain(&txn.failure).any(|step| {
         step.request_range.iter().any(|it| !it.count_only && is_long(&it.range_end, it.limit))
             || step.request_delete_range.iter().any(|it| it.prev_kv && is_long(&it.range_end, 0))
-            || step.request_txn.iter().any(may_answer_much)
+            || step.request_txn.iter().any(may_return_many_keys)
     })
 }

@@ -1,4 +1,5 @@
-//! What is wrong with a transaction whatever the state. A server asks before it writes a call, and the store again.
+//! Validates requests without the state. A server does so before it writes a call, and the store
+//! does so again when it runs the call.
 
 use std::collections::BTreeSet;
 
@@ -6,9 +7,9 @@ use hypernode_runner::Fault;
 
 use crate::messages::{PutRequest, RequestOp, TxnRequest};
 use crate::refusal::{self, require};
-use crate::rows::Span;
+use crate::rows::KeyRange;
 
-/// The longest key. With the kind of its row and its lease it must fit into a key of the state.
+/// The longest key. Together with a row prefix and a lease id, it must fit into an LMDB key.
 const KEY_BYTES_MAX: usize = 500;
 const _: () = assert!(1 + size_of::<i64>() + KEY_BYTES_MAX <= hypernode_runner::KEY_BYTES_MAX);
 /// The most comparisons or steps in a list, less those of the transactions around it.
@@ -17,13 +18,13 @@ const STEPS_MAX: usize = 128;
 /// What a list of steps may write.
 struct Writes<'a> {
     puts: BTreeSet<&'a [u8]>,
-    deletes: Vec<Span<'a>>,
+    deletes: Vec<KeyRange<'a>>,
 }
 
-/// Refuses what no state allows.
+/// Refuses a transaction that is invalid regardless of the state.
 pub fn check(txn: &TxnRequest) -> Result<(), Fault> {
     check_steps(txn, STEPS_MAX)?;
-    writes(&txn.success).and(writes(&txn.failure)).map(drop)
+    collect_writes(&txn.success).and(collect_writes(&txn.failure)).map(drop)
 }
 
 /// The fuel for checking a transaction. Each of its puts is compared with each of its deletes.
@@ -40,7 +41,7 @@ pub(crate) fn price(txn: &TxnRequest) -> u64 {
     steps + puts * deletes / 32
 }
 
-/// Refuses a put that no state allows.
+/// Refuses a put that is invalid regardless of the state.
 pub fn check_put(put: &PutRequest) -> Result<(), Fault> {
     require(put.key.len() <= KEY_BYTES_MAX, refusal::KEY_TOO_LONG)?;
     check_key(&put.key)?;
@@ -48,7 +49,7 @@ pub fn check_put(put: &PutRequest) -> Result<(), Fault> {
     require(!put.ignore_lease || put.lease == 0, refusal::LEASE_PROVIDED)
 }
 
-/// Whether a transaction changes nothing, whichever way it goes.
+/// Whether neither branch of a transaction writes anything.
 pub fn is_read_only(txn: &TxnRequest) -> bool {
     txn.success.iter().chain(&txn.failure).all(|step| {
         let writes = step.request_put.is_some() || step.request_delete_range.is_some();
@@ -56,21 +57,17 @@ pub fn is_read_only(txn: &TxnRequest) -> bool {
     })
 }
 
-fn check_steps(txn: &TxnRequest, most: usize) -> Result<(), Fault> {
+fn check_steps(txn: &TxnRequest, steps_max: usize) -> Result<(), Fault> {
     let count = txn.compare.len().max(txn.success.len()).max(txn.failure.len());
-    require(count <= most, refusal::TOO_MANY_STEPS)?;
+    require(count <= steps_max, refusal::TOO_MANY_STEPS)?;
     txn.compare.iter().try_for_each(|it| check_key(&it.key))?;
     txn.success.iter().chain(&txn.failure).try_for_each(|step| {
-        match (
-            &step.request_range,
-            &step.request_put,
-            &step.request_delete_range,
-            &step.request_txn,
-        ) {
+        let RequestOp { request_range, request_put, request_delete_range, request_txn } = step;
+        match (request_range, request_put, request_delete_range, request_txn) {
             (Some(range), None, None, None) => check_key(&range.key),
             (None, Some(put), None, None) => check_put(put),
             (None, None, Some(delete), None) => check_key(&delete.key),
-            (None, None, None, Some(inner)) => check_steps(inner, most - count),
+            (None, None, None, Some(inner)) => check_steps(inner, steps_max - count),
             _ => Err(refusal::fault(refusal::KEY_NOT_FOUND)),
         }
     })
@@ -84,21 +81,19 @@ fn check_key(key: &[u8]) -> Result<(), Fault> {
 
 /// Refuses steps that would change a key twice in one revision. Like etcd, it overlooks a deletion without an end, and one in a
 /// nested transaction after another that puts.
-fn writes(steps: &[RequestOp]) -> Result<Writes<'_>, Fault> {
+fn collect_writes(steps: &[RequestOp]) -> Result<Writes<'_>, Fault> {
     let deletes = steps.iter().filter_map(|step| step.request_delete_range.as_ref());
     let deletes = deletes.filter(|it| it.range_end != [0]);
-    let deletes = deletes.map(|it| Span { key: &it.key, end: &it.range_end }).collect();
+    let deletes = deletes.map(|it| KeyRange { key: &it.key, end: &it.range_end }).collect();
     let mut all = Writes { puts: BTreeSet::new(), deletes };
     for txn in steps.iter().filter_map(|step| step.request_txn.as_ref()) {
-        // Only one of its two lists is done.
-        let (one, other) = (writes(&txn.success)?, writes(&txn.failure)?);
+        // Only one branch of a transaction runs, so both may put the same key.
+        let (one, other) = (collect_writes(&txn.success)?, collect_writes(&txn.failure)?);
         one.puts.union(&other.puts).try_for_each(|key| all.put(key))?;
         all.deletes.extend(one.deletes.into_iter().chain(other.deletes));
     }
-    steps
-        .iter()
-        .filter_map(|step| step.request_put.as_ref())
-        .try_for_each(|put| all.put(&put.key))?;
+    let mut puts = steps.iter().filter_map(|step| step.request_put.as_ref());
+    puts.try_for_each(|put| all.put(&put.key))?;
     Ok(all)
 }
 

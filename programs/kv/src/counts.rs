@@ -7,56 +7,54 @@ use std::collections::VecDeque;
 
 use hypernode_runner::{Fault, State};
 
-use crate::rows::Span;
+use crate::rows::KeyRange;
 use crate::versions;
 
-/// So many lists can be read side by side.
+/// For how many paged lists the count is cached.
 const LISTS_MAX: usize = 64;
-/// Fewer keys are quickly counted again.
+/// Smaller counts are not cached, since counting them again is quick.
 const COUNT_MIN: i64 = 1_000;
 
-/// The oldest first.
+/// The number of keys that remain in recent paged lists, oldest list first.
 #[derive(Default)]
-pub(crate) struct Counts(VecDeque<Count>);
+pub(crate) struct CountCache(VecDeque<CachedCount>);
 
-struct Count {
+struct CachedCount {
     key: Vec<u8>,
     end: Vec<u8>,
     revision: i64,
     keys: i64,
 }
 
-impl Counts {
-    /// The number of keys in a span, if an earlier page tells it. This page then takes its place, also if its read fails afterwards.
+impl CountCache {
+    /// Derives the number of keys in `span` from an earlier page of the same list, if one is
+    /// cached. The cache entry moves on to this page, even if the read fails afterwards.
     pub fn advance(
         &mut self,
         state: &State<'_>,
-        span: Span<'_>,
+        span: KeyRange<'_>,
         revision: i64,
     ) -> Result<Option<i64>, Fault> {
-        let is_earlier = |it: &&mut Count| {
+        let is_earlier = |it: &&mut CachedCount| {
             (it.revision, &it.end[..]) == (revision, span.end) && *it.key <= *span.key
         };
         let nearest =
             self.0.iter_mut().filter(is_earlier).max_by(|one, other| one.key.cmp(&other.key));
-        // A key behind the end would count keys that the list does not have.
+        // A start key beyond the range's end would subtract keys that the list does not have.
         let Some(page) = nearest.filter(|_| span.contains(span.key)) else { return Ok(None) };
         if page.key != span.key {
-            page.keys -= versions::count(state, Span { key: &page.key, end: span.key }, revision)?;
+            page.keys -=
+                versions::count(state, KeyRange { key: &page.key, end: span.key }, revision)?;
             page.key = span.key.to_vec();
         }
         Ok(Some(page.keys))
     }
 
-    /// Remembers the first page of a list.
-    pub fn remember(&mut self, span: Span<'_>, revision: i64, keys: i64) {
+    /// Caches the number of keys that was counted for the first page of a list.
+    pub fn remember(&mut self, span: KeyRange<'_>, revision: i64, keys: i64) {
         if keys >= COUNT_MIN {
-            self.0.push_back(Count {
-                key: span.key.to_vec(),
-                end: span.end.to_vec(),
-                revision,
-                keys,
-            });
+            let (key, end) = (span.key.to_vec(), span.end.to_vec());
+            self.0.push_back(CachedCount { key, end, revision, keys });
         }
         if self.0.len() > LISTS_MAX {
             self.0.pop_front();

@@ -3,25 +3,25 @@
 use ct_codecs::{Base64, Base64NoPadding, Base64UrlSafeNoPadding, Decoder, Encoder};
 use serde_json::{Map, Value};
 
-/// A message, or a field of one.
+/// A message or field that converts to and from the JSON of etcd's gateway.
 pub trait Json: Sized {
-    /// Its JSON.
+    /// Converts the value into a JSON tree.
     fn to_json(&self) -> Value;
-    /// Appends the text of that JSON. A tree of many keys would take ten times the memory of its text, so lists build none.
+    /// Appends the value as JSON text. Lists skip the tree, which needs ten times the memory.
     fn write_json(&self, out: &mut Vec<u8>) {
         serde_json::to_writer(out, &self.to_json()).expect("a vector takes all");
     }
-    /// Reads it, or says what was expected.
+    /// Parses a JSON value. The error says what was expected.
     fn from_json(value: &Value) -> Result<Self, String>;
 }
 
-/// What a repeated field can hold. A list of `u8` is bytes.
-pub trait Item: Json {}
+/// A type that a repeated field can hold. `u8` is not one, since `Vec<u8>` is encoded as base64.
+pub trait ListItem: Json {}
 
-impl Item for Vec<u8> {}
-impl Item for String {}
-impl Item for i32 {}
-impl Item for i64 {}
+impl ListItem for Vec<u8> {}
+impl ListItem for String {}
+impl ListItem for i32 {}
+impl ListItem for i64 {}
 
 macro_rules! numbers {
     ($($kind:ty: $to:expr),*) => {$(
@@ -77,7 +77,7 @@ impl Json for Vec<u8> {
     }
 }
 
-impl<T: Item> Json for Vec<T> {
+impl<T: ListItem> Json for Vec<T> {
     fn to_json(&self) -> Value {
         self.iter().map(Json::to_json).collect()
     }
@@ -85,7 +85,7 @@ impl<T: Item> Json for Vec<T> {
     fn write_json(&self, out: &mut Vec<u8>) {
         out.push(b'[');
         for item in self {
-            separate(out);
+            push_comma(out);
             item.write_json(out);
         }
         out.push(b']');
@@ -113,47 +113,50 @@ impl<T: Json> Json for Option<T> {
     }
 }
 
-/// Adds a field to an object, unless it has its default. `names` are those of an enumeration.
-pub(crate) fn write<T: Json + Default + PartialEq>(
+/// Adds a field to an object unless it has its default value. For an enum, `names` lists variants.
+pub(crate) fn insert_field<T: Json + Default + PartialEq>(
     object: &mut Map<String, Value>,
-    (name, names): (&str, &[&str]),
+    name: &str,
+    names: &[&str],
     value: &T,
 ) {
     if *value != T::default() {
-        object.insert(name.to_owned(), named(value.to_json(), names));
+        object.insert(name.to_owned(), with_variant_name(value.to_json(), names));
     }
 }
 
-/// The same for the text of an object.
-pub(crate) fn write_text<T: Json + Default + PartialEq>(
+/// Appends a field to the JSON text of an object, unless it has its default value.
+pub(crate) fn write_field<T: Json + Default + PartialEq>(
     out: &mut Vec<u8>,
-    (name, names): (&str, &[&str]),
+    name: &str,
+    names: &[&str],
     value: &T,
 ) {
     if *value != T::default() {
-        separate(out);
+        push_comma(out);
         [b"\"", name.as_bytes(), b"\":"].iter().for_each(|part| out.extend(*part));
         match names {
             [] => value.write_json(out),
-            _ => out.extend(named(value.to_json(), names).to_string().bytes()),
+            _ => out.extend(with_variant_name(value.to_json(), names).to_string().bytes()),
         }
     }
 }
 
-fn named(json: Value, names: &[&str]) -> Value {
+fn with_variant_name(json: Value, names: &[&str]) -> Value {
     let name = json.as_u64().and_then(|at| names.get(usize::try_from(at).ok()?));
     name.map_or(json, |name| (*name).into())
 }
 
 /// Adds a comma, unless a list or an object has just begun.
-fn separate(out: &mut Vec<u8>) {
+fn push_comma(out: &mut Vec<u8>) {
     out.extend((!matches!(out.last(), Some(b'[' | b'{'))).then_some(b','));
 }
 
 /// Reads a field, whose name may also be in camel case.
-pub(crate) fn read<T: Json + Default>(
+pub(crate) fn read_field<T: Json + Default>(
     object: &Value,
-    (name, names): (&str, &[&str]),
+    name: &str,
+    names: &[&str],
 ) -> Result<T, String> {
     let plain = |text: &str| text.replace('_', "").to_ascii_lowercase();
     let fields = object.as_object().ok_or("expected an object")?;
@@ -172,11 +175,11 @@ pub(crate) fn read<T: Json + Default>(
     result.map_err(|why| format!("{name}: {why}"))
 }
 
-/// Declares protobuf messages with their JSON. A field is `tag name: Type = (prost's kind)`, then its name in JSON if that differs,
-/// then the names of an enumeration.
+/// Declares protobuf messages with their JSON. A field is `tag name: Type = (prost's kind)`, then
+/// its name in JSON if that differs, then in brackets the enum whose numbers it holds.
 macro_rules! messages {
     ($($(#[$doc:meta])* $message:ident {
-        $($tag:tt $field:ident: $kind:ty = ($($prost:tt)*) $(as $json:literal)? $([$($name:literal),*])?,)*
+        $($tag:tt $field:ident: $kind:ty = ($($prost:tt)*) $(as $json:literal)? $([$enum:ident])?,)*
     })*) => {$(
         $(#[$doc])*
         #[derive(Clone, PartialEq, Eq, prost::Message)]
@@ -184,30 +187,47 @@ macro_rules! messages {
             $(#[prost($($prost)*, tag = $tag)] pub $field: $kind,)*
         }
 
-        impl $crate::json::Item for $message {}
+        impl $crate::json::ListItem for $message {}
 
         impl $crate::json::Json for $message {
             fn to_json(&self) -> serde_json::Value {
                 #[allow(unused_mut, reason = "some messages have no fields")]
                 let mut object = serde_json::Map::new();
-                $($crate::json::write(&mut object, ([$($json,)? stringify!($field)][0], &[$($($name),*)?]), &self.$field);)*
+                $($crate::json::insert_field(&mut object, [$($json,)? stringify!($field)][0], [$($enum::NAMES,)? &[]][0], &self.$field);)*
                 object.into()
             }
 
             fn write_json(&self, out: &mut Vec<u8>) {
                 out.push(b'{');
-                $($crate::json::write_text(out, ([$($json,)? stringify!($field)][0], &[$($($name),*)?]), &self.$field);)*
+                $($crate::json::write_field(out, [$($json,)? stringify!($field)][0], [$($enum::NAMES,)? &[]][0], &self.$field);)*
                 out.push(b'}');
             }
 
             fn from_json(value: &serde_json::Value) -> Result<Self, String> {
                 value.as_object().ok_or("expected an object")?;
                 Ok($message {
-                    $($field: $crate::json::read(value, ([$($json,)? stringify!($field)][0], &[$($($name),*)?]))?,)*
+                    $($field: $crate::json::read_field(value, [$($json,)? stringify!($field)][0], [$($enum::NAMES,)? &[]][0])?,)*
                 })
             }
         }
     )*};
 }
 
-pub(crate) use messages;
+/// Declares protobuf enums. A variant is `number Name "NAME_IN_JSON"`, numbered from 0 without
+/// gaps. The first variant is the default.
+macro_rules! enums {
+    ($($(#[$doc:meta])* $enum:ident { $($number:tt $variant:ident $json:literal),* $(,)? })*) => {$(
+        $(#[$doc])*
+        #[derive(Debug, Clone, Copy, PartialEq, Eq, prost::Enumeration)]
+        #[non_exhaustive]
+        pub enum $enum {
+            $($variant = $number,)*
+        }
+
+        impl $enum {
+            const NAMES: &[&str] = &[$($json),*];
+        }
+    )*};
+}
+
+pub(crate) use {enums, messages};

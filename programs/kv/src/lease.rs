@@ -4,15 +4,15 @@ use std::collections::BTreeMap;
 
 use hypernode_runner::{Fault, State};
 
-use crate::answer::Room;
+use crate::answer::AnswerBudget;
 use crate::messages::{
     Expiry, LeaseGrantRequest, LeaseLeasesResponse, LeaseRequest, LeaseResponse,
     LeaseTimeToLiveResponse, ResponseHeader,
 };
 use crate::refusal::{self, require};
-use crate::rows::{self, ATTACHED, ENDS, KEYS, LEASES, Writer, number, row};
+use crate::rows::{self, ATTACHED, EXPIRIES, KEYS, LEASES, RevisionWriter, decode_i64, row_key};
 
-/// The bounds of etcd, in seconds. A shorter lease is made longer.
+/// etcd's shortest time to live, in seconds. A shorter lease is extended to this.
 const TTL_MIN: i64 = 2;
 const TTL_MAX: i64 = 9_000_000_000;
 
@@ -20,13 +20,16 @@ const TTL_MAX: i64 = 9_000_000_000;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct Lease {
     ttl: i64,
-    /// When it would end by the time of its last renewal. From the switch on each renewal changes it, and it serves as its name.
-    pub ends_ms: u64,
+    /// The nominal expiry time. After the switch each renewal changes it, so it identifies one.
+    pub expires_ms: u64,
 }
 
 impl Lease {
     fn decode(bytes: &[u8]) -> Result<Lease, Fault> {
-        Ok(Lease { ttl: number(bytes)?, ends_ms: time(bytes.get(8..).unwrap_or_default())? })
+        Ok(Lease {
+            ttl: decode_i64(bytes)?,
+            expires_ms: decode_u64(bytes.get(8..).unwrap_or_default())?,
+        })
     }
 
     pub fn ttl_ms(self) -> u64 {
@@ -35,19 +38,20 @@ impl Lease {
 }
 
 pub(crate) fn find(state: &State<'_>, id: i64) -> Result<Option<Lease>, Fault> {
-    state.get(&row(LEASES, &[&id.to_be_bytes()]))?.map(Lease::decode).transpose()
+    state.get(&row_key(LEASES, &[&id.to_be_bytes()]))?.map(Lease::decode).transpose()
 }
 
-/// So many leases from an id on, in the order of their ids' bytes.
+/// Reads up to `count` leases, starting at the id `from`, in the order of the ids' bytes.
 pub(crate) fn page(
     state: &State<'_>,
     from: [u8; 8],
     count: usize,
 ) -> Result<BTreeMap<[u8; 8], Lease>, Fault> {
     let lease = |(key, value): (&[u8], &[u8])| {
-        Ok((number(&key[1..])?.to_be_bytes(), Lease::decode(value)?))
+        Ok((decode_i64(&key[1..])?.to_be_bytes(), Lease::decode(value)?))
     };
-    state.range(&row(LEASES, &[&from]), &[LEASES + 1])?.take(count).map(|it| lease(it?)).collect()
+    let rows = state.range(&row_key(LEASES, &[&from]), &[LEASES + 1])?;
+    rows.take(count).map(|it| lease(it?)).collect()
 }
 
 pub(crate) fn grant(
@@ -55,11 +59,11 @@ pub(crate) fn grant(
     request: &LeaseGrantRequest,
     now_ms: u64,
 ) -> Result<LeaseResponse, Fault> {
-    rows::require_room(state)?;
+    rows::require_free_space(state)?;
     require(request.id != 0, refusal::LEASE_NOT_FOUND)?;
     require(request.ttl <= TTL_MAX, refusal::TTL_TOO_LARGE)?;
     require(find(state, request.id)?.is_none(), refusal::LEASE_EXISTS)?;
-    extend(state, request.id, Lease { ttl: request.ttl.max(TTL_MIN), ends_ms: 0 }, now_ms)
+    renew(state, request.id, Lease { ttl: request.ttl.max(TTL_MIN), expires_ms: 0 }, now_ms)
 }
 
 pub(crate) fn keep_alive(
@@ -68,7 +72,7 @@ pub(crate) fn keep_alive(
     now_ms: u64,
 ) -> Result<LeaseResponse, Fault> {
     match find(state, id)? {
-        Some(lease) => extend(state, id, lease, now_ms),
+        Some(lease) => renew(state, id, lease, now_ms),
         None => {
             Ok(LeaseResponse { header: ResponseHeader::at(rows::revision(state)?), id, ttl: 0 })
         }
@@ -78,10 +82,12 @@ pub(crate) fn keep_alive(
 /// Ends a lease, and deletes its keys in one revision.
 pub(crate) fn revoke(state: &mut State<'_>, id: i64) -> Result<(), Fault> {
     let lease = find(state, id)?.ok_or_else(|| refusal::fault(refusal::LEASE_NOT_FOUND))?;
-    let mut writer = Writer::new(state)?;
+    let mut writer = RevisionWriter::new(state)?;
     state.prepaid(|state| {
         loop {
-            let Some(key) = keys(state, id)?.next().transpose()?.map(|it| row(KEYS, &[it])) else {
+            let Some(key) =
+                attached_keys(state, id)?.next().transpose()?.map(|it| row_key(KEYS, &[it]))
+            else {
                 return Ok(());
             };
             let old = state
@@ -90,41 +96,44 @@ pub(crate) fn revoke(state: &mut State<'_>, id: i64) -> Result<(), Fault> {
             writer.delete(state, rows::decode(old)?)?;
         }
     })?;
-    state.delete(&end_row(id, lease))?;
-    state.delete(&row(LEASES, &[&id.to_be_bytes()]))
+    state.delete(&expiry_row_key(id, lease))?;
+    state.delete(&row_key(LEASES, &[&id.to_be_bytes()]))
 }
 
-/// Does nothing if the lease was kept alive or ended since this call was written.
+/// Revokes an expired lease, unless it was renewed or revoked since this call was written.
 pub(crate) fn expire(state: &mut State<'_>, expiry: &Expiry, now_ms: u64) -> Result<(), Fault> {
-    // One member's word is enough, since any member may revoke a lease anyway.
+    // We trust one member's timer, since any member may revoke a lease anyway.
     let is_time = !state.is_before_switch() || expiry.at_ms <= now_ms;
     match find(state, expiry.id)? {
-        Some(lease) if lease.ends_ms == expiry.at_ms && is_time => revoke(state, expiry.id),
+        Some(lease) if lease.expires_ms == expiry.at_ms && is_time => revoke(state, expiry.id),
         Some(_) | None => Ok(()),
     }
 }
 
-/// The first so many leases that end, and when.
+/// The ids and expiry times of the `count` leases that expire first.
 pub fn next_expiries(state: &State<'_>, count: usize) -> Result<Vec<Expiry>, Fault> {
     let expiry = |key: &[u8]| {
-        Ok(Expiry { at_ms: time(&key[1..])?, id: number(key.get(9..).unwrap_or_default())? })
+        Ok(Expiry {
+            at_ms: decode_u64(&key[1..])?,
+            id: decode_i64(key.get(9..).unwrap_or_default())?,
+        })
     };
-    state.range(&[ENDS], &[ENDS + 1])?.take(count).map(|it| expiry(it?.0)).collect()
+    state.range(&[EXPIRIES], &[EXPIRIES + 1])?.take(count).map(|it| expiry(it?.0)).collect()
 }
 
-/// How long a lease has left, which `left_ms` knows.
+/// Answers a request for a lease's remaining time, which it gets from `left_ms`.
 pub(crate) fn time_to_live(
     state: &State<'_>,
     request: &LeaseRequest,
-    room: &mut Room,
+    budget: &mut AnswerBudget,
     left_ms: impl Fn(i64, Lease) -> u64,
 ) -> Result<LeaseTimeToLiveResponse, Fault> {
     let (id, lease) = (request.id, find(state, request.id)?);
     let left = |it: Lease| i64::try_from(left_ms(id, it) / 1000).unwrap_or(it.ttl).min(it.ttl);
-    let with_room = |key: Result<&[u8], Fault>| {
-        key.and_then(|it| room.spend(it.len() + 2).map(|()| it.to_vec()))
+    let within_budget = |key: Result<&[u8], Fault>| {
+        key.and_then(|it| budget.spend(it.len() + 2).map(|()| it.to_vec()))
     };
-    let keys = keys(state, id)?.take_while(|_| request.keys).map(with_room);
+    let keys = attached_keys(state, id)?.take_while(|_| request.keys).map(within_budget);
     Ok(LeaseTimeToLiveResponse {
         header: ResponseHeader::at(rows::revision(state)?),
         id,
@@ -134,42 +143,45 @@ pub(crate) fn time_to_live(
     })
 }
 
-/// All leases.
-pub(crate) fn leases(state: &State<'_>, room: &mut Room) -> Result<LeaseLeasesResponse, Fault> {
+pub(crate) fn leases(
+    state: &State<'_>,
+    budget: &mut AnswerBudget,
+) -> Result<LeaseLeasesResponse, Fault> {
     let mut leases = Vec::new();
-    for row in state.range(&[ENDS], &[ENDS + 1])? {
-        room.spend(size_of::<LeaseRequest>())?;
-        leases.push(LeaseRequest { id: number(row?.0.get(9..).unwrap_or_default())?, keys: false });
+    for row in state.range(&[EXPIRIES], &[EXPIRIES + 1])? {
+        budget.spend(size_of::<LeaseRequest>())?;
+        leases.push(LeaseRequest {
+            id: decode_i64(row?.0.get(9..).unwrap_or_default())?,
+            keys: false,
+        });
     }
     Ok(LeaseLeasesResponse { header: ResponseHeader::at(rows::revision(state)?), leases })
 }
 
-fn extend(state: &mut State<'_>, id: i64, old: Lease, now_ms: u64) -> Result<LeaseResponse, Fault> {
-    // A clock that is behind must not shorten it.
-    let least_ms = old.ends_ms.wrapping_add(u64::from(!state.is_before_switch()));
-    let new = Lease { ends_ms: now_ms.saturating_add(old.ttl_ms()).max(least_ms), ..old };
-    state.delete(&end_row(id, old))?;
-    state.put(&end_row(id, new), &[])?;
-    state.put(
-        &row(LEASES, &[&id.to_be_bytes()]),
-        &[new.ttl.to_be_bytes(), new.ends_ms.to_be_bytes()].concat(),
-    )?;
+fn renew(state: &mut State<'_>, id: i64, old: Lease, now_ms: u64) -> Result<LeaseResponse, Fault> {
+    // A clock that is behind must not shorten the lease.
+    let least_ms = old.expires_ms.wrapping_add(u64::from(!state.is_before_switch()));
+    let new = Lease { expires_ms: now_ms.saturating_add(old.ttl_ms()).max(least_ms), ..old };
+    state.delete(&expiry_row_key(id, old))?;
+    state.put(&expiry_row_key(id, new), &[])?;
+    let value = [new.ttl.to_be_bytes(), new.expires_ms.to_be_bytes()].concat();
+    state.put(&row_key(LEASES, &[&id.to_be_bytes()]), &value)?;
     Ok(LeaseResponse { header: ResponseHeader::at(rows::revision(state)?), id, ttl: new.ttl })
 }
 
-fn keys<'s>(
+fn attached_keys<'s>(
     state: &'s State<'_>,
     id: i64,
 ) -> Result<impl Iterator<Item = Result<&'s [u8], Fault>> + use<'s>, Fault> {
-    let start = row(ATTACHED, &[&id.to_be_bytes()]);
+    let start = row_key(ATTACHED, &[&id.to_be_bytes()]);
     let rows = state.range(&start, &[ATTACHED + 1])?;
     Ok(rows.map_while(move |it| it.map(|(key, _)| key.strip_prefix(&start[..])).transpose()))
 }
 
-fn end_row(id: i64, lease: Lease) -> Vec<u8> {
-    row(ENDS, &[&lease.ends_ms.to_be_bytes(), &id.to_be_bytes()])
+fn expiry_row_key(id: i64, lease: Lease) -> Vec<u8> {
+    row_key(EXPIRIES, &[&lease.expires_ms.to_be_bytes(), &id.to_be_bytes()])
 }
 
-fn time(bytes: &[u8]) -> Result<u64, Fault> {
-    number(bytes).map(|it| u64::from_be_bytes(it.to_be_bytes()))
+fn decode_u64(bytes: &[u8]) -> Result<u64, Fault> {
+    decode_i64(bytes).map(|it| u64::from_be_bytes(it.to_be_bytes()))
 }

@@ -19,11 +19,11 @@ mod txn;
 mod versions;
 mod watch;
 
-pub use answer::{ANSWER_BYTES_MAX, may_answer_much};
+pub use answer::{ANSWER_BYTES_MAX, may_return_many_keys};
 pub use check::{check, check_put, is_read_only};
 pub use json::Json;
 pub use lease::next_expiries;
 pub use query::{Reader, query};
-pub use refusal::Refusal;
+pub use refusal::{Code, Refusal};
 pub use store::{Store, appended_key};
-pub use timers::{Order, Timers};
+pub use timers::{LeaseAction, Timers};

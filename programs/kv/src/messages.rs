@@ -1,7 +1,30 @@
 //! The messages of etcd's API v3, with the tags and names of its `rpc.proto`. A `oneof` is a message with optional fields.
 
+// The fields of messages hold these enums as `i32`, since a client can send any number.
+crate::json::enums! {
+    /// Whether an [`Event`] has written or deleted its key.
+    EventType { 0 Put "PUT", 1 Delete "DELETE" }
+
+    /// The direction in which a [`RangeRequest`] sorts its keys.
+    SortOrder { 0 None "NONE", 1 Ascend "ASCEND", 2 Descend "DESCEND" }
+
+    /// The field by which a [`RangeRequest`] sorts its keys.
+    SortTarget { 0 Key "KEY", 1 Version "VERSION", 2 Create "CREATE", 3 Mod "MOD", 4 Value "VALUE" }
+
+    /// The operator of a [`Compare`].
+    CompareResult { 0 Equal "EQUAL", 1 Greater "GREATER", 2 Less "LESS", 3 NotEqual "NOT_EQUAL" }
+
+    /// The field of a key that a [`Compare`] tests.
+    CompareTarget {
+        0 Version "VERSION", 1 Create "CREATE", 2 Mod "MOD", 3 Value "VALUE", 4 Lease "LEASE",
+    }
+
+    /// A type of event that a watch leaves out.
+    FilterType { 0 NoPut "NOPUT", 1 NoDelete "NODELETE" }
+}
+
 crate::json::messages! {
-    /// Begins each response.
+    /// The header of every response: who answered, and at which revision.
     ResponseHeader {
         1 cluster_id: u64 = (uint64),
         2 member_id: u64 = (uint64),
@@ -21,7 +44,7 @@ crate::json::messages! {
 
     /// A change of a key.
     Event {
-        1 kind: i32 = (int32) as "type" ["PUT", "DELETE"],
+        1 kind: i32 = (int32) as "type" [EventType],
         2 kv: Option<KeyValue> = (message, optional),
         3 prev_kv: Option<KeyValue> = (message, optional),
     }
@@ -32,8 +55,8 @@ crate::json::messages! {
         2 range_end: Vec<u8> = (bytes = "vec"),
         3 limit: i64 = (int64),
         4 revision: i64 = (int64),
-        5 sort_order: i32 = (int32) ["NONE", "ASCEND", "DESCEND"],
-        6 sort_target: i32 = (int32) ["KEY", "VERSION", "CREATE", "MOD", "VALUE"],
+        5 sort_order: i32 = (int32) [SortOrder],
+        6 sort_target: i32 = (int32) [SortTarget],
         7 serializable: bool = (bool),
         8 keys_only: bool = (bool),
         9 count_only: bool = (bool),
@@ -43,7 +66,7 @@ crate::json::messages! {
         13 max_create_revision: i64 = (int64),
     }
 
-    /// What a range has found.
+    /// The keys that a range request has found.
     RangeResponse {
         1 header: Option<ResponseHeader> = (message, optional),
         2 kvs: Vec<KeyValue> = (message, repeated),
@@ -61,7 +84,7 @@ crate::json::messages! {
         6 ignore_lease: bool = (bool),
     }
 
-    /// What a put has replaced.
+    /// The response to a put, with the previous version of the key if that was requested.
     PutResponse {
         1 header: Option<ResponseHeader> = (message, optional),
         2 prev_kv: Option<KeyValue> = (message, optional),
@@ -74,14 +97,14 @@ crate::json::messages! {
         3 prev_kv: bool = (bool),
     }
 
-    /// What was deleted.
+    /// How many keys were deleted, with their last versions if those were requested.
     DeleteRangeResponse {
         1 header: Option<ResponseHeader> = (message, optional),
         2 deleted: i64 = (int64),
         3 prev_kvs: Vec<KeyValue> = (message, repeated),
     }
 
-    /// One step of a transaction: one of these.
+    /// One step of a transaction. Exactly one field is set.
     RequestOp {
         1 request_range: Option<RangeRequest> = (message, optional),
         2 request_put: Option<PutRequest> = (message, optional),
@@ -89,7 +112,7 @@ crate::json::messages! {
         4 request_txn: Option<TxnRequest> = (message, optional),
     }
 
-    /// The result of such a step.
+    /// The result of one step of a transaction.
     ResponseOp {
         1 response_range: Option<RangeResponse> = (message, optional),
         2 response_put: Option<PutResponse> = (message, optional),
@@ -99,8 +122,8 @@ crate::json::messages! {
 
     /// A condition on all keys of a range.
     Compare {
-        1 result: i32 = (int32) ["EQUAL", "GREATER", "LESS", "NOT_EQUAL"],
-        2 target: i32 = (int32) ["VERSION", "CREATE", "MOD", "VALUE", "LEASE"],
+        1 result: i32 = (int32) [CompareResult],
+        2 target: i32 = (int32) [CompareTarget],
         3 key: Vec<u8> = (bytes = "vec"),
         4 version: i64 = (int64),
         5 create_revision: i64 = (int64),
@@ -110,14 +133,14 @@ crate::json::messages! {
         64 range_end: Vec<u8> = (bytes = "vec"),
     }
 
-    /// Does one of two lists of steps, in one revision.
+    /// Atomically runs `success` if all comparisons hold, and otherwise `failure`.
     TxnRequest {
         1 compare: Vec<Compare> = (message, repeated),
         2 success: Vec<RequestOp> = (message, repeated),
         3 failure: Vec<RequestOp> = (message, repeated),
     }
 
-    /// Which list was done, and its results.
+    /// Which branch of a transaction ran, and the results of its steps.
     TxnResponse {
         1 header: Option<ResponseHeader> = (message, optional),
         2 succeeded: bool = (bool),
@@ -134,10 +157,10 @@ crate::json::messages! {
         1 header: Option<ResponseHeader> = (message, optional),
     }
 
-    /// A request that says nothing.
+    /// A request without fields.
     Empty {}
 
-    /// Begins a lease of so many seconds.
+    /// Creates a lease that lives for `ttl` seconds.
     LeaseGrantRequest {
         1 ttl: i64 = (int64) as "TTL",
         2 id: i64 = (int64) as "ID",
@@ -149,14 +172,14 @@ crate::json::messages! {
         2 keys: bool = (bool),
     }
 
-    /// A lease that has begun or was kept alive. If there is none, it has no seconds.
+    /// The response to a grant or a keep-alive. `ttl` is 0 if the lease does not exist.
     LeaseResponse {
         1 header: Option<ResponseHeader> = (message, optional),
         2 id: i64 = (int64) as "ID",
         3 ttl: i64 = (int64) as "TTL",
     }
 
-    /// The seconds that a lease has left, or -1.
+    /// The seconds that a lease has left, or -1 if it does not exist.
     LeaseTimeToLiveResponse {
         1 header: Option<ResponseHeader> = (message, optional),
         2 id: i64 = (int64) as "ID",
@@ -165,13 +188,13 @@ crate::json::messages! {
         5 keys: Vec<Vec<u8>> = (bytes = "vec", repeated),
     }
 
-    /// All leases.
+    /// The ids of all leases.
     LeaseLeasesResponse {
         1 header: Option<ResponseHeader> = (message, optional),
         2 leases: Vec<LeaseRequest> = (message, repeated),
     }
 
-    /// One of these.
+    /// A client's message on a watch stream. One field is set.
     WatchRequest {
         1 create_request: Option<WatchCreateRequest> = (message, optional),
         2 cancel_request: Option<WatchCancelRequest> = (message, optional),
@@ -184,7 +207,7 @@ crate::json::messages! {
         2 range_end: Vec<u8> = (bytes = "vec"),
         3 start_revision: i64 = (int64),
         4 progress_notify: bool = (bool),
-        5 filters: Vec<i32> = (int32, repeated) ["NOPUT", "NODELETE"],
+        5 filters: Vec<i32> = (int32, repeated) [FilterType],
         6 prev_kv: bool = (bool),
         7 watch_id: i64 = (int64),
     }
@@ -194,7 +217,7 @@ crate::json::messages! {
         1 watch_id: i64 = (int64),
     }
 
-    /// News of a watch.
+    /// The events of a watch, or a notice of its creation, cancellation or progress.
     WatchResponse {
         1 header: Option<ResponseHeader> = (message, optional),
         2 watch_id: i64 = (int64),
@@ -205,7 +228,7 @@ crate::json::messages! {
         11 events: Vec<Event> = (message, repeated),
     }
 
-    /// A server.
+    /// A server of an etcd cluster.
     Member {
         1 id: u64 = (uint64) as "ID",
         2 name: String = (string),
@@ -213,13 +236,13 @@ crate::json::messages! {
         4 client_urls: Vec<String> = (string, repeated) as "clientURLs",
     }
 
-    /// The servers.
+    /// The servers of the cluster.
     MemberListResponse {
         1 header: Option<ResponseHeader> = (message, optional),
         2 members: Vec<Member> = (message, repeated),
     }
 
-    /// How a server is.
+    /// The version, size and position of a server.
     StatusResponse {
         1 header: Option<ResponseHeader> = (message, optional),
         2 version: String = (string),
@@ -235,20 +258,21 @@ crate::json::messages! {
         2 password: String = (string),
     }
 
-    /// What to send with further requests.
+    /// The token that a client sends with its requests after logging in.
     AuthenticateResponse {
         1 header: Option<ResponseHeader> = (message, optional),
         2 token: String = (string),
     }
 
-    /// Ours: ends a lease, unless it was renewed since. `at_ms` names the renewal. Before the switch that time must have come, too.
+    /// Our extension: expires a lease, unless a renewal has moved its expiry time away from
+    /// `at_ms`. Before the switch, that time must also have passed.
     Expiry {
         1 id: i64 = (int64),
         2 at_ms: u64 = (uint64),
     }
 
-    /// Ours: a call of the store, which is one of these. Its result is the response to that. `append` is a put whose key
-    /// gets the new revision as its end.
+    /// Our extension: a write to the store, with one field set. Its result is etcd's response to
+    /// that request. `append` is a put that adds the new revision to the end of its key.
     Command {
         1 txn: Option<TxnRequest> = (message, optional),
         2 compact: Option<CompactionRequest> = (message, optional),
@@ -260,7 +284,8 @@ crate::json::messages! {
         8 append: Option<PutRequest> = (message, optional),
     }
 
-    /// Ours: a read, which is at most one of these. `fresh` makes it linearizable. With `watches` it waits until one is behind.
+    /// Our extension: a read of the store. `fresh` makes it linearizable. With `watches`, it waits
+    /// until the store has reached the start revision of one of them.
     Query {
         1 fresh: bool = (bool),
         2 txn: Option<TxnRequest> = (message, optional),
@@ -269,7 +294,7 @@ crate::json::messages! {
         5 watches: Vec<WatchCreateRequest> = (message, repeated),
     }
 
-    /// Ours: what a read has found. For each of the `news`, `next` has the revision at which its watch goes on.
+    /// Our extension: the result of a [`Query`]. The watch of `news[i]` resumes at `next[i]`.
     Found {
         1 revision: i64 = (int64),
         2 bytes: u64 = (uint64),
@@ -283,7 +308,7 @@ crate::json::messages! {
 }
 
 impl ResponseHeader {
-    /// One that has only a revision. A server fills in the rest.
+    /// A header with only the revision set. The server fills in the rest.
     pub fn at(revision: i64) -> Option<ResponseHeader> {
         Some(ResponseHeader { revision, ..ResponseHeader::default() })
     }
@@ -297,5 +322,5 @@ impl From<RequestOp> for TxnRequest {
 
 impl Event {
     /// The `kind` of a deletion.
-    pub const DELETE: i32 = 1;
+    pub const DELETE: i32 = EventType::Delete as i32;
 }

@@ -7,47 +7,43 @@ use std::ops::ControlFlow;
 use hypernode_runner::{Fault, State};
 use prost::Message;
 
-use crate::answer::Room;
-use crate::counts::Counts;
-use crate::messages::{KeyValue, RangeRequest, RangeResponse, ResponseHeader};
-use crate::rows::{Span, VERSION_FUEL};
+use crate::answer::AnswerBudget;
+use crate::counts::CountCache;
+use crate::messages::{
+    KeyValue, RangeRequest, RangeResponse, ResponseHeader, SortOrder, SortTarget,
+};
+use crate::rows::{KeyRange, VERSION_FUEL};
 use crate::versions;
 
-const UNSORTED: i32 = 0;
-const DESCEND: i32 = 2;
-const BY_VERSION: i32 = 1;
-const BY_CREATION: i32 = 2;
-const BY_CHANGE: i32 = 3;
-const BY_VALUE: i32 = 4;
-
-/// The keys that an answer may need. It holds one more than the limit, which shows that there are more.
+/// Collects the keys for an answer. It holds one more than the limit, to show that there are more.
 struct Selection<'a> {
     request: &'a RangeRequest,
-    most: usize,
+    max: usize,
     keys: Keys<'a>,
 }
 
 enum Keys<'a> {
-    /// The first that come.
+    /// The first keys in key order.
     First(Vec<KeyValue>),
-    /// Those that sort first, with the last of them on top.
-    Best(BinaryHeap<Ranked<'a>>),
+    /// The keys that come first in the requested sort order, with the last of them on top.
+    Sorted(BinaryHeap<SortKey<'a>>),
 }
 
-/// A key in the order that a request asks for.
-struct Ranked<'a>(&'a RangeRequest, KeyValue);
+/// A key that compares by the sort order of a request.
+struct SortKey<'a>(&'a RangeRequest, KeyValue);
 
-/// The answer to a request whose revision is known to be there. `revision` is the present one. Only a read may bring `counts`.
+/// Answers a range request whose revision has been checked. `revision` is the store's current one.
+/// Calls must pass no `counts`, since the cache differs between members and changes the fuel used.
 pub(crate) fn range(
     state: &State<'_>,
     request: &RangeRequest,
     revision: i64,
-    room: &mut Room,
-    mut counts: Option<&mut Counts>,
+    budget: &mut AnswerBudget,
+    mut counts: Option<&mut CountCache>,
 ) -> Result<RangeResponse, Fault> {
     let limit =
         usize::try_from(request.limit).ok().filter(|limit| *limit > 0).unwrap_or(usize::MAX);
-    let span = Span { key: &request.key, end: &request.range_end };
+    let span = KeyRange { key: &request.key, end: &request.range_end };
     let read_at = if request.revision > 0 { request.revision } else { revision };
     let known = counts.as_mut().map(|it| it.advance(state, span, read_at)).transpose()?.flatten();
     let (mut selection, mut count) = (Selection::new(request, limit, state), 0);
@@ -55,7 +51,7 @@ pub(crate) fn range(
         count += 1;
         if selection.wants_more() {
             state.spend_fuel(VERSION_FUEL)?;
-            selection.offer(version.decode()?, room)?;
+            selection.offer(version.decode()?, budget)?;
         } else if known.is_some() {
             return Ok(ControlFlow::Break(()));
         }
@@ -63,10 +59,9 @@ pub(crate) fn range(
     })?;
     let (count, mut kvs) = (known.unwrap_or(count), selection.into_sorted());
     let more = kvs.len() > limit;
-    counts
-        .filter(|_| more && known.is_none())
-        .into_iter()
-        .for_each(|it| it.remember(span, read_at, count));
+    if let Some(counts) = counts.filter(|_| more && known.is_none()) {
+        counts.remember(span, read_at, count);
+    }
     kvs.truncate(limit);
     kvs.iter_mut().filter(|_| request.keys_only).for_each(|kv| kv.value.clear());
     Ok(RangeResponse { header: ResponseHeader::at(revision), kvs, more, count })
@@ -81,41 +76,39 @@ impl<'a> Selection<'a> {
             request.max_create_revision,
         ];
         // As in etcd, a sort target without an order sorts only the first keys.
-        let sorts_all = request.sort_order != UNSORTED || bounds != [0; 4];
-        let is_by_key = request.sort_order != DESCEND
-            && !(BY_VERSION..=BY_VALUE).contains(&request.sort_target);
-        let (most, first) = (limit.saturating_add(1), Keys::First(Vec::new()));
+        let sorts_all = request.sort_order != SortOrder::None as i32 || bounds != [0; 4];
+        let is_by_key = request.sort_order != SortOrder::Descend as i32
+            && sort_target(request) == SortTarget::Key;
+        let (max, first) = (limit.saturating_add(1), Keys::First(Vec::new()));
         match sorts_all {
-            // Such a call has always been refused if all its keys do not fit an answer.
-            true if state.is_before_switch() => {
-                Selection { request, most: usize::MAX, keys: first }
-            }
+            // Before the switch, the call must be refused unless all its keys fit into an answer.
+            true if state.is_before_switch() => Selection { request, max: usize::MAX, keys: first },
             true if !is_by_key && limit < usize::MAX => {
-                Selection { request, most, keys: Keys::Best(BinaryHeap::new()) }
+                Selection { request, max, keys: Keys::Sorted(BinaryHeap::new()) }
             }
-            true | false => Selection { request, most, keys: first },
+            true | false => Selection { request, max, keys: first },
         }
     }
 
     fn wants_more(&self) -> bool {
-        let is_full = matches!(&self.keys, Keys::First(keys) if keys.len() >= self.most);
+        let is_full = matches!(&self.keys, Keys::First(keys) if keys.len() >= self.max);
         !self.request.count_only && !is_full
     }
 
-    fn offer(&mut self, mut kv: KeyValue, room: &mut Room) -> Result<(), Fault> {
-        if !is_within(&kv, self.request) {
+    fn offer(&mut self, mut kv: KeyValue, budget: &mut AnswerBudget) -> Result<(), Fault> {
+        if !passes_revision_filters(&kv, self.request) {
             return Ok(());
         }
-        if self.request.keys_only && self.request.sort_target != BY_VALUE {
+        if self.request.keys_only && sort_target(self.request) != SortTarget::Value {
             kv.value = Vec::new();
         }
-        room.spend(kv.encoded_len())?;
+        budget.spend(kv.encoded_len())?;
         match &mut self.keys {
             Keys::First(keys) => keys.push(kv),
-            Keys::Best(keys) => {
-                keys.push(Ranked(self.request, kv));
-                if keys.len() > self.most {
-                    keys.pop().iter().for_each(|last| room.free(last.1.encoded_len()));
+            Keys::Sorted(keys) => {
+                keys.push(SortKey(self.request, kv));
+                if keys.len() > self.max {
+                    keys.pop().iter().for_each(|last| budget.free(last.1.encoded_len()));
                 }
             }
         }
@@ -125,48 +118,56 @@ impl<'a> Selection<'a> {
     fn into_sorted(self) -> Vec<KeyValue> {
         let mut keys = match self.keys {
             Keys::First(keys) => keys,
-            Keys::Best(keys) => keys.into_iter().map(|it| it.1).collect(),
+            Keys::Sorted(keys) => keys.into_iter().map(|it| it.1).collect(),
         };
-        keys.sort_unstable_by(|one, other| order(self.request, one, other));
+        keys.sort_unstable_by(|one, other| compare_keys(self.request, one, other));
         keys
     }
 }
 
-impl Ord for Ranked<'_> {
+impl Ord for SortKey<'_> {
     fn cmp(&self, other: &Self) -> Ordering {
-        order(self.0, &self.1, &other.1)
+        compare_keys(self.0, &self.1, &other.1)
     }
 }
 
-impl PartialOrd for Ranked<'_> {
+impl PartialOrd for SortKey<'_> {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Ranked<'_> {
+impl PartialEq for SortKey<'_> {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Ranked<'_> {}
+impl Eq for SortKey<'_> {}
 
-fn is_within(kv: &KeyValue, request: &RangeRequest) -> bool {
-    let within = |value: i64, least: i64, most: i64| value >= least && (most == 0 || value <= most);
+fn passes_revision_filters(kv: &KeyValue, request: &RangeRequest) -> bool {
+    let within = |value: i64, least: i64, max: i64| value >= least && (max == 0 || value <= max);
     within(kv.mod_revision, request.min_mod_revision, request.max_mod_revision)
         && within(kv.create_revision, request.min_create_revision, request.max_create_revision)
 }
 
-/// Keys that are equal by the target stay in ascending order, whichever the direction.
-fn order(request: &RangeRequest, one: &KeyValue, other: &KeyValue) -> Ordering {
-    let ascending = match request.sort_target {
-        BY_VERSION => one.version.cmp(&other.version),
-        BY_CREATION => one.create_revision.cmp(&other.create_revision),
-        BY_CHANGE => one.mod_revision.cmp(&other.mod_revision),
-        BY_VALUE => one.value.cmp(&other.value),
-        _ => one.key.cmp(&other.key),
+/// Compares two keys as the request sorts them. Ties are in ascending key order.
+fn compare_keys(request: &RangeRequest, one: &KeyValue, other: &KeyValue) -> Ordering {
+    let ascending = match sort_target(request) {
+        SortTarget::Version => one.version.cmp(&other.version),
+        SortTarget::Create => one.create_revision.cmp(&other.create_revision),
+        SortTarget::Mod => one.mod_revision.cmp(&other.mod_revision),
+        SortTarget::Value => one.value.cmp(&other.value),
+        SortTarget::Key => one.key.cmp(&other.key),
     };
-    let order = if request.sort_order == DESCEND { ascending.reverse() } else { ascending };
+    let order = if request.sort_order == SortOrder::Descend as i32 {
+        ascending.reverse()
+    } else {
+        ascending
+    };
     order.then_with(|| one.key.cmp(&other.key))
+}
+
+fn sort_target(request: &RangeRequest) -> SortTarget {
+    request.sort_target.try_into().unwrap_or(SortTarget::Key)
 }

@@ -6,42 +6,42 @@
 use hypernode_runner::{Fault, Row, State};
 use prost::Message;
 
-use crate::messages::{Event, KeyValue};
+use crate::messages::{Event, EventType, KeyValue};
 use crate::refusal::{self, require};
 
-/// Lease ‖ key → nothing.
+/// The prefix of the empty rows `lease id ‖ key`, which list the keys attached to each lease.
 pub(crate) const ATTACHED: u8 = b'a';
-/// Nothing → the revision of the last compaction.
+/// The key of the row that holds the revision of the last compaction.
 pub(crate) const COMPACTED: u8 = b'c';
-/// When a lease ends by the time of its last renewal ‖ lease → nothing.
-pub(crate) const ENDS: u8 = b'e';
-/// Revision ‖ number of the change in it → `Event`.
+/// The prefix of the empty rows `expiry time ‖ lease id`, which order the leases by expiry.
+pub(crate) const EXPIRIES: u8 = b'e';
+/// The prefix of the rows that map `revision ‖ index of the change` to an `Event`.
 pub(crate) const HISTORY: u8 = b'h';
-/// Key → `KeyValue`.
+/// The prefix of the rows that map a key to its current `KeyValue`.
 pub(crate) const KEYS: u8 = b'k';
-/// Lease → its seconds, and that time.
+/// The prefix of the rows that map a lease id to its time to live and its expiry time.
 pub(crate) const LEASES: u8 = b'l';
-/// Nothing → the revision.
+/// The key of the row that holds the current revision.
 pub(crate) const REVISION: u8 = b'r';
 
-/// From this size on, with the history, nothing more is put. Deletions and compactions still work.
+/// The size of the store, history included, at which puts are refused. Deletes still work.
 pub(crate) const PUT_BYTES_MAX: u64 = 256 * 1024 * 1024;
-/// So much more room there is for members that have stored little.
+/// Extra space in a full store, for members that have stored little.
 const RESERVE_BYTES: u64 = 32 * 1024 * 1024;
 
-/// Decoding takes several times as long as finding a row: for a version of a key, and for a change in the history.
+/// The fuel for decoding one version of a key, which takes longer than finding its row.
 pub(crate) const VERSION_FUEL: u64 = 3;
 pub(crate) const CHANGE_FUEL: u64 = 6;
 
 /// A key, or a range of keys, as etcd names it.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Span<'a> {
+pub(crate) struct KeyRange<'a> {
     pub key: &'a [u8],
-    /// Empty for one key, and a zero byte for no end.
+    /// The exclusive end. It is empty for a single key, and a zero byte for an unbounded range.
     pub end: &'a [u8],
 }
 
-impl Span<'_> {
+impl KeyRange<'_> {
     pub fn contains(&self, key: &[u8]) -> bool {
         match self.end {
             [] => key == self.key,
@@ -50,31 +50,31 @@ impl Span<'_> {
         }
     }
 
-    /// The present versions of its keys, in their order.
-    pub fn present<'s>(
+    /// Iterates over the current versions of the keys in this range, in key order.
+    pub fn current_versions<'s>(
         &self,
         state: &'s State<'_>,
     ) -> Result<impl Iterator<Item = Result<KeyValue, Fault>> + use<'s>, Fault> {
         Ok(self.rows(state)?.map(|it| state.spend_fuel(VERSION_FUEL).and_then(|()| decode(it?.1))))
     }
 
-    /// The same as keys, each with its encoded version.
+    /// Iterates over the keys in this range, each with its current version still encoded.
     pub fn rows<'s>(
         &self,
         state: &'s State<'_>,
     ) -> Result<impl Iterator<Item = Result<Row<'s>, Fault>> + use<'s>, Fault> {
         let below = match self.end {
-            [] => row(KEYS, &[self.key, &[0]]),
+            [] => row_key(KEYS, &[self.key, &[0]]),
             [0] => vec![KEYS + 1],
-            end => row(KEYS, &[end]),
+            end => row_key(KEYS, &[end]),
         };
         Ok(state
-            .range(&row(KEYS, &[self.key]), &below)?
+            .range(&row_key(KEYS, &[self.key]), &below)?
             .map(|it| it.map(|(key, kv)| (&key[1..], kv))))
     }
 }
 
-pub(crate) fn row(kind: u8, parts: &[&[u8]]) -> Vec<u8> {
+pub(crate) fn row_key(kind: u8, parts: &[&[u8]]) -> Vec<u8> {
     [&[kind][..], &parts.concat()].concat()
 }
 
@@ -82,25 +82,25 @@ pub(crate) fn decode<M: Message + Default>(bytes: &[u8]) -> Result<M, Fault> {
     M::decode(bytes).map_err(|error| Fault::Broken(format!("a row is damaged: {error}")))
 }
 
-/// The number at the start of some bytes.
-pub(crate) fn number(bytes: &[u8]) -> Result<i64, Fault> {
-    let number = bytes.first_chunk().map(|bytes| i64::from_be_bytes(*bytes));
-    number.ok_or_else(|| Fault::Broken("a number is damaged".to_owned()))
+/// Decodes the big-endian number in the first eight bytes.
+pub(crate) fn decode_i64(bytes: &[u8]) -> Result<i64, Fault> {
+    let decode_i64 = bytes.first_chunk().map(|bytes| i64::from_be_bytes(*bytes));
+    decode_i64.ok_or_else(|| Fault::Broken("a number is damaged".to_owned()))
 }
 
 /// Refuses a call that would add to a full store.
-pub(crate) fn require_room(state: &State<'_>) -> Result<(), Fault> {
+pub(crate) fn require_free_space(state: &State<'_>) -> Result<(), Fault> {
     require(state.has_room(PUT_BYTES_MAX, RESERVE_BYTES), refusal::NO_SPACE)
 }
 
 /// The present revision. An empty store has 1.
 pub(crate) fn revision(state: &State<'_>) -> Result<i64, Fault> {
-    state.get(&[REVISION])?.map_or(Ok(1), number)
+    state.get(&[REVISION])?.map_or(Ok(1), decode_i64)
 }
 
 /// The oldest revision that can be read; -1 before the first compaction.
 pub(crate) fn compacted(state: &State<'_>) -> Result<i64, Fault> {
-    state.get(&[COMPACTED])?.map_or(Ok(-1), number)
+    state.get(&[COMPACTED])?.map_or(Ok(-1), decode_i64)
 }
 
 /// The encoded changes from a revision on, each with its revision.
@@ -108,68 +108,71 @@ pub(crate) fn history<'s>(
     state: &'s State<'_>,
     from: i64,
 ) -> Result<impl Iterator<Item = Result<(i64, &'s [u8]), Fault>> + use<'s>, Fault> {
-    let rows = state.range(&row(HISTORY, &[&from.max(0).to_be_bytes()]), &[HISTORY + 1])?;
-    Ok(rows.map(|it| it.and_then(|(key, value)| Ok((number(&key[1..])?, value)))))
+    let rows = state.range(&row_key(HISTORY, &[&from.max(0).to_be_bytes()]), &[HISTORY + 1])?;
+    Ok(rows.map(|it| it.and_then(|(key, value)| Ok((decode_i64(&key[1..])?, value)))))
 }
 
 /// Makes the changes of one revision.
-pub(crate) struct Writer {
-    /// The revision before them.
-    pub begun: i64,
+pub(crate) struct RevisionWriter {
+    /// The store's revision before these changes.
+    pub base_revision: i64,
     changes: u32,
 }
 
-impl Writer {
-    pub fn new(state: &State<'_>) -> Result<Writer, Fault> {
-        Ok(Writer { begun: revision(state)?, changes: 0 })
+impl RevisionWriter {
+    pub fn new(state: &State<'_>) -> Result<RevisionWriter, Fault> {
+        Ok(RevisionWriter { base_revision: revision(state)?, changes: 0 })
     }
 
-    /// The revision with the changes so far.
+    /// The store's revision now: one above the base as soon as anything has changed.
     pub fn revision(&self) -> i64 {
-        self.begun + i64::from(self.changes > 0)
+        self.base_revision + i64::from(self.changes > 0)
     }
 
-    /// Gives a key a value and a lease.
+    /// Stores a new version of a key. Its revisions and version number are filled in here.
     pub fn put(
         &mut self,
         state: &mut State<'_>,
         new: KeyValue,
         old: Option<KeyValue>,
     ) -> Result<(), Fault> {
-        let mod_revision = self.begun + 1;
+        let mod_revision = self.base_revision + 1;
         let (create_revision, version) =
             old.as_ref().map_or((mod_revision, 1), |it| (it.create_revision, it.version + 1));
         let new = KeyValue { create_revision, mod_revision, version, ..new };
-        old.iter().try_for_each(|old| detach(state, old))?;
-        state.put(&row(KEYS, &[&new.key]), &new.encode_to_vec())?;
+        old.iter().try_for_each(|old| detach_lease(state, old))?;
+        state.put(&row_key(KEYS, &[&new.key]), &new.encode_to_vec())?;
         if new.lease != 0 {
-            state.put(&row(ATTACHED, &[&new.lease.to_be_bytes(), &new.key]), &[])?;
+            state.put(&row_key(ATTACHED, &[&new.lease.to_be_bytes(), &new.key]), &[])?;
         }
-        self.note(state, &Event { kind: 0, kv: Some(new), prev_kv: old })
+        let event = Event { kind: EventType::Put as i32, kv: Some(new), prev_kv: old };
+        self.append_history(state, &event)
     }
 
     pub fn delete(&mut self, state: &mut State<'_>, old: KeyValue) -> Result<(), Fault> {
-        detach(state, &old)?;
-        state.delete(&row(KEYS, &[&old.key]))?;
-        let gone =
-            KeyValue { key: old.key.clone(), mod_revision: self.begun + 1, ..KeyValue::default() };
-        self.note(state, &Event { kind: Event::DELETE, kv: Some(gone), prev_kv: Some(old) })
+        detach_lease(state, &old)?;
+        state.delete(&row_key(KEYS, &[&old.key]))?;
+        let tombstone = KeyValue {
+            key: old.key.clone(),
+            mod_revision: self.base_revision + 1,
+            ..KeyValue::default()
+        };
+        let kind = EventType::Delete as i32;
+        self.append_history(state, &Event { kind, kv: Some(tombstone), prev_kv: Some(old) })
     }
 
-    fn note(&mut self, state: &mut State<'_>, event: &Event) -> Result<(), Fault> {
-        let revision = (self.begun + 1).to_be_bytes();
-        state.put(
-            &row(HISTORY, &[&revision, &self.changes.to_be_bytes()]),
-            &event.encode_to_vec(),
-        )?;
+    fn append_history(&mut self, state: &mut State<'_>, event: &Event) -> Result<(), Fault> {
+        let revision = (self.base_revision + 1).to_be_bytes();
+        let key = row_key(HISTORY, &[&revision, &self.changes.to_be_bytes()]);
+        state.put(&key, &event.encode_to_vec())?;
         self.changes += 1;
         if self.changes == 1 { state.put(&[REVISION], &revision) } else { Ok(()) }
     }
 }
 
-fn detach(state: &mut State<'_>, old: &KeyValue) -> Result<(), Fault> {
+fn detach_lease(state: &mut State<'_>, old: &KeyValue) -> Result<(), Fault> {
     match old.lease {
         0 => Ok(()),
-        lease => state.delete(&row(ATTACHED, &[&lease.to_be_bytes(), &old.key])),
+        lease => state.delete(&row_key(ATTACHED, &[&lease.to_be_bytes(), &old.key])),
     }
 }

@@ -1,12 +1,12 @@
-//! The store as a program.
+//! Implements the runner's `Program` for the store: decodes each call and runs its command.
 
 use hypernode_runner::{Call, Fault, Program, State};
 use prost::Message;
 
-use crate::answer::{ANSWER_BYTES_MAX, Room};
+use crate::answer::{ANSWER_BYTES_MAX, AnswerBudget};
 use crate::messages::{Command, HeaderResponse, PutRequest, ResponseHeader};
 use crate::refusal::{self, require};
-use crate::rows::{self, COMPACTED, HISTORY, PUT_BYTES_MAX, row};
+use crate::rows::{self, COMPACTED, HISTORY, PUT_BYTES_MAX, row_key};
 use crate::{lease, txn};
 
 /// The key-value store.
@@ -18,13 +18,14 @@ impl Program for Store {
     // A full store must have room to delete all its keys, which adds to the history.
     const BYTES_MAX: u64 = 2 * PUT_BYTES_MAX;
     const HAS_PRICES: bool = true;
+    // The first byte is `Code::ResourceExhausted`.
     const TOO_COSTLY: &'static [u8] =
         b"\x08etcdserver: the request touches too many keys: split it, or narrow its ranges";
 
     fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault> {
         let command =
-            Command::decode(call.bytes).map_err(|_| refusal::fault(refusal::NO_COMMAND))?;
-        // A sender can choose the first of these times.
+            Command::decode(call.bytes).map_err(|_| refusal::fault(refusal::UNKNOWN_COMMAND))?;
+        // The sender can choose `time_ms`, so after the switch only the block's time is used.
         let now_ms = if state.is_before_switch() { call.time_ms } else { call.block_time_ms };
         run(state, &command, now_ms)
     }
@@ -34,14 +35,17 @@ impl Program for Store {
 fn run(state: &mut State<'_>, command: &Command, now_ms: u64) -> Result<Vec<u8>, Fault> {
     match command {
         Command { txn: Some(request), .. } => {
-            return Ok(
-                txn::run(state, request, &mut Room::new(ANSWER_BYTES_MAX), None)?.encode_to_vec()
-            );
+            return Ok(txn::run(state, request, &mut AnswerBudget::new(ANSWER_BYTES_MAX), None)?
+                .encode_to_vec());
         }
-        Command { put: Some(put), .. } => return Ok(txn::put_alone(state, put)?.encode_to_vec()),
+        Command { put: Some(put), .. } => {
+            return Ok(txn::run_single_put(state, put)?.encode_to_vec());
+        }
         Command { append: Some(put), .. } => {
             let key = appended_key(&put.key, rows::revision(state)? + 1);
-            return Ok(txn::put_alone(state, &PutRequest { key, ..put.clone() })?.encode_to_vec());
+            return Ok(
+                txn::run_single_put(state, &PutRequest { key, ..put.clone() })?.encode_to_vec()
+            );
         }
         Command { grant: Some(request), .. } => {
             return Ok(lease::grant(state, request, now_ms)?.encode_to_vec());
@@ -54,7 +58,7 @@ fn run(state: &mut State<'_>, command: &Command, now_ms: u64) -> Result<Vec<u8>,
         Command { compact: Some(request), .. } => {
             state.prepaid(|state| compact(state, request.revision))?
         }
-        Command { .. } => return Err(refusal::fault(refusal::NO_COMMAND)),
+        Command { .. } => return Err(refusal::fault(refusal::UNKNOWN_COMMAND)),
     }
     Ok(HeaderResponse { header: ResponseHeader::at(rows::revision(state)?) }.encode_to_vec())
 }
@@ -64,11 +68,11 @@ pub fn appended_key(prefix: &[u8], revision: i64) -> Vec<u8> {
     [prefix, format!("{revision:019}").as_bytes()].concat()
 }
 
-/// The changes of the revision itself stay, since a watch may begin with them.
+/// Deletes the history before `revision`. Its own changes stay, since a watch may begin there.
 fn compact(state: &mut State<'_>, revision: i64) -> Result<(), Fault> {
     require(revision > rows::compacted(state)?, refusal::COMPACTED)?;
     require(revision <= rows::revision(state)?, refusal::FUTURE_REVISION)?;
-    let end = row(HISTORY, &[&revision.to_be_bytes()]);
+    let end = row_key(HISTORY, &[&revision.to_be_bytes()]);
     loop {
         let Some(key) = state.range(&[HISTORY], &end)?.next().transpose()?.map(|it| it.0.to_vec())
         else {

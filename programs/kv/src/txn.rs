@@ -6,34 +6,34 @@
 use hypernode_runner::{Fault, State};
 use prost::Message;
 
-use crate::answer::Room;
+use crate::answer::AnswerBudget;
 use crate::check::{self, check};
-use crate::counts::Counts;
+use crate::counts::CountCache;
 use crate::lease;
 use crate::messages::{
-    Compare, DeleteRangeRequest, DeleteRangeResponse, KeyValue, PutRequest, PutResponse, RequestOp,
-    ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
+    Compare, CompareResult, CompareTarget, DeleteRangeRequest, DeleteRangeResponse, KeyValue,
+    PutRequest, PutResponse, RequestOp, ResponseHeader, ResponseOp, TxnRequest, TxnResponse,
 };
 use crate::range::range;
 use crate::refusal::{self, require};
-use crate::rows::{self, Span, Writer};
+use crate::rows::{self, KeyRange, RevisionWriter};
 
-/// A transaction with its outcome, and those of the transactions among the steps that it does.
-struct Path<'a> {
+/// The branch that a transaction takes, with the branches of the transactions nested in it.
+struct Branch<'a> {
     succeeded: bool,
-    steps: Vec<(&'a RequestOp, Option<Path<'a>>)>,
+    steps: Vec<(&'a RequestOp, Option<Branch<'a>>)>,
 }
 
-/// Only a read may bring `counts`.
+/// Checks and runs a transaction. Only reads may pass `counts`, which differ between members.
 pub(crate) fn run(
     state: &mut State<'_>,
     txn: &TxnRequest,
-    room: &mut Room,
-    mut counts: Option<&mut Counts>,
+    budget: &mut AnswerBudget,
+    mut counts: Option<&mut CountCache>,
 ) -> Result<TxnResponse, Fault> {
     state.spend_fuel(check::price(txn))?;
     check(txn)?;
-    let (path, mut writer) = (Path::choose(state, txn)?, Writer::new(state)?);
+    let (path, mut writer) = (Branch::choose(state, txn)?, RevisionWriter::new(state)?);
     path.visit(&mut |step| step.request_put.iter().try_for_each(|put| check_put(state, put)))?;
     path.visit(&mut |step| {
         step.request_range.iter().try_for_each(|it| check_revision(state, it.revision))
@@ -43,36 +43,42 @@ pub(crate) fn run(
             || step.request_delete_range.as_ref().is_some_and(|it| !it.prev_kv)
     };
     let prepaid_from = path.steps.len() - path.steps.iter().rev().take_while(cannot_fail).count();
-    let response = path.run(state, &mut writer, room, &mut counts, prepaid_from)?;
+    let response = path.run(state, &mut writer, budget, &mut counts, prepaid_from)?;
     Ok(TxnResponse { header: ResponseHeader::at(writer.revision()), ..response })
 }
 
-/// A put outside a transaction. There etcd looks for its lease before its key.
-pub(crate) fn put_alone(state: &mut State<'_>, request: &PutRequest) -> Result<PutResponse, Fault> {
+/// Runs a put outside a transaction. In that case etcd checks the lease before the key.
+pub(crate) fn run_single_put(
+    state: &mut State<'_>,
+    request: &PutRequest,
+) -> Result<PutResponse, Fault> {
     check::check_put(request)?;
     check_lease(state, request)?;
     check_put(state, request)?;
-    let mut writer = Writer::new(state)?;
+    let mut writer = RevisionWriter::new(state)?;
     put(state, &mut writer, request)
 }
 
-impl<'a> Path<'a> {
-    fn choose(state: &State<'_>, txn: &'a TxnRequest) -> Result<Path<'a>, Fault> {
+impl<'a> Branch<'a> {
+    fn choose(state: &State<'_>, txn: &'a TxnRequest) -> Result<Branch<'a>, Fault> {
         let succeeded = txn
             .compare
             .iter()
-            .try_fold(true, |all, it| Ok::<_, Fault>(all && holds(state, it)?))?;
+            .try_fold(true, |all, it| Ok::<_, Fault>(all && comparison_holds(state, it)?))?;
         let with_path = |step: &'a RequestOp| {
-            Ok((step, step.request_txn.as_ref().map(|it| Path::choose(state, it)).transpose()?))
+            Ok((step, step.request_txn.as_ref().map(|it| Branch::choose(state, it)).transpose()?))
         };
         let steps = if succeeded { &txn.success } else { &txn.failure };
-        Ok(Path { succeeded, steps: steps.iter().map(with_path).collect::<Result<_, Fault>>()? })
+        Ok(Branch { succeeded, steps: steps.iter().map(with_path).collect::<Result<_, Fault>>()? })
     }
 
-    fn visit(&self, look: &mut impl FnMut(&RequestOp) -> Result<(), Fault>) -> Result<(), Fault> {
+    fn visit(
+        &self,
+        visitor: &mut impl FnMut(&RequestOp) -> Result<(), Fault>,
+    ) -> Result<(), Fault> {
         self.steps.iter().try_for_each(|(step, inner)| match inner {
-            Some(inner) => inner.visit(look),
-            None => look(step),
+            Some(inner) => inner.visit(visitor),
+            None => visitor(step),
         })
     }
 
@@ -80,72 +86,68 @@ impl<'a> Path<'a> {
     fn run(
         &self,
         state: &mut State<'_>,
-        writer: &mut Writer,
-        room: &mut Room,
-        counts: &mut Option<&mut Counts>,
+        writer: &mut RevisionWriter,
+        budget: &mut AnswerBudget,
+        counts: &mut Option<&mut CountCache>,
         prepaid_from: usize,
     ) -> Result<TxnResponse, Fault> {
         let mut responses = Vec::new();
         for (at, (step, inner)) in self.steps.iter().enumerate() {
-            responses.push(ResponseOp {
-                response_range: step
-                    .request_range
-                    .as_ref()
-                    .map(|it| range(state, it, writer.revision(), room, counts.as_deref_mut()))
-                    .transpose()?,
-                response_put: step
-                    .request_put
-                    .as_ref()
-                    .map(|it| put(state, writer, it))
-                    .transpose()?,
-                response_delete_range: step
-                    .request_delete_range
-                    .as_ref()
-                    .map(|it| match at >= prepaid_from {
-                        true => state.prepaid(|state| delete(state, writer, it, room)),
-                        false => delete(state, writer, it, room),
-                    })
-                    .transpose()?,
-                response_txn: inner
-                    .as_ref()
-                    .map(|it| it.run(state, writer, room, counts, usize::MAX))
-                    .transpose()?,
-            });
+            let mut response = ResponseOp::default();
+            if let Some(request) = &step.request_range {
+                let found =
+                    range(state, request, writer.revision(), budget, counts.as_deref_mut())?;
+                response.response_range = Some(found);
+            }
+            if let Some(request) = &step.request_put {
+                response.response_put = Some(put(state, writer, request)?);
+            }
+            if let Some(request) = &step.request_delete_range {
+                response.response_delete_range = Some(match at >= prepaid_from {
+                    true => state.prepaid(|state| delete(state, writer, request, budget))?,
+                    false => delete(state, writer, request, budget)?,
+                });
+            }
+            if let Some(inner) = inner {
+                response.response_txn =
+                    Some(inner.run(state, writer, budget, counts, usize::MAX)?);
+            }
+            responses.push(response);
         }
         Ok(TxnResponse { header: ResponseHeader::at(0), succeeded: self.succeeded, responses })
     }
 }
 
-fn holds(state: &State<'_>, compare: &Compare) -> Result<bool, Fault> {
+fn comparison_holds(state: &State<'_>, compare: &Compare) -> Result<bool, Fault> {
+    let target = compare.target.try_into().unwrap_or(CompareTarget::Version);
     let holds_for = |kv: &KeyValue| {
-        let order = match compare.target {
-            1 => kv.create_revision.cmp(&compare.create_revision),
-            2 => kv.mod_revision.cmp(&compare.mod_revision),
-            3 => kv.value.cmp(&compare.value),
-            4 => kv.lease.cmp(&compare.lease),
-            _ => kv.version.cmp(&compare.version),
+        let order = match target {
+            CompareTarget::Create => kv.create_revision.cmp(&compare.create_revision),
+            CompareTarget::Mod => kv.mod_revision.cmp(&compare.mod_revision),
+            CompareTarget::Value => kv.value.cmp(&compare.value),
+            CompareTarget::Lease => kv.lease.cmp(&compare.lease),
+            CompareTarget::Version => kv.version.cmp(&compare.version),
         };
-        match compare.result {
-            1 => order.is_gt(),
-            2 => order.is_lt(),
-            3 => order.is_ne(),
-            _ => order.is_eq(),
+        match compare.result.try_into().unwrap_or(CompareResult::Equal) {
+            CompareResult::Greater => order.is_gt(),
+            CompareResult::Less => order.is_lt(),
+            CompareResult::NotEqual => order.is_ne(),
+            CompareResult::Equal => order.is_eq(),
         }
     };
-    let mut keys = Span { key: &compare.key, end: &compare.range_end }.present(state)?.peekable();
+    let mut keys =
+        KeyRange { key: &compare.key, end: &compare.range_end }.current_versions(state)?.peekable();
     if keys.peek().is_none() {
-        // A missing key has zeros, but no value.
-        return Ok(compare.target != 3 && holds_for(&KeyValue::default()));
+        // The numbers of a missing key count as zero, and any comparison of its value fails.
+        return Ok(target != CompareTarget::Value && holds_for(&KeyValue::default()));
     }
     keys.try_fold(true, |all, kv| Ok(all && holds_for(&kv?)))
 }
 
 fn check_put(state: &State<'_>, put: &PutRequest) -> Result<(), Fault> {
-    rows::require_room(state)?;
-    require(
-        !put.ignore_value && !put.ignore_lease || present(state, &put.key)?.is_some(),
-        refusal::KEY_NOT_FOUND,
-    )?;
+    rows::require_free_space(state)?;
+    let replaces_all = !put.ignore_value && !put.ignore_lease;
+    require(replaces_all || current_version(state, &put.key)?.is_some(), refusal::KEY_NOT_FOUND)?;
     check_lease(state, put)
 }
 
@@ -158,36 +160,37 @@ fn check_revision(state: &State<'_>, revision: i64) -> Result<(), Fault> {
     require(revision <= 0 || revision >= rows::compacted(state)?, refusal::COMPACTED)
 }
 
-fn present(state: &State<'_>, key: &[u8]) -> Result<Option<KeyValue>, Fault> {
-    state.get(&rows::row(rows::KEYS, &[key]))?.map(rows::decode).transpose()
+fn current_version(state: &State<'_>, key: &[u8]) -> Result<Option<KeyValue>, Fault> {
+    state.get(&rows::row_key(rows::KEYS, &[key]))?.map(rows::decode).transpose()
 }
 
-fn put(state: &mut State<'_>, writer: &mut Writer, put: &PutRequest) -> Result<PutResponse, Fault> {
-    let old = present(state, &put.key)?;
+fn put(
+    state: &mut State<'_>,
+    writer: &mut RevisionWriter,
+    put: &PutRequest,
+) -> Result<PutResponse, Fault> {
+    let old = current_version(state, &put.key)?;
     let value =
         old.as_ref().filter(|_| put.ignore_value).map_or(&put.value, |old| &old.value).clone();
     let lease = old.as_ref().filter(|_| put.ignore_lease).map_or(put.lease, |old| old.lease);
     let prev_kv = put.prev_kv.then(|| old.clone()).flatten();
-    writer.put(
-        state,
-        KeyValue { key: put.key.clone(), value, lease, ..KeyValue::default() },
-        old,
-    )?;
+    let new = KeyValue { key: put.key.clone(), value, lease, ..KeyValue::default() };
+    writer.put(state, new, old)?;
     Ok(PutResponse { header: ResponseHeader::at(writer.revision()), prev_kv })
 }
 
 fn delete(
     state: &mut State<'_>,
-    writer: &mut Writer,
+    writer: &mut RevisionWriter,
     delete: &DeleteRangeRequest,
-    room: &mut Room,
+    budget: &mut AnswerBudget,
 ) -> Result<DeleteRangeResponse, Fault> {
-    let (span, mut response) =
-        (Span { key: &delete.key, end: &delete.range_end }, DeleteRangeResponse::default());
+    let span = KeyRange { key: &delete.key, end: &delete.range_end };
+    let mut response = DeleteRangeResponse::default();
     loop {
-        let Some(old) = span.present(state)?.next().transpose()? else { break };
+        let Some(old) = span.current_versions(state)?.next().transpose()? else { break };
         if delete.prev_kv {
-            room.spend(old.encoded_len())?;
+            budget.spend(old.encoded_len())?;
             response.prev_kvs.push(old.clone());
         }
         response.deleted += 1;

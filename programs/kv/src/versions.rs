@@ -9,24 +9,24 @@ use std::ops::ControlFlow;
 use hypernode_runner::{Fault, State};
 
 use crate::messages::{Event, KeyValue};
-use crate::rows::{self, Span};
+use crate::rows::{self, KeyRange};
 
-/// The memory of one window, and what a key takes in it beside its bytes.
+/// The memory limit for the changed keys that one pass over the history collects.
 const WINDOW_BYTES: usize = 8 * 1024 * 1024;
-const ENTRY_BYTES: usize = 80;
+const ENTRY_OVERHEAD_BYTES: usize = 80;
 
 /// A version of a key. It is not decoded yet, since most are only counted.
 #[derive(Clone, Copy)]
 pub(crate) enum Version<'a> {
-    Present(&'a [u8]),
-    /// The change that has replaced it.
-    Before(&'a [u8]),
+    Current(&'a [u8]),
+    /// The encoded history event that replaced this version, and holds it as `prev_kv`.
+    Replaced(&'a [u8]),
 }
 
 /// The first keys of a span that have changed since a revision.
 #[derive(Default)]
 struct Window<'a> {
-    /// The version of each at that revision; nothing if it had none.
+    /// Each changed key with its version at the requested revision, or `None` if it did not exist.
     earlier: BTreeMap<Vec<u8>, Option<Version<'a>>>,
     /// The key at which the next window begins.
     next: Option<Vec<u8>>,
@@ -35,25 +35,25 @@ struct Window<'a> {
 impl Version<'_> {
     pub fn decode(self) -> Result<KeyValue, Fault> {
         match self {
-            Version::Present(row) => rows::decode(row),
-            Version::Before(row) => Ok(rows::decode::<Event>(row)?.prev_kv.unwrap_or_default()),
+            Version::Current(row) => rows::decode(row),
+            Version::Replaced(row) => Ok(rows::decode::<Event>(row)?.prev_kv.unwrap_or_default()),
         }
     }
 }
 
-/// Shows the keys of a span in their order until `take` has enough: as they were at a revision, or with 0 as they are.
+/// Visits the keys of `span` in order, as of `revision` (0 means now), until `visitor` breaks.
 pub(crate) fn visit<'s>(
     state: &'s State<'_>,
-    span: Span<'_>,
+    span: KeyRange<'_>,
     revision: i64,
-    mut take: impl FnMut(Version<'s>) -> Result<ControlFlow<()>, Fault>,
+    mut visitor: impl FnMut(Version<'s>) -> Result<ControlFlow<()>, Fault>,
 ) -> Result<(), Fault> {
     let mut from = span.key.to_vec();
     loop {
         let Window { mut earlier, next } =
-            Window::read(state, Span { key: &from, ..span }, revision)?;
+            Window::read(state, KeyRange { key: &from, ..span }, revision)?;
         let mut present =
-            Span { key: &from, end: next.as_deref().unwrap_or(span.end) }.rows(state)?;
+            KeyRange { key: &from, end: next.as_deref().unwrap_or(span.end) }.rows(state)?;
         let mut row = present.next().transpose()?;
         loop {
             let is_first = |key: &Vec<u8>| row.is_none_or(|(present, _)| **key <= *present);
@@ -67,10 +67,10 @@ pub(crate) fn visit<'s>(
                 None => {
                     let Some((_, value)) = row else { break };
                     row = present.next().transpose()?;
-                    Some(Version::Present(value))
+                    Some(Version::Current(value))
                 }
             };
-            if version.map(&mut take).transpose()?.is_some_and(|flow| flow.is_break()) {
+            if version.map(&mut visitor).transpose()?.is_some_and(|flow| flow.is_break()) {
                 return Ok(());
             }
         }
@@ -80,7 +80,7 @@ pub(crate) fn visit<'s>(
 }
 
 /// How many keys a span has at a revision.
-pub(crate) fn count(state: &State<'_>, span: Span<'_>, revision: i64) -> Result<i64, Fault> {
+pub(crate) fn count(state: &State<'_>, span: KeyRange<'_>, revision: i64) -> Result<i64, Fault> {
     let mut count = 0;
     visit(state, span, revision, |_| {
         count += 1;
@@ -90,7 +90,7 @@ pub(crate) fn count(state: &State<'_>, span: Span<'_>, revision: i64) -> Result<
 }
 
 impl<'s> Window<'s> {
-    fn read(state: &'s State<'_>, span: Span<'_>, revision: i64) -> Result<Window<'s>, Fault> {
+    fn read(state: &'s State<'_>, span: KeyRange<'_>, revision: i64) -> Result<Window<'s>, Fault> {
         let (mut window, mut bytes) = (Window::default(), 0);
         if revision <= 0 {
             return Ok(window);
@@ -102,12 +102,12 @@ impl<'s> Window<'s> {
             let key = kv.unwrap_or_default().key;
             let is_inside = span.contains(&key) && window.next.as_ref().is_none_or(|it| key < *it);
             if is_inside && !window.earlier.contains_key(&key) {
-                bytes += key.len() + ENTRY_BYTES;
-                window.earlier.insert(key, prev_kv.map(|_| Version::Before(row)));
+                bytes += key.len() + ENTRY_OVERHEAD_BYTES;
+                window.earlier.insert(key, prev_kv.map(|_| Version::Replaced(row)));
             }
             while bytes > WINDOW_BYTES {
                 window.next = window.earlier.pop_last().map(|(key, _)| key);
-                bytes -= window.next.as_ref().map_or(0, Vec::len) + ENTRY_BYTES;
+                bytes -= window.next.as_ref().map_or(0, Vec::len) + ENTRY_OVERHEAD_BYTES;
             }
         }
         Ok(window)

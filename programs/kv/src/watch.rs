@@ -1,37 +1,37 @@
-//! The changes that a watch is told.
+//! Reads the events for a watch from the history.
 
 use hypernode_runner::{Fault, State};
 use prost::Message;
 
-use crate::answer::ITEM_BYTES;
-use crate::messages::{Event, WatchCreateRequest};
-use crate::rows::{self, Span};
+use crate::answer::ITEM_OVERHEAD_BYTES;
+use crate::messages::{Event, EventType, FilterType, WatchCreateRequest};
+use crate::rows::{self, KeyRange};
 
-/// A read ends with the revision that brings it to so many bytes of history.
+/// After this many bytes of history, a read stops at the end of the current revision.
 const READ_BYTES_MAX: usize = 1024 * 1024;
 
 /// The next changes for a watch, in whole revisions.
 #[derive(Default)]
 pub(crate) struct Changes {
     pub events: Vec<Event>,
-    /// The revision from which to go on.
+    /// The revision at which the watch resumes.
     pub next: i64,
-    /// Whether the changes of that revision alone are too many for the room.
+    /// Whether the events of revision `next` alone exceed the memory budget.
     pub is_too_large: bool,
-    /// The memory of the events, and the bytes of history that were read for them.
+    /// The memory that the events use. `read_bytes` is how much history was read to find them.
     pub bytes: usize,
     pub read_bytes: usize,
 }
 
-/// Reads on from the watch's revision, as far as its events fit into so many bytes.
+/// Reads whole revisions from the watch's start revision on, while their events fit `bytes_max`.
 pub(crate) fn changes(
     state: &State<'_>,
     watch: &WatchCreateRequest,
-    room: usize,
+    bytes_max: usize,
 ) -> Result<Changes, Fault> {
-    let (span, compacted) =
-        (Span { key: &watch.key, end: &watch.range_end }, rows::compacted(state)?);
-    // So many of the events are of revisions before `next`.
+    let span = KeyRange { key: &watch.key, end: &watch.range_end };
+    let compacted = rows::compacted(state)?;
+    // `whole` counts the events that belong to revisions before `next`.
     let (mut found, mut whole) = (Changes { next: watch.start_revision, ..Changes::default() }, 0);
     for change in rows::history(state, watch.start_revision)? {
         let (revision, row) = change?;
@@ -44,14 +44,17 @@ pub(crate) fn changes(
         found.read_bytes += row.len();
         let mut event: Event = rows::decode(row)?;
         event.prev_kv.take_if(|_| !watch.prev_kv || revision <= compacted);
-        // A filter has the number of the kind that it leaves out.
+        let filter = match event.kind.try_into().unwrap_or_default() {
+            EventType::Put => FilterType::NoPut,
+            EventType::Delete => FilterType::NoDelete,
+        };
         if event.kv.as_ref().is_some_and(|kv| span.contains(&kv.key))
-            && !watch.filters.contains(&event.kind)
+            && !watch.filters.contains(&filter.into())
         {
-            found.bytes += event.encoded_len() + ITEM_BYTES;
+            found.bytes += event.encoded_len() + ITEM_OVERHEAD_BYTES;
             found.events.push(event);
         }
-        if found.bytes > room {
+        if found.bytes > bytes_max {
             found.events.truncate(whole);
             found.events.shrink_to_fit();
             return Ok(Changes { is_too_large: whole == 0, ..found });

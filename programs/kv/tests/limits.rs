@@ -4,10 +4,10 @@
 
 use hypernode_kv::messages::{
     Command, DeleteRangeRequest, Found, LeaseGrantRequest, PutRequest, Query, RangeRequest,
-    RangeResponse, RequestOp, TxnRequest, TxnResponse, WatchCreateRequest,
+    RangeResponse, RequestOp, SortOrder, SortTarget, TxnRequest, TxnResponse, WatchCreateRequest,
 };
-use hypernode_kv::{ANSWER_BYTES_MAX, Order, Reader, Refusal, Store, Timers};
-use hypernode_runner::ranges::{self, Numbered, Ran, RangeKey};
+use hypernode_kv::{ANSWER_BYTES_MAX, LeaseAction, Reader, Refusal, Store, Timers};
+use hypernode_runner::ranges::{self, CallGroup, GroupResult, RangeKey};
 use hypernode_runner::simulation::{Entry, Replica, Reply, record_text};
 use hypernode_runner::{Call, Delivery, Error, Fault, News, Program, Sealed, State};
 use prost::Message;
@@ -54,7 +54,7 @@ impl<P: Program> Member<P> {
 }
 
 impl Member<Store> {
-    /// A store with so many keys, from before the switch.
+    /// Creates a store with `count` keys that were written before the switch.
     fn with_keys(count: usize, key_bytes: usize, value_bytes: usize) -> Member<Store> {
         let (mut member, value) = (Member::new(Store), vec![b'v'; value_bytes]);
         let put = |number| PutRequest {
@@ -78,7 +78,7 @@ impl Member<Store> {
         Ok(self.replica.read(|state| self.reader.query(state, query, 0, room)).unwrap()?.unwrap())
     }
 
-    /// The answer, and whether it has used less than so much fuel.
+    /// Reads a range, and also returns whether that used at most `fuel`.
     fn range(&self, request: RangeRequest, fuel: u64) -> (RangeResponse, bool) {
         let query = Query { txn: Some(read(request).into()), ..Query::default() };
         let read = |state: &mut State<'_>| {
@@ -204,7 +204,8 @@ fn old_revision_is_whole_after_more_changes_than_fit_into_memory() {
 #[test]
 fn sorted_read_with_a_limit_holds_only_that_many_keys() {
     let mut member = Member::with_keys(420, 7, 44_000);
-    let newest = RangeRequest { limit: 1, sort_order: 2, sort_target: 3, ..all() };
+    let (sort_order, sort_target) = (SortOrder::Descend.into(), SortTarget::Mod.into());
+    let newest = RangeRequest { limit: 1, sort_order, sort_target, ..all() };
     let found = member
         .query(&Query { txn: Some(read(newest.clone()).into()), ..Query::default() }, 200_000);
     assert_eq!(
@@ -246,25 +247,27 @@ fn one_member_cannot_take_all_ranges() {
     let mut begin = |sender, range| {
         member.time_ms += 10;
         let group =
-            Entry::Numbered(Numbered { range, owner: 1, first: 0, calls: vec![Vec::new()] });
-        ranges::decode::<Ran>(&member.write(sender, vec![group]).remove(0).unwrap().unwrap())
-            .unwrap()
+            Entry::Numbered(CallGroup { range, owner: 1, first: 0, calls: vec![Vec::new()] });
+        ranges::decode::<GroupResult>(
+            &member.write(sender, vec![group]).remove(0).unwrap().unwrap(),
+        )
+        .unwrap()
     };
-    assert_eq!((0..600).position(|range| begin("ben", range) == Ran::Full), Some(512));
-    assert!(matches!(begin("cleo", 600), Ran::All(_)));
+    assert_eq!((0..600).position(|range| begin("ben", range) == GroupResult::Full), Some(512));
+    assert!(matches!(begin("cleo", 600), GroupResult::All(_)));
 }
 
 #[test]
 fn first_signature_takes_back_the_numbers_that_a_member_has_used() {
     let (mut member, key) = (Member::new(Store), RangeKey::from_seed([1; 32]));
     member.switch();
-    let group = |first, call: &str| Numbered {
+    let group = |first, call: &str| CallGroup {
         range: 1,
         owner: key.owner(),
         first,
         calls: vec![call.into()],
     };
-    let signed = |group: Numbered| Entry::Signed(group.clone(), key.sign("kv1:default", &group));
+    let signed = |group: CallGroup| Entry::Signed(group.clone(), key.sign("kv1:default", &group));
     let entries = vec![
         Entry::Numbered(group(0, "without its signature")),
         Entry::Numbered(group(1, "forged")),
@@ -276,10 +279,13 @@ fn first_signature_takes_back_the_numbers_that_a_member_has_used() {
         .write("ben", entries)
         .into_iter()
         .map(|it| ranges::decode(&it.unwrap().unwrap()).unwrap());
-    assert!(matches!(ran.collect::<Vec<_>>()[2..], [Ran::All(_), Ran::Taken, Ran::Used]));
+    assert!(matches!(
+        ran.collect::<Vec<_>>()[2..],
+        [GroupResult::All(_), GroupResult::Taken, GroupResult::Used]
+    ));
 }
 
-/// Stores 100 bytes under each call while it has room, and deletes them at the same call.
+/// A program whose call stores 100 bytes under a key, or deletes the key if it exists.
 struct Shelf;
 
 impl Program for Shelf {
@@ -318,17 +324,17 @@ fn lease_lasts_on_after_a_barrier_that_ends_a_stall() {
     let grant = Some(LeaseGrantRequest { ttl: 10, id: 7 });
     member
         .write("anna", vec![Entry::Call(Command { grant, ..Command::default() }.encode_to_vec())]);
-    // When the end is ordered, if the barrier runs at this time.
+    // Returns when the timers expire the lease, if the barrier runs at `sealed_at`.
     let end_at = |sealed_at: u64| {
         let (mut timers, mut barrier) = (Timers::new(0), None);
         (0..60_000).step_by(250).find(|&now| {
-            member.replica.read(|state| timers.look(state, now)).unwrap().unwrap();
+            member.replica.read(|state| timers.scan(state, now)).unwrap().unwrap();
             barrier
                 .take_if(|_| now >= sealed_at)
                 .into_iter()
-                .for_each(|it| timers.barrier_has_run(it, now));
-            match timers.order(now) {
-                Some(Order::Barrier(since)) => barrier.replace(since).is_some(),
+                .for_each(|it| timers.on_barrier_done(it, now));
+            match timers.next_action(now) {
+                Some(LeaseAction::Barrier(since)) => barrier.replace(since).is_some(),
                 order => order.is_some(),
             }
         })

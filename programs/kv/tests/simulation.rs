@@ -21,14 +21,14 @@ use member::Member;
 
 const SEEDS: u64 = 200;
 const TICK_MS: u64 = 250;
-/// Faults happen for so many ticks. Then all is calm for long enough that each lease ends which nobody renews.
+/// Faults happen for this many ticks. The calm ticks after them let all unrenewed leases expire.
 const FAULTY_TICKS: u64 = 160;
 const CALM_TICKS: u64 = 60;
 
 /// SplitMix64.
-struct Dice(u64);
+struct Rng(u64);
 
-impl Dice {
+impl Rng {
     fn below(&mut self, end: u64) -> u64 {
         self.0 = self.0.wrapping_add(0x9e37_79b9_7f4a_7c15);
         let mixed = (self.0 ^ (self.0 >> 30)).wrapping_mul(0xbf58_476d_1ce4_e5b9);
@@ -45,7 +45,7 @@ impl Dice {
     }
 }
 
-/// How often things have happened that the checks are about.
+/// Counts the interesting events, to show that the seeds exercise what the checks are about.
 #[derive(Debug, Default)]
 struct Coverage {
     crashes: u64,
@@ -57,24 +57,24 @@ struct Coverage {
 }
 
 fn simulate(seed: u64, coverage: &mut Coverage) {
-    let (dice, dir) = (&mut Dice(seed), tempfile::tempdir().unwrap());
-    let mut chain = Chain::new(dir.path(), dice.below(40));
-    let mut members = ["anna", "ben", "cleo"].map(|name| Member::new(name, dir.path(), dice));
-    let mut clients = Clients::new(dice);
-    let restore_at = dice.one_in(2).then(|| 20 + dice.below(60));
+    let (rng, dir) = (&mut Rng(seed), tempfile::tempdir().unwrap());
+    let mut chain = Chain::new(dir.path(), rng.below(40));
+    let mut members = ["anna", "ben", "cleo"].map(|name| Member::new(name, dir.path(), rng));
+    let mut clients = Clients::new(rng);
+    let restore_at = rng.one_in(2).then(|| 20 + rng.below(60));
     for tick in 0..FAULTY_TICKS + CALM_TICKS {
         let is_calm = tick >= FAULTY_TICKS;
         if restore_at == Some(tick) {
-            chain.restore(dice);
-            members.iter_mut().for_each(|member| member.restart(&chain));
-            clients = Clients::new(dice);
+            chain.restore(rng);
+            members.iter_mut().for_each(Member::restart);
+            clients = Clients::new(rng);
         }
-        clients.write(&mut chain, is_calm, dice);
-        for result in chain.tick(is_calm, dice) {
-            clients.hear(&result, &chain, coverage);
+        clients.write(&mut chain, is_calm, rng);
+        for result in chain.tick(is_calm, rng) {
+            clients.on_sealed(&result, &chain, coverage);
         }
         clients.check_leases(&chain, coverage);
-        members.iter_mut().for_each(|member| member.tick(&mut chain, is_calm, dice, coverage));
+        members.iter_mut().for_each(|member| member.tick(&mut chain, is_calm, rng, coverage));
     }
     clients.check_end(&chain);
     chain.check_end();

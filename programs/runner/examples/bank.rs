@@ -15,10 +15,10 @@ use std::process::ExitCode;
 
 use hypernode_runner::{Call, Error, Fault, Node, Program, Space, State};
 
-/// So many changes of each account are kept. Without a limit the space would fill up.
+/// How many changes of each account are kept. Without a limit the key space would fill up.
 const STATEMENT_LINES: u64 = 10;
 
-/// Its calls are the lines themselves. Its rows are texts:
+/// The bank's program. A call is one line of input, and the rows are texts:
 ///
 ///   founder              the public key of the founder
 ///   money                all money that there is
@@ -143,7 +143,7 @@ fn text(state: &State<'_>, key: &str) -> Result<Option<String>, Fault> {
     Ok(state.get(key.as_bytes())?.map(|bytes| String::from_utf8_lossy(bytes).into_owned()))
 }
 
-/// 0 if it is not there.
+/// Reads a row as a number. A missing row counts as 0.
 fn number(state: &State<'_>, key: &str) -> Result<u64, Fault> {
     text(state, key)?
         .map_or(Ok(0), |it| it.parse().map_err(|_| Fault::Broken(format!("{key} is damaged"))))
@@ -156,13 +156,13 @@ fn set(state: &mut State<'_>, key: &str, value: impl ToString) -> Result<(), Fau
 /// The rows whose keys begin with some words: the rest of each key, and its value.
 fn rows(state: &State<'_>, words: &str) -> Result<Vec<(String, String)>, Fault> {
     let as_text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-    // `!` follows the space.
+    // `!` is the byte after the space character, so it ends the prefix.
     let rows = state.range(format!("{words} ").as_bytes(), format!("{words}!").as_bytes())?;
     rows.map(|row| row.map(|(key, value)| (as_text(&key[words.len() + 1..]), as_text(value))))
         .collect()
 }
 
-/// Reads ask this member's state. All other lines are calls.
+/// Answers one line of input: a read from this member's state, anything else by a call.
 async fn answer(space: &Space, line: String) -> Result<String, Error> {
     let words: Vec<String> = line.split_whitespace().map(str::to_owned).collect();
     match words.first().map(String::as_str) {

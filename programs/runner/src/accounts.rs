@@ -1,37 +1,39 @@
-//! What a space knows about each member from the switch on: its fuel, the bytes that it has stored, and a call that is not whole yet.
-//! These rows are part of the root.
+//! Each member's account in a key space: its fuel, the bytes that it has stored, and the parts of
+//! its unfinished entry. Accounts exist from the switch (§22) on, and are part of the state root.
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::batch::{CALL_BYTES_MAX, PART_BYTES, Part};
+use crate::CALL_BYTES_MAX;
+use crate::batch::{PART_BYTES, Part};
 use crate::database::Table;
+use crate::encoding::{decode, encode};
+use crate::error::Fault;
 use crate::fuel::Budget;
-use crate::program::Fault;
-use crate::ranges::{decode, encode};
 use crate::state::State;
 
-/// The rows, by their first byte. Member → [`Account`].
-const ACCOUNT: u8 = b'a';
-/// Member → the bytes of the gateways' ranges that it pays for.
-pub(crate) const RANGE_BYTES: u8 = b'b';
-/// Range → who pays for it, and its key.
-pub(crate) const CLAIM: u8 = b'c';
-/// Member → [`Unfinished`].
-const UNFINISHED: u8 = b'u';
+/// The first byte of the rows that map a member to its [`Account`].
+const ACCOUNT_PREFIX: u8 = b'a';
+/// The first byte of the rows that map a member to the bytes of ranges that it is charged for.
+pub(crate) const RANGE_BYTES_PREFIX: u8 = b'b';
+/// The first byte of the rows that map a gateway's range to its payer and its public key.
+pub(crate) const CLAIM_PREFIX: u8 = b'c';
+/// The first byte of the rows that map a member to its [`Unfinished`] entry.
+const UNFINISHED_PREFIX: u8 = b'u';
 
-/// The longest entry in parts. That leaves room for the signature of a gateway beside the longest call.
-const WHOLE_BYTES_MAX: usize = CALL_BYTES_MAX + 256;
+/// The longest entry that can be sent in parts: the longest call, plus a gateway's signature.
+const SPLIT_ENTRY_BYTES_MAX: usize = CALL_BYTES_MAX + 256;
 
-/// One member.
+/// The fuel that a member has left, and the storage that it uses.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Account {
     pub budget: Budget,
-    /// Invariant: the sum over all members is at most the size of the state. The rest is from before the switch.
+    /// The bytes of state that are charged to this member. Invariant: the sum over all members is
+    /// at most the size of the state. The rest was stored before the switch.
     pub stored: u64,
 }
 
-/// The first parts of an entry.
+/// The parts of a split entry that have arrived so far.
 #[derive(Default, Serialize, Deserialize)]
 struct Unfinished {
     id: u64,
@@ -58,17 +60,17 @@ pub(crate) fn put(
 
 impl Account {
     pub fn load(state: &State<'_>, member: &str) -> Result<Account, Fault> {
-        Ok(get(state, ACCOUNT, member.as_bytes())?.unwrap_or_default())
+        Ok(get(state, ACCOUNT_PREFIX, member.as_bytes())?.unwrap_or_default())
     }
 
     pub fn store(&self, state: &mut State<'_>, member: &str) -> Result<(), Fault> {
-        put(state, ACCOUNT, member.as_bytes(), self)
+        put(state, ACCOUNT_PREFIX, member.as_bytes(), self)
     }
 
-    /// A call of this member has changed the size of the state, which was `before`.
+    /// Charges `member` for a call that has changed the state's size from `before` bytes.
     ///
     /// Rows have no owners. So freed bytes count first as the member's own, and the rest as those of all others in proportion.
-    pub fn note_size(
+    pub fn charge_size_change(
         &mut self,
         state: &mut State<'_>,
         member: &str,
@@ -79,14 +81,14 @@ impl Account {
         if state.bytes() >= of_others {
             return Ok(());
         }
-        let rows = state.range_in(Table::Accounts, &[ACCOUNT], &[ACCOUNT + 1])?;
+        let rows = state.range_in(Table::Accounts, &[ACCOUNT_PREFIX], &[ACCOUNT_PREFIX + 1])?;
         let accounts =
             rows.map(|row| row.and_then(|(key, it)| Ok((key[1..].to_vec(), decode(it)?))));
         for (other, mut account) in accounts.collect::<Result<Vec<(_, Account)>, Fault>>()? {
             if other != member.as_bytes() && account.stored > 0 {
                 let left = u128::from(account.stored) * u128::from(state.bytes());
                 account.stored = u64::try_from(left / u128::from(of_others)).unwrap_or(0);
-                put(state, ACCOUNT, &other, &account)?;
+                put(state, ACCOUNT_PREFIX, &other, &account)?;
             }
         }
         Ok(())
@@ -102,14 +104,15 @@ pub(crate) fn add_part(
     member: &str,
     part: &Part,
 ) -> Result<Option<Vec<u8>>, Fault> {
-    let stored = get::<Unfinished>(state, UNFINISHED, member.as_bytes())?;
-    state.change_in(Table::Accounts, &[&[UNFINISHED], member.as_bytes()].concat(), None)?;
+    let stored = get::<Unfinished>(state, UNFINISHED_PREFIX, member.as_bytes())?;
+    state.change_in(Table::Accounts, &[&[UNFINISHED_PREFIX], member.as_bytes()].concat(), None)?;
     let begun = match part.number {
         0 => Some(Unfinished { id: part.id, ..Unfinished::default() }),
         number => stored.filter(|it| (it.id, it.next) == (part.id, number)),
     };
     let begun = begun.filter(|_| part.is_last || part.bytes.len() == PART_BYTES);
-    let Some(mut entry) = begun.filter(|it| it.bytes.len() + part.bytes.len() <= WHOLE_BYTES_MAX)
+    let Some(mut entry) =
+        begun.filter(|it| it.bytes.len() + part.bytes.len() <= SPLIT_ENTRY_BYTES_MAX)
     else {
         return Ok(None);
     };
@@ -118,5 +121,5 @@ pub(crate) fn add_part(
     if part.is_last {
         return Ok(Some(entry.bytes));
     }
-    put(state, UNFINISHED, member.as_bytes(), &entry).map(|()| None)
+    put(state, UNFINISHED_PREFIX, member.as_bytes(), &entry).map(|()| None)
 }

@@ -1,54 +1,53 @@
-//! The text of a record with calls: postcard in base64. Many calls share a record, and so a signature.
+//! Encodes calls as the text of a record: postcard in base64. Many calls share one record.
 
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use ct_codecs::{Base64, Decoder, Encoder};
 use serde::{Deserialize, Serialize};
 
-use crate::ranges::{Numbered, Signature};
-use crate::snapshot::Root;
+use crate::CALL_BYTES_MAX;
+use crate::encoding::{Root, encode};
+use crate::group::{CallGroup, Signature};
 
-/// The longest call. A record has 60 KiB, which are 45 KiB before base64.
-pub const CALL_BYTES_MAX: usize = 45 * 1024 - 64;
-/// What a part takes beside its bytes, and how many of those fit a record.
-const PART_HEAD_BYTES: usize = 20;
-pub(crate) const PART_BYTES: usize = CALL_BYTES_MAX - PART_HEAD_BYTES;
+/// The most bytes that an encoded [`Part`] needs in addition to its payload.
+const PART_OVERHEAD_BYTES: usize = 20;
+pub(crate) const PART_BYTES: usize = CALL_BYTES_MAX - PART_OVERHEAD_BYTES;
 
-/// Tells a batch from all others of its sender.
+/// A random id that distinguishes a batch from the other batches of its sender.
 pub(crate) type Nonce = [u8; 16];
 
 /// The calls of one record.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Batch {
     pub nonce: Nonce,
-    /// By the sender's clock, since a block can be dated back.
+    /// The Unix time on the sender's clock. It is included because a block can be dated back.
     pub time_ms: u64,
     pub entries: Vec<Entry>,
 }
 
-/// Something to run.
+/// One item of a batch: a call for the program, or an instruction for the runner.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[non_exhaustive]
 pub enum Entry {
     Call(Vec<u8>),
-    /// Does nothing. When it has run, so has all that was final before it was written.
+    /// Does nothing. Once it has run, so has every call that was final before it was written.
     Barrier,
-    /// Calls of a gateway.
-    Numbered(Numbered),
+    /// An unsigned group of calls from a gateway.
+    Numbered(CallGroup),
     /// Each member computes the root of its state after this record, if the state has changed.
     Mark,
-    /// The sender's root at the mark of this height.
+    /// The state root that the sender computed for the mark at this height.
     Root(u64, Root),
-    /// From the switch on: calls of a gateway that has a key.
-    Signed(Numbered, Signature),
-    /// From the switch on: a part of an entry that does not fit a record. The entry runs with its last part.
+    /// A signed group of calls from a gateway. Only valid after the switch.
+    Signed(CallGroup, Signature),
+    /// A piece of an entry that does not fit into one record. Only valid after the switch.
     Part(Part),
 }
 
-/// Some bytes of an encoded entry.
+/// A piece of an encoded entry. The entry runs when its last piece arrives.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Part {
-    /// The same in all parts of one entry.
+    /// Identifies the entry that this part belongs to.
     pub(crate) id: u64,
     pub(crate) number: u16,
     pub(crate) is_last: bool,
@@ -56,17 +55,18 @@ pub struct Part {
 }
 
 impl Entry {
-    /// Whether release 0.2.0 does not know it. Before the switch a record with such an entry is skipped, as that release does.
-    pub(crate) fn is_new(&self) -> bool {
+    /// Whether release 0.2.0 cannot decode this entry. Before the switch we skip a record with such
+    /// an entry, as that release does.
+    pub(crate) fn needs_switch(&self) -> bool {
         matches!(self, Entry::Signed(..) | Entry::Part(_))
     }
 
     /// The entry itself if it fits a record, and otherwise its parts.
     pub fn split(self, id: u64) -> Vec<Entry> {
-        if !self.is_new() || self.bytes() <= CALL_BYTES_MAX {
+        if !self.needs_switch() || self.bytes() <= CALL_BYTES_MAX {
             return vec![self];
         }
-        let whole = postcard::to_stdvec(&self).expect("it is plain data");
+        let whole = encode(&self);
         let last = (whole.len() - 1) / PART_BYTES;
         let part = |(bytes, number): (&[u8], u16)| {
             let is_last = usize::from(number) == last;
@@ -75,7 +75,7 @@ impl Entry {
         whole.chunks(PART_BYTES).zip(0..).map(part).collect()
     }
 
-    /// What it takes in a batch at most, so that entries of `CALL_BYTES_MAX` in all fit.
+    /// An upper bound on the encoded size. Entries that add up to `CALL_BYTES_MAX` fit one record.
     pub fn bytes(&self) -> usize {
         match self {
             Entry::Call(bytes) => bytes.len() + 4,
@@ -83,35 +83,34 @@ impl Entry {
             Entry::Barrier | Entry::Mark => 1,
             Entry::Root(..) => 48,
             Entry::Signed(group, _) => group.bytes() + size_of::<Signature>(),
-            Entry::Part(part) => part.bytes.len() + PART_HEAD_BYTES,
+            Entry::Part(part) => part.bytes.len() + PART_OVERHEAD_BYTES,
         }
     }
 }
 
 impl Batch {
-    /// One that is to be written now.
+    /// Creates a batch with a random nonce and the current time.
     pub fn new(entries: Vec<Entry>) -> Batch {
-        Batch { nonce: nonce(), time_ms: now_ms(), entries }
+        Batch { nonce: random_nonce(), time_ms: now_ms(), entries }
     }
 
-    /// With it, the node writes the batch once.
-    pub fn key(&self) -> String {
+    /// The key by which the node recognises a repeated request, and writes the batch only once.
+    pub fn idempotency_key(&self) -> String {
         format!("{:032x}", u128::from_be_bytes(self.nonce))
     }
 
     pub fn to_text(&self) -> String {
-        let bytes = postcard::to_stdvec(self).expect("it is plain data");
-        Base64::encode_to_string(bytes).expect("it is short")
+        Base64::encode_to_string(encode(self)).expect("it is short")
     }
 
-    /// Nothing if it is none. Every member skips such a record.
+    /// Returns `None` if the text is not a batch. Every member skips such a record.
     pub fn parse(text: &str) -> Option<Batch> {
         postcard::from_bytes(&Base64::decode_to_vec(text, None).ok()?).ok()
     }
 }
 
 #[allow(clippy::disallowed_methods, reason = "no program sees it")]
-fn nonce() -> Nonce {
+fn random_nonce() -> Nonce {
     let mut nonce = Nonce::default();
     getrandom::fill(&mut nonce).expect("Linux has random bytes");
     nonce

@@ -1,4 +1,4 @@
-//! The files of a space: its rows, the ranges of gateways, the members' accounts, and how far it has come.
+//! The LMDB database of a key space, and the marker files that have a wrong state rebuilt.
 #![allow(unsafe_code, reason = "a memory map is unsafe to open")]
 
 use std::fs::{self, DirBuilder, File};
@@ -8,56 +8,62 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
+use heed::types::Bytes;
 use heed::{Env, EnvFlags, EnvOpenOptions, RoTxn, RwTxn, WithoutTls};
 use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
-use crate::program::Fault;
-use crate::ranges::{self, encode};
-use crate::state::{Rows, State};
+use crate::encoding::{decode, encode};
+use crate::error::Fault;
 
-/// The map is so many times the size of a space: pages are partly empty, and a transaction copies them.
-const MAP_FACTOR: u64 = 4;
-/// What a 32-bit process can spare.
+/// The limit for the rows of all gateways' ranges together. Above it, new ranges are refused.
+pub(crate) const RANGES_BYTES_MAX: u64 = 64 * 1024 * 1024;
+/// Map size divided by maximum state size. Pages are partly empty, and a transaction copies them.
+const MAP_SIZE_FACTOR: u64 = 4;
+/// The largest memory map. A 32-bit process can spare only 1 GiB of address space.
 const MAP_BYTES_MAX: u64 = if cfg!(target_pointer_width = "32") { 1 << 30 } else { 1 << 40 };
-const HEAD: &[u8] = b"head";
-/// The cursor alone, which is all that release 0.2.0 reads and writes. It is empty after the switch, so that release refuses
-/// the state. Before, it is missing while a transaction is unfinished, so that release builds the state anew.
-const CURSOR: &[u8] = b"cursor";
-/// Files with the height at which the state was found to differ: before it is dropped, and afterwards.
-const DIFFERS: &str = "differs";
-const RECOVERED: &str = "recovered";
-/// A file that has the state dropped because it is not of the node's chain.
-const OTHER_CHAIN: &str = "other-chain";
+const HEAD_KEY: &[u8] = b"head";
+/// The key of the bare cursor, which release 0.2.0 uses in place of the head. After the switch its
+/// value is empty, so 0.2.0 refuses the state. Before the switch it is deleted while a transaction
+/// is unfinished, so 0.2.0 rebuilds the state.
+const CURSOR_KEY: &[u8] = b"cursor";
+/// A marker file with the height at which our state differed from the other members'. It is renamed
+/// to `RECOVERED_FILE` once that state is dropped.
+const DIVERGED_FILE: &str = "differs";
+const RECOVERED_FILE: &str = "recovered";
+/// A marker file which says that the state belongs to another chain and must be dropped.
+const OTHER_CHAIN_FILE: &str = "other-chain";
 
-/// How far a space has come. It is the same at each member, and part of the root.
+type RawTable = heed::Database<Bytes, Bytes>;
+
+/// How far a key space has run its records. It is equal on all members, and part of the root.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Cursor {
     pub topic: String,
-    /// The id and the height of the last record that was run.
+    /// The id of the last record that was run. `height` is the height of its block.
     pub after: Option<String>,
     pub height: u64,
-    /// How many records were run: all, and those below that height.
+    /// How many records were run. `records_below` counts only those in blocks below `height`.
     pub records: u64,
     pub records_below: u64,
-    /// Of the rows, and of the ranges.
+    /// The size of the program's keys and values. `range_bytes` is the size of gateways' ranges.
     pub bytes: u64,
     pub range_bytes: u64,
-    /// The time of the last mark that has counted, and whether a call has come since.
+    /// The block time of the last valid mark. `has_changed` says whether a call has run since.
     pub marked_ms: u64,
     pub has_changed: bool,
     /// The bytes of the records since the last snapshot.
     pub since_snapshot: u64,
 }
 
-/// What is stored with each finished transaction.
+/// The position of the state in the chain, which is stored with each finished transaction.
 #[derive(Debug, Clone, Default, Serialize, Deserialize)]
 pub(crate) struct Head {
     pub cursor: Cursor,
-    /// Whether a record from above the switch has run.
+    /// Whether a record above the height of the switch has run.
     pub is_switched: bool,
-    /// The hash of the block at the cursor's height. It is not known after a snapshot, nor from an older node.
+    /// The hash of the block at the cursor's height. Snapshots and nodes of 0.2.0 do not give it.
     pub block: Option<String>,
 }
 
@@ -69,24 +75,24 @@ pub(crate) enum Table {
     Accounts,
 }
 
-/// What a simulation sets otherwise. No result depends on it.
+/// Settings that only simulations change. The results of calls do not depend on them.
 #[derive(Clone)]
 pub(crate) struct Tuning {
-    /// A transaction with so many changes is spilled.
+    /// The number of changes at which an open transaction is spilled to disk.
     pub changes_max: usize,
-    /// In a simulation nothing is flushed, and the power goes after so many commits.
+    /// In a simulation, the commits left until a power cut. If it is set, nothing is flushed.
     pub commits_left: Option<Arc<AtomicU64>>,
 }
 
-/// An open database. Copies share it.
+/// The open database of a key space. Clones refer to the same database.
 #[derive(Clone)]
 pub(crate) struct Database {
     pub dir: PathBuf,
     pub env: Env<WithoutTls>,
-    tables: [Rows; 3],
+    tables: [RawTable; 3],
     /// The old values of an unfinished transaction (`state.rs`).
-    pub undo: Rows,
-    meta: Rows,
+    pub undo: RawTable,
+    meta: RawTable,
     pub tuning: Tuning,
 }
 
@@ -103,7 +109,7 @@ impl Tuning {
 }
 
 impl Head {
-    /// The tables that are part of the root, in their order.
+    /// The tables that the state root covers, in the order in which they are hashed.
     pub fn tables(&self) -> &'static [Table] {
         match self.is_switched {
             true => &[Table::Ranges, Table::Rows, Table::Accounts],
@@ -113,19 +119,17 @@ impl Head {
 }
 
 impl Database {
-    /// Opens or makes the database of a topic, whose directory is locked. A state that was found to be wrong is dropped, and an
-    /// unfinished transaction is taken back.
+    /// Opens or creates the database of a topic, and drops a state that is marked as wrong. Use
+    /// `state::open_database`, which also rolls back an unfinished transaction.
     pub fn open(
         dir: &Path,
         topic: &str,
         bytes_max: u64,
         tuning: Tuning,
     ) -> Result<(Database, Head), Fault> {
-        drop_if_wrong(dir)?;
-        let bytes = bytes_max
-            .saturating_add(ranges::BYTES_MAX)
-            .saturating_mul(MAP_FACTOR)
-            .min(MAP_BYTES_MAX);
+        drop_state_if_marked(dir)?;
+        let content_bytes = bytes_max.saturating_add(RANGES_BYTES_MAX);
+        let bytes = content_bytes.saturating_mul(MAP_SIZE_FACTOR).min(MAP_BYTES_MAX);
         let mut options = EnvOpenOptions::new().read_txn_without_tls();
         options
             .max_dbs(5)
@@ -147,30 +151,27 @@ impl Database {
             Some(_) => {
                 return Err(Fault::Broken(format!("{} holds no state of {topic}", dir.display())));
             }
-            // A snapshot may have been loaded in part.
+            // Without a head, any rows are left over from an interrupted snapshot load.
             None => {
                 database.clear(&mut txn)?;
                 let cursor = Cursor { topic: topic.to_owned(), ..Cursor::default() };
                 Head { cursor, ..Head::default() }
             }
         };
-        if meta.get(&txn, CURSOR)?.is_some_and(|cursor| !cursor.is_empty()) {
+        if meta.get(&txn, CURSOR_KEY)?.is_some_and(|cursor| !cursor.is_empty()) {
             // Release 0.2.0 may have built the state anew, and has left these tables as they were.
             undo.clear(&mut txn)?;
             database.table(Table::Accounts).clear(&mut txn)?;
         }
-        meta.put(&mut txn, HEAD, &encode(&head))?;
+        meta.put(&mut txn, HEAD_KEY, &encode(&head))?;
         database.commit(txn)?;
-        let mut state = State::new(&database, head.cursor.bytes)?;
-        state.undo()?;
-        state.finish(&head)?;
         Ok((database, head))
     }
 
     /// The head of the last finished transaction.
     fn head(&self, txn: &RoTxn<'_>) -> Result<Option<Head>, Fault> {
-        let head: Option<Head> = self.meta.get(txn, HEAD)?.map(ranges::decode).transpose()?;
-        let Some(cursor) = self.meta.get(txn, CURSOR)?.filter(|it| !it.is_empty()) else {
+        let head: Option<Head> = self.meta.get(txn, HEAD_KEY)?.map(decode).transpose()?;
+        let Some(cursor) = self.meta.get(txn, CURSOR_KEY)?.filter(|it| !it.is_empty()) else {
             return Ok(head);
         };
         // Release 0.2.0 may have moved the cursor since we wrote the head.
@@ -178,28 +179,27 @@ impl Database {
         Ok(head.filter(|it| it.cursor == cursor).or(Some(Head { cursor, ..Head::default() })))
     }
 
-    pub fn table(&self, table: Table) -> Rows {
+    pub fn table(&self, table: Table) -> RawTable {
         self.tables[table as usize]
     }
 
-    /// Deletes everything.
     pub fn clear(&self, txn: &mut RwTxn<'_>) -> Result<(), Fault> {
         let mut all = self.tables.iter().chain([&self.undo, &self.meta]);
         Ok(all.try_for_each(|table| table.clear(txn))?)
     }
 
-    /// Stores the changes together with the head.
+    /// Commits a transaction together with the head that it leads to.
     pub fn finish(&self, mut txn: RwTxn<'_>, head: &Head) -> Result<(), Fault> {
         let cursor = if head.is_switched { Vec::new() } else { encode(&head.cursor) };
-        self.meta.put(&mut txn, CURSOR, &cursor)?;
-        self.meta.put(&mut txn, HEAD, &encode(head))?;
+        self.meta.put(&mut txn, CURSOR_KEY, &cursor)?;
+        self.meta.put(&mut txn, HEAD_KEY, &encode(head))?;
         self.commit(txn)
     }
 
     /// Stores changes that the head does not cover yet. Their old values must be in `undo`.
     pub fn commit_unfinished(&self, mut txn: RwTxn<'_>) -> Result<(), Fault> {
-        if self.meta.get(&txn, CURSOR)?.is_some_and(|cursor| !cursor.is_empty()) {
-            self.meta.delete(&mut txn, CURSOR)?;
+        if self.meta.get(&txn, CURSOR_KEY)?.is_some_and(|cursor| !cursor.is_empty()) {
+            self.meta.delete(&mut txn, CURSOR_KEY)?;
         }
         self.commit(txn)
     }
@@ -213,8 +213,8 @@ impl Database {
     }
 }
 
-fn drop_if_wrong(dir: &Path) -> Result<(), Fault> {
-    if let Some(height) = noted(dir, DIFFERS) {
+fn drop_state_if_marked(dir: &Path) -> Result<(), Fault> {
+    if let Some(height) = read_marker_height(dir, DIVERGED_FILE) {
         if recovered_at(dir) == Some(height) {
             let why = format!(
                 "its state differs again at block {height}; this program may have a bug, or this machine a fault"
@@ -222,21 +222,23 @@ fn drop_if_wrong(dir: &Path) -> Result<(), Fault> {
             return Err(Fault::Broken(why));
         }
         fs::write(dir.join("data.mdb"), [])?;
-        fs::rename(dir.join(DIFFERS), dir.join(RECOVERED))?;
+        fs::rename(dir.join(DIVERGED_FILE), dir.join(RECOVERED_FILE))?;
     }
-    if dir.join(OTHER_CHAIN).exists() {
+    if dir.join(OTHER_CHAIN_FILE).exists() {
         fs::write(dir.join("data.mdb"), [])?;
-        fs::remove_file(dir.join(OTHER_CHAIN))?;
+        fs::remove_file(dir.join(OTHER_CHAIN_FILE))?;
     }
     Ok(())
 }
 
-/// The directory of a space below the data directory of its node. Only from there does the node serve snapshots to other members.
+/// The directory of a key space within its node's data directory. The node serves snapshots to
+/// other members only from there.
 pub fn directory(data_dir: &Path, topic: &str) -> PathBuf {
     data_dir.join("programs").join(topic.replacen(':', "-", 1))
 }
 
-/// Makes a directory for this user alone, and keeps other processes out while the result is held. LMDB would let them take turns.
+/// Creates a private directory, and locks it against other processes until the file is dropped.
+/// LMDB's own lock would let two processes take turns.
 pub fn lock(dir: &Path) -> io::Result<File> {
     DirBuilder::new().recursive(true).mode(0o700).create(dir)?;
     let file = File::create(dir.join("runner.lock"))?;
@@ -246,21 +248,21 @@ pub fn lock(dir: &Path) -> io::Result<File> {
     }
 }
 
-/// Has the state dropped at the next start, because it differs from that of the other members.
-pub(crate) fn note_difference(dir: &Path, height: u64) -> io::Result<()> {
-    fs::write(dir.join(DIFFERS), height.to_string())
+/// Marks the state as different from the other members', so that the next start drops it.
+pub(crate) fn mark_diverged(dir: &Path, height: u64) -> io::Result<()> {
+    fs::write(dir.join(DIVERGED_FILE), height.to_string())
 }
 
-/// Has the state dropped at the next start, because it is not of the node's chain.
-pub(crate) fn note_other_chain(dir: &Path) -> io::Result<()> {
-    fs::write(dir.join(OTHER_CHAIN), [])
+/// Marks the state as belonging to another chain, so that the next start drops it.
+pub(crate) fn mark_other_chain(dir: &Path) -> io::Result<()> {
+    fs::write(dir.join(OTHER_CHAIN_FILE), [])
 }
 
-/// The height at which a state that was dropped had differed.
+/// The height at which the state last diverged from the other members' and was then dropped.
 pub(crate) fn recovered_at(dir: &Path) -> Option<u64> {
-    noted(dir, RECOVERED)
+    read_marker_height(dir, RECOVERED_FILE)
 }
 
-fn noted(dir: &Path, name: &str) -> Option<u64> {
+fn read_marker_height(dir: &Path, name: &str) -> Option<u64> {
     fs::read_to_string(dir.join(name)).ok()?.parse().ok()
 }

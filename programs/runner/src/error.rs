@@ -1,9 +1,8 @@
-//! Why a client of a space gets no result.
+//! The errors that a program returns to the runner, and that the runner returns to clients.
 
 use std::fmt;
 
-use crate::batch::CALL_BYTES_MAX;
-use crate::program::Fault;
+use crate::CALL_BYTES_MAX;
 
 /// Why a call or a read has failed.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -12,15 +11,15 @@ pub enum Error {
     Refused(Vec<u8>),
     /// The call does not fit into a record.
     TooLong,
-    /// The call would take the space beyond its size.
+    /// The call would make the state larger than the program's `BYTES_MAX`.
     Full,
     /// The call is done, but its result was too long to keep until its caller asked again.
     Forgotten,
-    /// The node cannot be used at present, for this reason. A call may still happen.
+    /// The node is unavailable at present, for this reason. A call may still run later.
     Unavailable(String),
-    /// The node has let old calls go that the space has not run.
+    /// The node has pruned old calls that the key space has not run yet.
     Gone,
-    /// The space runs no more on this member, for this reason.
+    /// The key space has stopped on this member, for this reason.
     Stopped(String),
 }
 
@@ -50,3 +49,33 @@ impl From<Fault> for Error {
 }
 
 impl std::error::Error for Error {}
+
+/// Why a call has no effect.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Fault {
+    /// The call is invalid, and every member refuses it. Its caller gets these bytes as the reason.
+    Refused(Vec<u8>),
+    /// This member cannot run the call. Its key space stops, since skipping it would diverge.
+    Broken(String),
+}
+
+impl From<std::io::Error> for Fault {
+    fn from(error: std::io::Error) -> Fault {
+        Fault::Broken(format!("a file cannot be read or written: {error}"))
+    }
+}
+
+impl From<heed::Error> for Fault {
+    fn from(error: heed::Error) -> Fault {
+        Fault::Broken(format!("database error: {error}"))
+    }
+}
+
+impl Fault {
+    pub(crate) fn into_message(self) -> String {
+        match self {
+            Fault::Broken(why) => why,
+            Fault::Refused(reason) => String::from_utf8_lossy(&reason).into_owned(),
+        }
+    }
+}

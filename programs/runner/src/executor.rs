@@ -1,10 +1,11 @@
-//! The thread of one space: has its records run, answers reads between them, and stores state and cursor together.
+//! The thread that runs the records of a key space, answers reads between them, and commits.
 //!
-//! A result need not wait for the disk: its call is in the chain, and is run again after a crash. So a transaction stays open
-//! for a second, which spares the card. Reads come to this thread to see it.
+//! A result need not wait for the disk: its call is in the chain, and runs again after a crash. So
+//! a transaction stays open for a second, which saves flushes. Reads are sent to this thread,
+//! because no other thread can see the open transaction.
 
 use std::collections::BTreeMap;
-use std::thread::JoinHandle;
+use std::thread::{Builder, JoinHandle};
 use std::time::Duration;
 
 use smol::Timer;
@@ -13,106 +14,104 @@ use smol::future::FutureExt;
 
 use crate::batch::{Nonce, now_ms};
 use crate::database::{self, Cursor, Database, Head};
+use crate::error::Fault;
 use crate::log::{Delivery, News, Phase, Sealed};
 use crate::machine::{Machine, Mark, Reply};
-use crate::program::{Fault, Program};
-use crate::progress::Shared;
+use crate::program::Program;
+use crate::progress::SharedProgress;
+use crate::snapshot;
 use crate::state::State;
-use crate::{snapshot, space};
 
-/// A transaction ends after this time, or when it has run records of so many bytes.
-const OPEN: Duration = Duration::from_secs(1);
-const OPEN_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// At an older mark we are catching up, and nobody waits for our root.
+/// How long a transaction stays open at most.
+const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
+/// How many reads may wait for the voters, or for the state to catch up.
+pub(crate) const READS_MAX: usize = 4_096;
+/// We compute no root for a mark older than this: we are catching up, and nobody waits for it.
 const MARK_AGE_MS_MAX: u64 = 600_000;
 
-/// Where the result of an entry goes.
-pub(crate) type Answer = Sender<Reply>;
-/// Looks at the state, and returns whether it is done. It gets the height of the last block if all of that has run.
-pub(crate) type Reader = Box<dyn FnMut(&mut State<'_>, Option<u64>) -> Result<bool, Fault> + Send>;
+pub(crate) type ReplySender = Sender<Reply>;
+/// Reads the state, and returns true if it need not be called again. Its second argument is the
+/// height of the last block, if the state is exactly at the end of that block.
+pub(crate) type PendingRead =
+    Box<dyn FnMut(&mut State<'_>, Option<u64>) -> Result<bool, Fault> + Send>;
 
-/// What the executor is given.
+/// A message to the executor's thread.
 pub(crate) enum Input {
     Delivery(Delivery),
-    /// The node is lower than the state. Reads wait until it has caught up.
-    NodeIsLower,
-    /// The follower connects with the node anew.
+    /// The node's chain is shorter than the state's. Reads wait until the node has caught up.
+    NodeIsBehind,
+    /// The follower is opening a new stream of records from the node.
     NewStream,
-    /// A batch of ours is about to be written.
-    Expect(Nonce, Vec<Answer>),
-    /// Runs now, and after each record until it is done.
-    Read(Reader),
+    /// We are about to write the batch with this nonce. Each entry's result goes to its sender.
+    ExpectBatch(Nonce, Vec<ReplySender>),
+    /// A read that is tried now, and again after each record until it is done.
+    Read(PendingRead),
     /// Replaces the state by the snapshot of this height, and answers with the id of its last record.
-    Load(u64, Sender<Option<String>>),
+    LoadSnapshot(u64, Sender<Option<String>>),
     Stop(String),
 }
 
-/// What cannot be done within a transaction.
-enum Break {
-    Scan(Mark),
-    Load(u64, Sender<Option<String>>),
+/// Work that must wait until the open transaction is committed.
+enum AfterCommit {
+    HashState(Mark),
+    LoadSnapshot(u64, Sender<Option<String>>),
 }
 
-/// The program of a space, and its database.
+/// Runs a program on its database, one input at a time.
 pub(crate) struct Executor<P> {
     machine: Machine<P>,
     database: Database,
-    shared: Shared,
-    expected: BTreeMap<Nonce, Vec<Answer>>,
-    readers: Vec<Reader>,
-    /// Until then reads wait: the state may be empty, or far behind.
+    shared: SharedProgress,
+    reply_senders: BTreeMap<Nonce, Vec<ReplySender>>,
+    readers: Vec<PendingRead>,
+    /// Whether we have reached the node's newest block. Reads wait until we have.
     has_caught_up: bool,
-    /// The height of the last block, while no record of a later one has run.
-    at_end_of: Option<u64>,
-    /// The bytes of the records in the open transaction.
-    unstored: usize,
-    scan: Option<JoinHandle<()>>,
+    /// The height of the last complete block, unless a record of a later block has run since.
+    completed_height: Option<u64>,
+    hash_thread: Option<JoinHandle<()>>,
 }
 
 impl<P: Program> Executor<P> {
-    pub fn new(program: P, (database, head): (Database, Head), shared: Shared) -> Executor<P> {
-        let (expected, readers) = (BTreeMap::new(), Vec::new());
+    pub fn new(program: P, database: Database, head: Head, shared: SharedProgress) -> Executor<P> {
         Executor {
             machine: Machine::new(program, head),
             database,
             shared,
-            expected,
-            readers,
+            reply_senders: BTreeMap::new(),
+            readers: Vec::new(),
             has_caught_up: false,
-            at_end_of: None,
-            unstored: 0,
-            scan: None,
+            completed_height: None,
+            hash_thread: None,
         }
     }
 
-    /// Takes inputs until there are no more, or the space has to stop.
+    /// Handles inputs until the channel closes, or a fault stops the key space.
     pub fn run(&mut self, inputs: &Receiver<Input>) -> Result<(), Fault> {
         let database = self.database.clone();
-        self.tell_progress();
+        self.publish_progress();
         while let Ok(first) = inputs.recv_blocking() {
             let mut state = State::new(&database, self.machine.head.cursor.bytes)?;
-            let (mut next, mut end, mut pause) = (Some(first), Timer::after(OPEN), None);
+            let (mut next, mut end, mut after_commit) =
+                (Some(first), Timer::after(COMMIT_INTERVAL), None);
             while let Some(input) = next {
-                pause = self.take(&mut state, input)?;
-                let is_over = async {
+                after_commit = self.handle_input(&mut state, input)?;
+                let timeout = async {
                     (&mut end).await;
                     None
                 };
-                let more = is_over.or(async { inputs.recv().await.ok() });
-                let goes_on =
-                    pause.is_none() && self.unstored < OPEN_BYTES_MAX && !state.is_large();
-                next = goes_on.then(|| smol::future::block_on(more)).flatten();
+                let more = timeout.or(async { inputs.recv().await.ok() });
+                let stays_open = after_commit.is_none() && !self.machine.must_commit(&state);
+                next = stays_open.then(|| smol::future::block_on(more)).flatten();
             }
-            match std::mem::take(&mut self.unstored) {
-                0 if !state.is_large() => drop(state),
-                _ => state.finish(&self.machine.head)?,
-            }
-            match pause {
-                Some(Break::Scan(Mark { is_kept })) => self.begin_scan(is_kept)?,
-                Some(Break::Load(height, loaded)) => {
+            self.machine.commit(state)?;
+            match after_commit {
+                Some(AfterCommit::HashState(Mark { makes_snapshot })) => {
+                    self.start_hashing(makes_snapshot)?
+                }
+                Some(AfterCommit::LoadSnapshot(height, loaded)) => {
                     self.machine.head = snapshot::load(&database, height)?;
-                    self.tell_progress();
-                    // The space may be ending.
+                    self.publish_progress();
+                    // The follower is gone if the key space is shutting down.
                     let _ = loaded.try_send(self.machine.head.cursor.after.clone());
                 }
                 None => {}
@@ -121,61 +120,62 @@ impl<P: Program> Executor<P> {
         Ok(())
     }
 
-    fn take(&mut self, state: &mut State<'_>, input: Input) -> Result<Option<Break>, Fault> {
-        let (mut pause, mut unseen) = (None, 0);
+    fn handle_input(
+        &mut self,
+        state: &mut State<'_>,
+        input: Input,
+    ) -> Result<Option<AfterCommit>, Fault> {
+        let (mut after_commit, mut first_to_try) = (None, 0);
         match input {
             Input::Stop(why) => return Err(Fault::Broken(why)),
-            Input::Load(height, loaded) => {
-                self.at_end_of = None;
-                return Ok(Some(Break::Load(height, loaded)));
+            Input::LoadSnapshot(height, loaded) => {
+                self.completed_height = None;
+                return Ok(Some(AfterCommit::LoadSnapshot(height, loaded)));
             }
-            Input::Expect(nonce, answers) => {
-                self.expected.retain(|_, answers| !answers.iter().all(Sender::is_closed));
-                self.expected.insert(nonce, answers);
+            Input::ExpectBatch(nonce, answers) => {
+                self.reply_senders.retain(|_, answers| !answers.iter().all(Sender::is_closed));
+                self.reply_senders.insert(nonce, answers);
                 return Ok(None);
             }
             Input::Read(reader) => {
-                unseen = self.readers.len();
+                first_to_try = self.readers.len();
                 self.readers.push(reader);
             }
             Input::NewStream => self.machine.begin_stream(),
-            Input::NodeIsLower => (self.has_caught_up, self.at_end_of) = (false, None),
-            Input::Delivery(Delivery::Switch(height)) => self.take_switch(height)?,
+            Input::NodeIsBehind => (self.has_caught_up, self.completed_height) = (false, None),
+            Input::Delivery(Delivery::Switch(height)) => self.set_switch_height(height)?,
             Input::Delivery(Delivery::Block { height, hash }) => {
-                self.machine.take_block(height, hash);
+                self.machine.set_next_block(height, hash);
                 return Ok(None);
             }
             Input::Delivery(Delivery::News(News::Record(record))) => {
-                pause = self.run_record(state, &record)?
+                after_commit = self.run_record(state, &record)?
             }
             Input::Delivery(Delivery::News(News::Through(height))) => {
-                (self.has_caught_up, self.at_end_of) = (true, Some(height));
-                self.shared.with(|it| {
-                    it.is_switched = self.machine.knows_switch();
-                    (it.through, it.report.phase, it.report.reason) =
-                        (Some(height), Phase::Running, None)
-                });
+                (self.has_caught_up, self.completed_height) = (true, Some(height));
+                self.publish_log_status(Some(height));
             }
         }
         if self.has_caught_up {
-            for mut reader in self.readers.split_off(unseen) {
-                let is_done = Machine::<P>::read(state, |state| reader(state, self.at_end_of))??;
+            for mut reader in self.readers.split_off(first_to_try) {
+                let is_done =
+                    Machine::<P>::read(state, |state| reader(state, self.completed_height))??;
                 self.readers.extend((!is_done).then_some(reader));
             }
-        } else if self.readers.len() > space::READS_MAX {
-            // Its caller is told to try again.
+        } else if self.readers.len() > READS_MAX {
+            // Drop the oldest read. Its caller gets an error and can try again.
             drop(self.readers.remove(0));
         }
-        Ok(pause)
+        Ok(after_commit)
     }
 
-    fn take_switch(&mut self, height: u64) -> Result<(), Fault> {
-        if !self.machine.take_switch(height) {
-            database::note_other_chain(&self.database.dir)?;
+    fn set_switch_height(&mut self, height: u64) -> Result<(), Fault> {
+        if !self.machine.set_switch_height(height) {
+            database::mark_other_chain(&self.database.dir)?;
             let why = "it has run calls above the switch by the old rules, and is rebuilt at the next start";
             return Err(Fault::Broken(why.to_owned()));
         }
-        self.shared.with(|it| it.is_switched = P::HAS_PRICES);
+        self.publish_log_status(None);
         Ok(())
     }
 
@@ -183,65 +183,83 @@ impl<P: Program> Executor<P> {
         &mut self,
         state: &mut State<'_>,
         record: &Sealed,
-    ) -> Result<Option<Break>, Fault> {
-        // If a call stops the space, its caller must wait until the reason is known. So `expected` keeps the answers until here.
+    ) -> Result<Option<AfterCommit>, Fault> {
+        // If a call stops the key space, its caller must not wake before the reason is stored. So
+        // the reply senders stay in the map while the record runs.
         let result = self.machine.run(state, record)?;
         // Another member can copy our nonce.
         let answers =
-            result.nonce.filter(|_| record.is_own).and_then(|it| self.expected.remove(&it));
+            result.nonce.filter(|_| record.is_own).and_then(|it| self.reply_senders.remove(&it));
         for (answer, reply) in answers.iter().flatten().zip(result.replies) {
             // The caller may have gone.
             let _ = answer.try_send(reply);
         }
         for (height, root) in result.roots {
             self.shared.with(|it| {
-                it.at(height).map(|it| *it.roots.entry(record.sender.clone()).or_insert(root))
+                it.comparison_at(height)
+                    .map(|it| *it.roots.entry(record.sender.clone()).or_insert(root))
             });
         }
-        self.at_end_of = None;
-        self.unstored += 1 + record.text.len();
-        self.tell_progress();
-        Ok(result.mark.filter(|_| now_ms() < record.time_ms + MARK_AGE_MS_MAX).map(Break::Scan))
+        self.completed_height = None;
+        self.publish_progress();
+        let is_recent = now_ms() < record.time_ms + MARK_AGE_MS_MAX;
+        Ok(result.mark.filter(|_| is_recent).map(AfterCommit::HashState))
     }
 
-    /// Has the root of the stored state computed on another thread, while calls go on.
-    fn begin_scan(&mut self, is_kept: bool) -> Result<(), Fault> {
-        if !is_kept && self.scan.as_ref().is_some_and(|it| !it.is_finished()) {
+    /// Starts to hash the committed state on another thread, while calls continue.
+    fn start_hashing(&mut self, makes_snapshot: bool) -> Result<(), Fault> {
+        if !makes_snapshot && self.hash_thread.as_ref().is_some_and(|it| !it.is_finished()) {
             return Ok(());
         }
-        self.end_scan();
+        self.join_hash_thread();
         let (database, head, shared) =
             (self.database.clone(), self.machine.head.clone(), self.shared.clone());
-        let cursor = head.cursor.clone();
+        let Cursor { topic, height, .. } = head.cursor.clone();
         let txn = database.env.clone().static_read_txn()?;
-        shared.with(|it| it.compare(cursor.height));
-        self.scan =
-            Some(space::spawn(move || match snapshot::scan(&database, &txn, &head, is_kept) {
+        shared.with(|it| it.start_comparison(height));
+        self.hash_thread = Some(spawn(move || {
+            match snapshot::hash_state(&database, &txn, &head, makes_snapshot) {
                 Ok((root, snapshot)) => shared.with(|it| {
-                    _ = it
-                        .at(cursor.height)
-                        .map(|it| (it.own, it.snapshot) = (Some(root), snapshot))
+                    if let Some(comparison) = it.comparison_at(height) {
+                        (comparison.own_root, comparison.snapshot) = (Some(root), snapshot);
+                    }
                 }),
-                Err(fault) => log::error!(
-                    "{} has no root at block {}: {}",
-                    cursor.topic,
-                    cursor.height,
-                    space::reason(fault)
-                ),
-            })?);
+                Err(fault) => {
+                    log::error!("{topic} has no root at block {height}: {}", fault.into_message())
+                }
+            }
+        })?);
         Ok(())
     }
 
     /// Waits until no other thread uses the database.
-    pub fn end_scan(&mut self) {
+    pub fn join_hash_thread(&mut self) {
         // A panic has been reported already.
-        let _ = self.scan.take().map(JoinHandle::join);
+        let _ = self.hash_thread.take().map(JoinHandle::join);
     }
 
-    fn tell_progress(&self) {
+    /// Tells the other threads whether the log has made the switch, and up to which height we have
+    /// caught up. A new stream has not said so yet, so the last answer stands while we reconnect.
+    fn publish_log_status(&self, through: Option<u64>) {
+        self.shared.with(|it| {
+            it.knows_switch = self.machine.knows_switch();
+            if through.is_some() {
+                (it.caught_up_to, it.report.phase, it.report.reason) =
+                    (through, Phase::Running, None);
+            }
+        });
+    }
+
+    fn publish_progress(&self) {
         let Cursor { height, bytes, has_changed, .. } = self.machine.head.cursor;
         self.shared.with(|it| {
             (it.report.height, it.report.bytes, it.has_changed) = (height, bytes, has_changed)
         });
     }
+}
+
+#[allow(clippy::disallowed_methods, reason = "a program must never hold up its clients")]
+pub(crate) fn spawn(work: impl FnOnce() + Send + 'static) -> Result<JoinHandle<()>, Fault> {
+    let thread = Builder::new().name("space".to_owned()).spawn(work);
+    thread.map_err(|error| Fault::Broken(format!("no thread: {error}")))
 }

@@ -1,22 +1,78 @@
-//! Runs a [`Program`] on the order that the members of a network agree on (`docs/internals/programs.md`).
+//! Runs your own replicated state machine on a hypernode network.
 //!
-//! A *call* is some bytes in a record. Each member runs the sealed calls of a *key space* in the same order on its own
-//! [`State`], and so all come to the same one. A [`Space`] does that for one key space, on threads of its own.
+//! # Overview
 //!
-//! Read `space.rs` first. `machine.rs` runs the calls on the thread of `executor.rs`, `follower.rs` brings them, `writer.rs` has them
-//! written, and `keeper.rs` compares the state with that of the other members.
+//! You implement [`Program`], which says what one [`Call`] does to a [`State`], an ordered map of
+//! bytes. Calls are written into the network's log. Every member runs the final calls in the same
+//! order, so all arrive at the same state. One instance of a program is a *key space*.
+//!
+//! A [`Space`] runs a key space on one member, on threads of its own. It stores the state, compares
+//! it with the other members', and lets a newcomer start from a snapshot. Write with
+//! [`Space::call`] and read with [`Space::read`]. A space reaches the network through a [`Log`],
+//! which is usually the local [`Node`].
+//!
+//! # Example
+//!
+//! This program gives each name to the first member that asks for it. `main` tests it without a
+//! network, and `claim` shows how to use it beside a running node.
+//!
+//! ```
+//! use std::{error::Error, path::Path};
+//!
+//! use hypernode_runner::{Call, Fault, Node, Program, Space, State, topic, with_state};
+//!
+//! struct Names;
+//!
+//! impl Program for Names {
+//!     const NAME: &'static str = "names1";
+//!     const BYTES_MAX: u64 = 1024 * 1024;
+//!     const HAS_PRICES: bool = true;
+//!
+//!     fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault> {
+//!         if state.get(call.bytes)?.is_some() {
+//!             return Err(Fault::Refused(b"that name is taken".to_vec()));
+//!         }
+//!         state.put(call.bytes, call.sender.as_bytes())?;
+//!         Ok(b"it is yours".to_vec())
+//!     }
+//! }
+//!
+//! async fn claim(socket: &Path, name: &str) -> Result<Vec<u8>, Box<dyn Error>> {
+//!     let node = Node::at(socket);
+//!     let dir = node.directory(&topic(Names::NAME, "default")?).await?;
+//!     let space = Space::open(&dir, "default", Names, node)?;
+//!     Ok(space.call(name.into()).await?)
+//! }
+//!
+//! fn main() -> Result<(), Fault> {
+//!     let call = |sender| Call { sender, time_ms: 0, block_time_ms: 0, bytes: b"garden" };
+//!     with_state::<Names, _>(tempfile::tempdir()?.path(), |state| {
+//!         assert_eq!(Names.run(state, &call("anna"))?, b"it is yours");
+//!         assert!(matches!(Names.run(state, &call("ben")), Err(Fault::Refused(_))));
+//!         assert_eq!(state.get(b"garden")?, Some(&b"anna"[..]));
+//!         Ok(())
+//!     })
+//! }
+//! ```
+//!
+//! # Further reading
+//!
+//! `docs/use/own-program.md` has the rules for programs, and `examples/bank.rs` is a complete one.
+//! *The switch* is the height at which a network adopts the rules of version 0.3, such as fuel.
+//! `docs/internals/programs.md` explains the design. In the source, start with `space.rs`.
 
 pub mod access;
 mod accounts;
-mod alone;
 mod batch;
+mod checker;
 mod database;
+mod encoding;
 mod error;
 mod executor;
 mod follower;
 mod fuel;
+mod group;
 pub mod http;
-mod keeper;
 mod log;
 mod machine;
 mod node;
@@ -28,17 +84,23 @@ pub mod ranges;
 pub mod simulation;
 mod snapshot;
 mod space;
+mod standalone;
 mod state;
 mod writer;
 
-pub use alone::{find_call, with_state, write_call};
-pub use batch::{CALL_BYTES_MAX, now_ms};
+pub use batch::now_ms;
 pub use database::{directory, lock};
-pub use error::Error;
+pub use error::{Error, Fault};
 pub use fuel::CALL_FUEL_MAX;
 pub use log::{Agreement, Delivery, Location, Log, News, Outlook, Phase, Report, Sealed, Snapshot};
 pub use node::Node;
-pub use program::{Call, Fault, Program};
+pub use program::{Call, Program};
 pub use snapshot::snapshot_file;
 pub use space::{Space, topic};
+pub use standalone::{find_call, with_state, write_call};
 pub use state::{KEY_BYTES_MAX, Row, State};
+
+/// The maximum size of a call. A record holds 60 KiB of text, which is 45 KiB before base64.
+pub const CALL_BYTES_MAX: usize = 45 * 1024 - 64;
+/// The maximum length of a record's topic. A test in the node ties it to the core's limit.
+pub const TOPIC_BYTES_MAX: usize = 32;

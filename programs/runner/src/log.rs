@@ -1,4 +1,4 @@
-//! What a space needs of a node, and what it tells it.
+//! The interface between a key space and its node, and the values that pass through it.
 
 use std::collections::BTreeMap;
 
@@ -6,24 +6,30 @@ use serde::{Deserialize, Serialize};
 
 use crate::error::Error;
 
-/// The agreed order of records, and the way to the other members. [`Node`](crate::Node) is the real one.
+/// The replicated log of records, as a key space uses it. [`Node`](crate::Node) implements it.
 #[allow(async_fn_in_trait, reason = "its futures stay on the thread that has made them")]
 pub trait Log: Send + 'static {
-    /// Has these texts written in their order. With the same key they are written once, however often this is called.
+    /// Writes one record for each text, in order. A repeat with the same `key` writes nothing.
     async fn write(&self, topic: &str, key: &str, texts: &[String]) -> Result<(), Error>;
 
-    /// Hands over each sealed record of a topic after the one with this id, or from the first on. Ends only when it fails, and with
-    /// [`Error::Gone`] if old records are missing. [`Error::Stopped`] stops the space.
-    async fn follow(&self, topic: &str, after: Option<&str>, take: impl AsyncFnMut(News)) -> Error;
+    /// Streams the sealed records of a topic, after the id `after` or from the start. Returns only
+    /// on failure: [`Error::Gone`] if records were pruned, [`Error::Stopped`] to stop the space.
+    async fn follow(
+        &self,
+        topic: &str,
+        after: Option<&str>,
+        deliver: impl AsyncFnMut(News),
+    ) -> Error;
 
-    /// The same, with what a space must know about the chain. A log that does not tell it never makes the switch.
+    /// Like [`Log::follow`], but also delivers block hashes and the height of the switch (§22).
+    /// With this default, the key space keeps the rules from before the switch.
     async fn follow_chain(
         &self,
         topic: &str,
         after: Option<&str>,
-        mut take: impl AsyncFnMut(Delivery),
+        mut deliver: impl AsyncFnMut(Delivery),
     ) -> Error {
-        self.follow(topic, after, async |news| take(Delivery::News(news)).await).await
+        self.follow(topic, after, async |news| deliver(Delivery::News(news)).await).await
     }
 
     /// Which block is final at a height.
@@ -31,15 +37,16 @@ pub trait Log: Send + 'static {
         Ok(Location::Unknown)
     }
 
-    /// A height above which no block was final anywhere before this call.
+    /// Returns a height that covers every block that was final on any member before this call.
     async fn fresh(&self) -> Result<u64, Error>;
 
-    /// The same, or nothing if the voters cannot be asked although they run. Only then does a read write a record in its place.
+    /// Like [`Log::fresh`], but returns `None` if the voters are running and cannot be asked. A
+    /// linearizable read then writes a barrier instead.
     async fn fresh_if_possible(&self) -> Result<Option<u64>, Error> {
         Ok(self.fresh().await.ok())
     }
 
-    /// Says how the space is.
+    /// Reports the key space's status to the node, which answers with the voters and snapshots.
     async fn report(&self, report: &Report) -> Result<Outlook, Error>;
 
     /// Tells all members that this one holds a snapshot.
@@ -50,7 +57,7 @@ pub trait Log: Send + 'static {
     -> Result<Vec<u8>, Error>;
 }
 
-/// What following a topic brings.
+/// An item of the stream that [`Log::follow`] delivers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum News {
     Record(Sealed),
@@ -58,12 +65,12 @@ pub enum News {
     Through(u64),
 }
 
-/// What following a topic brings, with what is newer than [`News`].
+/// An item of the stream that [`Log::follow_chain`] delivers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Delivery {
     News(News),
-    /// The height of the switch. It comes before any record above that height.
+    /// The height above which the rules of 0.3 apply. It comes before any record above it.
     Switch(u64),
     /// The hash of the block whose records come next.
     Block {
@@ -72,13 +79,13 @@ pub enum Delivery {
     },
 }
 
-/// What a log has at a height.
+/// The answer to the question which block is final at a height.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum Location {
     /// The hash of a final block.
     Block(String),
-    /// Its newest final block is at this lower height.
+    /// The node has not reached the height yet. Its newest final block is at this one.
     NodeIsLower(u64),
     /// The block is pruned, or the log cannot tell.
     Unknown,
@@ -87,9 +94,9 @@ pub enum Location {
 /// A record that is final.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sealed {
-    /// Its place in the order, the same at each member.
+    /// Identifies the record's position in the log. It is the same on every member.
     pub id: String,
-    /// Of its block.
+    /// The height of the record's block.
     pub height: u64,
     /// The public key of its writer, in hex.
     pub sender: String,
@@ -100,47 +107,47 @@ pub struct Sealed {
     pub text: String,
 }
 
-/// A file with the state of a space.
+/// Describes a file that holds the whole state of a key space.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Snapshot {
     pub topic: String,
-    /// It stands for all records below this height, which are so many.
+    /// The snapshot covers all records below this height. `records` is their number.
     pub height: u64,
     pub records: u64,
-    /// Its length, and its hash in hex.
+    /// The length of the file. `root` is its hash, in hex.
     pub bytes: u64,
     pub root: String,
 }
 
-/// How a space is on this member.
+/// The status of a key space on this member.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Report {
     pub topic: String,
     pub phase: Phase,
-    /// Why it has stopped, or what it waits for.
+    /// Why the key space has stopped, or what it is waiting for.
     pub reason: Option<String>,
-    /// Of the last record that was run.
+    /// The block height of the last record that was run.
     pub height: u64,
-    /// Of all keys and values.
+    /// The total size of all keys and values.
     pub bytes: u64,
-    /// The last comparison since the process has started.
+    /// The latest comparison of state roots since this process started.
     pub agreement: Option<Agreement>,
     /// The height at which its state has last differed from the others', and was replaced.
     pub recovered_at: Option<u64>,
 }
 
-/// What a space does.
+/// Whether a key space is catching up, running or stopped.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Phase {
-    /// It fetches a snapshot, or runs older calls.
+    /// The key space is fetching a snapshot, replaying older calls, or waiting for its node.
     #[default]
     Starting,
     Running,
     Stopped,
 }
 
-/// The root of the state at a height, and the public keys of the members that have written the same or another.
+/// Our state root at a height, and the public keys of the members that agree and that disagree.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Agreement {
     pub height: u64,
@@ -149,7 +156,7 @@ pub struct Agreement {
     pub other: Vec<String>,
 }
 
-/// What a node knows that its spaces need.
+/// The node's answer to a status report: what a key space needs to know about the network.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Outlook {
     /// The weight of each voter, by its public key in hex.

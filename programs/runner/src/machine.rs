@@ -1,4 +1,4 @@
-//! Runs the records of one space on its state. All members must come to the same result, so there is no clock and no thread here.
+//! Runs records on the state of a key space. It must be deterministic: no clock, no threads.
 //!
 //! Records up to the height of the switch run as in release 0.2.0. Those above it pay fuel (`fuel.rs`), are charged for their bytes
 //! (`accounts.rs`), and may have entries that are signed or in parts.
@@ -6,92 +6,96 @@
 use crate::accounts::{self, Account};
 use crate::batch::{Batch, Entry, Nonce};
 use crate::database::Head;
-use crate::error::Error;
+use crate::encoding::Root;
+use crate::error::{Error, Fault};
 use crate::fuel::{self, CALL_FUEL_MAX, Meter, NoFuel, READ_FUEL_MAX};
 use crate::log::Sealed;
-use crate::program::{Call, Fault, Program};
-use crate::ranges::{self, Numbered, Outcome, Ran, Signature, Writer};
-use crate::snapshot::Root;
+use crate::program::{Call, Program};
+use crate::ranges::{self, CallGroup, GroupResult, GroupSender, Outcome, Signature};
 use crate::state::{Caller, State};
 
-/// Marks count only so far apart, since any member can write them.
-pub(crate) const MARK_MS_MIN: u64 = 5_000;
-/// At a mark each member hashes the whole state. So from the switch on, they are a millisecond farther apart for so many bytes.
+/// The minimum time between two marks. Closer ones are ignored, since any member can write them.
+pub(crate) const MARK_INTERVAL_MS_MIN: u64 = 5_000;
+/// Each mark makes all members hash the whole state. So after the switch, the minimum time between
+/// marks grows by a millisecond for this many bytes of state.
 const BYTES_PER_MARK_MS: u64 = 2_048;
-/// A snapshot is made when the records since the last one are this part of the state. So snapshots cost a card little.
-const SNAPSHOT_PART: u64 = 4;
+/// A snapshot is due when the records since the last one add up to the state's size divided by
+/// this. That bounds what snapshots write to disk.
+const SNAPSHOT_DIVISOR: u64 = 4;
+/// A transaction is committed once it has run this many bytes of records.
+const UNCOMMITTED_BYTES_MAX: usize = 4 * 1024 * 1024;
 
-/// What the writer of an entry is told.
+/// The result of an entry, or `NoFuel` if it has not run and must be written again later.
 pub type Reply = Result<Result<Vec<u8>, Error>, NoFuel>;
 
-/// A program, and how far its state has come.
+/// A program, together with the position that its state has reached.
 pub(crate) struct Machine<P> {
     program: P,
     pub head: Head,
-    /// The height of the switch, once the log has named it.
-    switch: Option<u64>,
-    /// The height and the hash of the block that the log has named last.
+    /// The height of the switch, once the log has delivered it.
+    switch_height: Option<u64>,
+    /// The height and hash of the block that the log has announced last.
     block: Option<(u64, String)>,
+    /// The size of the records in the open transaction. Invariant: 0 only if it has run none.
+    uncommitted_bytes: usize,
 }
 
-/// What came of a record.
 #[derive(Default)]
 pub(crate) struct RecordResult {
-    /// Nothing if it is no batch.
+    /// The nonce of the record's batch, or `None` if its text is not a batch.
     pub nonce: Option<Nonce>,
-    /// One for each entry, if the record is our own.
+    /// One reply for each entry if this member wrote the record, otherwise none.
     pub replies: Vec<Reply>,
-    /// The roots that its sender has written, with their heights.
+    /// The state roots that the record announces, each with the height of its mark.
     pub roots: Vec<(u64, Root)>,
     pub mark: Option<Mark>,
 }
 
-/// The state after a record is to be hashed.
+/// A request to compute the state root after a record.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Mark {
-    /// Whether it becomes a snapshot, too.
-    pub is_kept: bool,
+    pub makes_snapshot: bool,
 }
 
-/// The calls of one record.
-struct Calls<'a, P> {
+/// Runs the entries of one record, and charges its sender for them.
+struct BatchRunner<'a, P> {
     program: &'a P,
     record: &'a Sealed,
     time_ms: u64,
-    /// That of the sender, from the switch on.
+    /// The sender's account, or `None` before the switch.
     account: Option<Account>,
 }
 
 impl<P: Program> Machine<P> {
     pub fn new(program: P, head: Head) -> Machine<P> {
-        Machine { program, head, switch: None, block: None }
+        Machine { program, head, switch_height: None, block: None, uncommitted_bytes: 0 }
     }
 
-    /// Takes the height of the switch. Returns false if records above it have run by the old rules.
-    pub fn take_switch(&mut self, height: u64) -> bool {
-        self.switch = P::HAS_PRICES.then_some(height);
+    /// Sets the height of the switch. Returns false if records above it have run by the old rules.
+    pub fn set_switch_height(&mut self, height: u64) -> bool {
+        self.switch_height = P::HAS_PRICES.then_some(height);
         !P::HAS_PRICES || self.head.is_switched || self.head.cursor.height <= height
     }
 
-    /// Forgets what the log has said. It may have been restored to before the switch.
+    /// Forgets the switch and the announced block, since the node may have been restored since.
     pub fn begin_stream(&mut self) {
-        (self.switch, self.block) = (None, None);
+        (self.switch_height, self.block) = (None, None);
     }
 
     /// Whether records that are written now will run by the rules of the switch.
     pub fn knows_switch(&self) -> bool {
-        self.switch.is_some()
+        self.switch_height.is_some()
     }
 
-    /// Takes the hash of the block whose records come next.
-    pub fn take_block(&mut self, height: u64, hash: String) {
+    /// Remembers the hash of the block whose records come next.
+    pub fn set_next_block(&mut self, height: u64, hash: String) {
         self.block = Some((height, hash));
     }
 
     pub fn run(&mut self, state: &mut State<'_>, record: &Sealed) -> Result<RecordResult, Fault> {
-        self.head.is_switched |= self.switch.is_some_and(|switch| record.height > switch);
+        self.head.is_switched |= self.switch_height.is_some_and(|height| record.height > height);
         let is_known =
-            |batch: &Batch| self.head.is_switched || !batch.entries.iter().any(Entry::is_new);
+            |batch: &Batch| self.head.is_switched || !batch.entries.iter().any(Entry::needs_switch);
         let batch = Batch::parse(&record.text).filter(is_known);
         let mut result = self.run_batch(state, record, batch.as_ref())?;
         let Head { cursor, is_switched, block } = &mut self.head;
@@ -102,20 +106,35 @@ impl<P: Program> Machine<P> {
             *block = Some(hash);
         }
         (cursor.after, cursor.bytes) = (Some(record.id.clone()), state.bytes());
+        self.uncommitted_bytes += 1 + record.text.len();
         cursor.records += 1;
         cursor.since_snapshot += record.text.len() as u64;
-        let pause_ms = MARK_MS_MIN + u64::from(*is_switched) * cursor.bytes / BYTES_PER_MARK_MS;
+        let pause_ms =
+            MARK_INTERVAL_MS_MIN + u64::from(*is_switched) * cursor.bytes / BYTES_PER_MARK_MS;
         let is_marked = batch.is_some_and(|it| it.entries.contains(&Entry::Mark));
         if is_marked && cursor.has_changed && record.time_ms >= cursor.marked_ms + pause_ms {
-            let is_kept = cursor.since_snapshot * SNAPSHOT_PART >= cursor.bytes;
+            let makes_snapshot = cursor.since_snapshot * SNAPSHOT_DIVISOR >= cursor.bytes;
             (cursor.marked_ms, cursor.has_changed) = (record.time_ms, false);
-            cursor.since_snapshot *= u64::from(!is_kept);
-            result.mark = Some(Mark { is_kept });
+            cursor.since_snapshot *= u64::from(!makes_snapshot);
+            result.mark = Some(Mark { makes_snapshot });
         }
         Ok(result)
     }
 
-    /// Lets a reader look at the state, and takes back what it changes.
+    /// Whether the open transaction has grown so large that it must end before the next record.
+    pub fn must_commit(&self, state: &State<'_>) -> bool {
+        self.uncommitted_bytes >= UNCOMMITTED_BYTES_MAX || state.is_large()
+    }
+
+    /// Ends the open transaction. One that has only served reads is dropped, which saves a flush.
+    pub fn commit(&mut self, state: State<'_>) -> Result<(), Fault> {
+        match std::mem::take(&mut self.uncommitted_bytes) {
+            0 if !state.is_large() => Ok(()),
+            _ => state.finish(&self.head),
+        }
+    }
+
+    /// Runs `read` with the fuel limit of a read, and rolls back whatever it changes.
     pub fn read<T>(
         state: &mut State<'_>,
         read: impl FnOnce(&mut State<'_>) -> T,
@@ -123,7 +142,7 @@ impl<P: Program> Machine<P> {
         let limit = if P::HAS_PRICES { READ_FUEL_MAX } else { u64::MAX };
         (state.meter, state.caller) = (Meter::new(limit, P::TOO_COSTLY), Caller::Reader);
         let found = read(state);
-        state.undo().map(|()| found)
+        state.roll_back().map(|()| found)
     }
 
     fn run_batch(
@@ -134,28 +153,28 @@ impl<P: Program> Machine<P> {
     ) -> Result<RecordResult, Fault> {
         let account = self.head.is_switched.then(|| Account::load(state, &record.sender));
         let time_ms = record.time_ms.max(batch.map_or(0, |it| it.time_ms));
-        let mut calls =
-            Calls { program: &self.program, record, time_ms, account: account.transpose()? };
-        calls.account.iter_mut().for_each(|it| it.budget.refill::<P>(record.time_ms));
+        let mut runner =
+            BatchRunner { program: &self.program, record, time_ms, account: account.transpose()? };
+        runner.account.iter_mut().for_each(|it| it.budget.refill(P::FUEL_PER_MS, record.time_ms));
         let mut result =
             RecordResult { nonce: batch.map(|it| it.nonce), ..RecordResult::default() };
         for entry in batch.iter().flat_map(|it| &it.entries) {
             if let Entry::Root(height, root) = entry {
                 result.roots.push((*height, *root));
             }
-            let reply = calls.run_entry(state, &mut self.head, entry)?;
-            calls.pay(fuel::ENTRY_FUEL);
-            state.keep();
+            let reply = runner.run_entry(state, &mut self.head, entry)?;
+            runner.pay(fuel::ENTRY_FUEL);
+            state.set_savepoint();
             result.replies.extend(record.is_own.then_some(reply));
         }
-        calls.pay(fuel::of_record(record.text.len()));
-        calls.account.iter().try_for_each(|account| account.store(state, &record.sender))?;
-        state.keep();
+        runner.pay(fuel::record_cost(record.text.len()));
+        runner.account.iter().try_for_each(|account| account.store(state, &record.sender))?;
+        state.set_savepoint();
         Ok(result)
     }
 }
 
-impl<P: Program> Calls<'_, P> {
+impl<P: Program> BatchRunner<'_, P> {
     fn run_entry(
         &mut self,
         state: &mut State<'_>,
@@ -165,7 +184,7 @@ impl<P: Program> Calls<'_, P> {
         let is_call = !matches!(entry, Entry::Barrier | Entry::Mark | Entry::Root(..));
         head.cursor.has_changed |= is_call;
         let budget = self.account.as_ref().filter(|_| is_call).map(|it| &it.budget);
-        if let Some(Err(wait)) = budget.map(|it| it.check::<P>()) {
+        if let Some(Err(wait)) = budget.map(|it| it.check(P::FUEL_PER_MS)) {
             return Ok(Err(wait));
         }
         match entry {
@@ -175,8 +194,8 @@ impl<P: Program> Calls<'_, P> {
             Entry::Signed(group, signature) => self.run_group(state, head, group, Some(signature)),
             Entry::Part(part) => {
                 let whole = accounts::add_part(state, &self.record.sender, part)?;
-                state.keep();
-                self.pay(fuel::of_change(2 * part.bytes.len()));
+                state.set_savepoint();
+                self.pay(fuel::write_cost(2 * part.bytes.len()));
                 match whole.and_then(|bytes| postcard::from_bytes(&bytes).ok()) {
                     Some(entry @ Entry::Signed(..)) => self.run_entry(state, head, &entry),
                     // An earlier part was refused for lack of fuel, so the writer must begin again.
@@ -191,7 +210,7 @@ impl<P: Program> Calls<'_, P> {
         &mut self,
         state: &mut State<'_>,
         head: &mut Head,
-        group: &Numbered,
+        group: &CallGroup,
         signature: Option<&Signature>,
     ) -> Result<Reply, Fault> {
         let record = self.record;
@@ -204,18 +223,18 @@ impl<P: Program> Calls<'_, P> {
             }
             budget.pay(price, allowance);
         }
-        let ran = if signature.is_some_and(|it| !it.is_for(&head.cursor.topic, group)) {
-            Ok(Ran::Taken)
+        let result = if signature.is_some_and(|it| !it.is_valid_for(&head.cursor.topic, group)) {
+            Ok(GroupResult::Taken)
         } else {
             let key = signature.map(|it| it.key);
-            let writer = head.is_switched.then_some(Writer { member: &record.sender, key });
+            let sender = head.is_switched.then_some(GroupSender { member: &record.sender, key });
             let run = |state: &mut State<'_>, call: &[u8]| {
                 self.pay(fuel::ENTRY_FUEL);
                 self.run_call(state, call)
             };
-            group.run(state, writer, &mut head.cursor.range_bytes, run)?
+            group.run(state, sender, &mut head.cursor.range_bytes, run)?
         };
-        Ok(ran.map(|ran| Ok(ranges::encode(&ran))))
+        Ok(result.map(|result| Ok(ranges::encode(&result))))
     }
 
     fn run_call(
@@ -226,14 +245,14 @@ impl<P: Program> Calls<'_, P> {
         let Sealed { sender, time_ms: block_time_ms, .. } = self.record;
         let call = Call { sender, time_ms: self.time_ms, block_time_ms: *block_time_ms, bytes };
         let Some(account) = &mut self.account else {
-            (state.meter, state.caller) = (Meter::free(), Caller::OldCall);
+            (state.meter, state.caller) = (Meter::unlimited(), Caller::UnmeteredCall);
             return run_program(self.program, state, &call).map(Ok);
         };
-        if let Err(wait) = account.budget.check::<P>() {
+        if let Err(wait) = account.budget.check(P::FUEL_PER_MS) {
             return Ok(Err(wait));
         }
-        let (allowance, extra) =
-            (fuel::allowance(bytes.len(), P::FUEL_PER_BYTE), account.budget.check_extra());
+        let allowance = fuel::allowance(bytes.len(), P::FUEL_PER_BYTE);
+        let extra = account.budget.check_extra();
         let limit = if extra.is_ok() { CALL_FUEL_MAX } else { allowance };
         state.meter = Meter::new(limit, P::TOO_COSTLY);
         state.meter.allows_prepaid = extra.is_ok();
@@ -242,15 +261,15 @@ impl<P: Program> Calls<'_, P> {
         let outcome = run_program(self.program, state, &call)?;
         let wasted = if matches!(outcome, Outcome::Done(_)) { 0 } else { state.meter.prepaid };
         account.budget.pay(state.meter.used() + wasted, allowance);
-        account.note_size(state, sender, before)?;
-        state.keep();
+        account.charge_size_change(state, sender, before)?;
+        state.set_savepoint();
         Ok(match extra {
             Err(wait) if state.meter.refusal().is_some() => Err(wait),
             Ok(()) | Err(_) => Ok(outcome),
         })
     }
 
-    /// Pays for work of the runner, that is in proportion to the record.
+    /// Charges the sender's large budget for the runner's own work, such as decoding.
     fn pay(&mut self, fuel: u64) {
         self.account.iter_mut().for_each(|it| it.budget.pay(fuel, fuel));
     }
@@ -268,8 +287,8 @@ fn run_program<P: Program>(
         (Ok(result), None) => Outcome::Done(result),
     };
     match outcome {
-        Outcome::Done(_) => state.keep(),
-        Outcome::Refused(_) | Outcome::Full | Outcome::Forgotten => state.undo()?,
+        Outcome::Done(_) => state.set_savepoint(),
+        Outcome::Refused(_) | Outcome::Full | Outcome::Forgotten => state.roll_back()?,
     }
     Ok(outcome)
 }

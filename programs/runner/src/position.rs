@@ -4,54 +4,61 @@
 use std::io;
 use std::path::Path;
 
+use crate::database::{self, Head};
 use crate::error::Error;
 use crate::log::{Location, Log};
-use crate::{database, snapshot};
+use crate::snapshot;
 
-/// The block of the last record that a state has run.
-#[derive(Debug, Clone, Default, PartialEq, Eq)]
+/// The last record that a state has run, and the height and hash of its block.
+#[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Position {
+    /// The record's id, or `None` if the state is empty.
+    pub after: Option<String>,
     pub height: u64,
     pub block: Option<String>,
 }
 
-/// How a state stands to the chain of its node.
+/// The result of comparing a state's position with the chain of its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-#[non_exhaustive]
-pub enum Standing {
-    /// Nothing speaks against going on.
-    Fits,
+pub(crate) enum ChainMatch {
+    /// The node has the same block, or nothing shows that it has another.
+    SameChain,
     /// The node is only at this height, and may still catch up.
-    NodeIsLower(u64),
+    NodeIsBehind(u64),
     /// Another block is final at the height of the state, or no member has one there.
     OtherChain,
 }
 
 impl Position {
-    /// Asks the node, and the voters if the node is lower. `is_lower` is told before that second question, which can take long.
-    pub async fn standing(
+    pub fn new(Head { cursor, block, .. }: &Head) -> Position {
+        Position { after: cursor.after.clone(), height: cursor.height, block: block.clone() }
+    }
+
+    /// Compares this position with the node's chain. If the node is behind, this calls `on_behind`
+    /// with its height and then asks the voters, which can take long.
+    pub async fn compare_with_chain(
         &self,
         log: &impl Log,
-        is_lower: impl FnOnce(u64),
-    ) -> Result<Standing, Error> {
+        on_behind: impl FnOnce(u64),
+    ) -> Result<ChainMatch, Error> {
         Ok(match log.locate(self.height).await? {
             Location::Block(hash) if self.block.as_ref().is_some_and(|own| *own != hash) => {
-                Standing::OtherChain
+                ChainMatch::OtherChain
             }
-            Location::Block(_) | Location::Unknown => Standing::Fits,
+            Location::Block(_) | Location::Unknown => ChainMatch::SameChain,
             Location::NodeIsLower(height) => {
-                is_lower(height);
+                on_behind(height);
                 match log.fresh().await {
-                    Ok(newest) if newest < self.height => Standing::OtherChain,
-                    Ok(_) | Err(_) => Standing::NodeIsLower(height),
+                    Ok(newest) if newest < self.height => ChainMatch::OtherChain,
+                    Ok(_) | Err(_) => ChainMatch::NodeIsBehind(height),
                 }
             }
         })
     }
 }
 
-/// Has a state of another chain dropped at the next start. Of its snapshots only those stay that our chain has agreed on.
-pub(crate) fn give_up(dir: &Path, agreed: &[u64]) -> io::Result<()> {
+/// Marks a state of another chain to be dropped, and deletes its snapshots except the `agreed`.
+pub(crate) fn discard_state(dir: &Path, agreed: &[u64]) -> io::Result<()> {
     snapshot::delete_all_but(dir, agreed)?;
-    database::note_other_chain(dir)
+    database::mark_other_chain(dir)
 }

@@ -1,24 +1,26 @@
-//! What a program is.
+//! The trait that a program implements, and the calls that it receives.
 
+use crate::error::Fault;
 use crate::state::State;
 
-/// Changes a state by calls. It must do the same on every machine: no clock, no IO, no randomness, no hash order.
+/// A deterministic state machine. It must not use clocks, IO, randomness or the order of hash maps.
 pub trait Program: Send + 'static {
-    /// Its name and version, such as `kv1`. What a name does never changes, or members would differ.
+    /// The program's name and version, such as `kv1`. Any change of behaviour needs a new name.
     const NAME: &'static str;
     /// The most bytes that the keys and values of a space may have.
     const BYTES_MAX: u64;
     /// Whether its calls cost fuel from the switch on, so that no member can hold up the others. This changes results, too. So set
     /// it for a new name, or have all members run the new build before their network makes the switch.
     const HAS_PRICES: bool = false;
-    /// So much fuel a member gets in a millisecond for all its calls. With this it can use about a quarter of a PC's processor.
+    /// The fuel that each member gains per millisecond. The default is about a quarter of a PC's
+    /// processor.
     const FUEL_PER_MS: u64 = 600;
-    /// So much fuel for each byte of a call is in proportion to its size. Work beyond that comes from a much smaller budget.
+    /// The fuel allowed for each byte of a call. Work beyond that is paid from a small budget.
     const FUEL_PER_BYTE: u64 = 2;
-    /// The reason with which a call or a read is refused that needs more fuel than any may use.
+    /// The reason that a caller gets when its call or read exceeds the fuel limit.
     const TOO_COSTLY: &'static [u8] = b"this is too much work for one call";
 
-    /// Runs a call, and returns its result. After a fault nothing of it stays.
+    /// Runs a call and returns its result. On a fault, the runner rolls back the call's changes.
     fn run(&self, state: &mut State<'_>, call: &Call<'_>) -> Result<Vec<u8>, Fault>;
 }
 
@@ -29,28 +31,7 @@ pub struct Call<'a> {
     pub sender: &'a str,
     /// Unix milliseconds: the later of its block's time and its sender's. A hostile sender can choose it.
     pub time_ms: u64,
-    /// That of its block alone. It lies within the block's slot, which may be long ago.
+    /// The Unix time of the call's block. It is within the block's slot, which may be long ago.
     pub block_time_ms: u64,
     pub bytes: &'a [u8],
-}
-
-/// Why a call has no effect.
-#[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Fault {
-    /// The call is wrong, at every member alike. Its caller gets these bytes as the reason.
-    Refused(Vec<u8>),
-    /// This member cannot run it. The space stops here, since it would otherwise differ from the others.
-    Broken(String),
-}
-
-impl From<std::io::Error> for Fault {
-    fn from(error: std::io::Error) -> Fault {
-        Fault::Broken(format!("a file cannot be read or written: {error}"))
-    }
-}
-
-impl From<heed::Error> for Fault {
-    fn from(error: heed::Error) -> Fault {
-        Fault::Broken(format!("database error: {error}"))
-    }
 }

@@ -1,34 +1,41 @@
-//! A space without threads and clocks, for seeded simulations of programs. It is internal, and promises nothing.
+//! A key space without threads and clocks, for seeded simulations. Internal: it promises nothing.
 
 use std::path::Path;
 use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 pub use crate::batch::{Entry, Part};
 pub use crate::fuel::NoFuel;
 pub use crate::machine::Reply;
-pub use crate::position::Standing;
 
 use crate::batch::Batch;
 use crate::database::{Database, Tuning};
+use crate::encoding::hex;
+use crate::error::{Error, Fault};
+use crate::executor::Input;
+use crate::follower::Follower;
 use crate::log::{Delivery, Log, News, Snapshot};
 use crate::machine::Machine;
-use crate::position::{self, Position};
-use crate::program::{Fault, Program};
+use crate::position::Position;
+use crate::program::Program;
+use crate::progress::SharedProgress;
 use crate::snapshot;
-use crate::state::State;
+use crate::state::{State, open_database};
 
 /// The state of one member. After a fault it must be opened again.
 pub struct Replica<P> {
     machine: Machine<P>,
     database: Database,
+    /// Why the follower's last connection has ended.
+    last_error: Option<Error>,
 }
 
-/// What came of one record.
+/// The result of running one record.
 #[non_exhaustive]
 pub struct Step {
     pub id: String,
     pub replies: Vec<Reply>,
-    /// The snapshot of the state after it, if it has a mark that makes one.
+    /// The snapshot that was made after the record, if any.
     pub snapshot: Option<Snapshot>,
 }
 
@@ -38,13 +45,13 @@ pub fn record_text(entries: Vec<Entry>, time_ms: u64) -> String {
 }
 
 impl<P: Program> Replica<P> {
-    /// Opens it. A transaction is spilled at `changes_max`, and the power goes after `commits` more commits.
+    /// Opens a state that spills at `changes_max` changes, and loses power after `commits` commits.
     pub fn open(dir: &Path, program: P, changes_max: usize, commits: u64) -> Result<Self, Fault> {
         let tuning = Tuning::simulated(changes_max);
         tuning.commits_left.iter().for_each(|left| left.store(commits, Ordering::Relaxed));
         let topic = format!("{}:default", P::NAME);
-        let (database, head) = Database::open(dir, &topic, P::BYTES_MAX, tuning)?;
-        Ok(Replica { machine: Machine::new(program, head), database })
+        let (database, head) = open_database(dir, &topic, P::BYTES_MAX, tuning)?;
+        Ok(Replica { machine: Machine::new(program, head), database, last_error: None })
     }
 
     /// The id of the last record that it has run.
@@ -52,34 +59,60 @@ impl<P: Program> Replica<P> {
         self.machine.head.cursor.after.as_deref()
     }
 
-    /// Compares it with the chain of a log. A state of another chain is dropped when it is next opened.
-    pub fn check(&self, log: &impl Log, agreed: &[u64]) -> Result<Standing, Fault> {
-        let head = &self.machine.head;
-        let position = Position { height: head.cursor.height, block: head.block.clone() };
-        let standing = smol::future::block_on(position.standing(log, drop));
-        let standing = standing.map_err(|error| Fault::Broken(error.to_string()))?;
-        if standing == Standing::OtherChain {
-            position::give_up(&self.database.dir, agreed)?;
-        }
-        Ok(standing)
+    /// Lets the real follower connect to `log` once, and runs what it delivers. Returns the error
+    /// that has ended the connection. After [`Error::Stopped`] the replica must be opened again.
+    pub fn follow(&mut self, log: &impl Log) -> Result<Error, Fault> {
+        let (inputs, received) = &smol::channel::unbounded();
+        let (dir, shared) = (&self.database.dir.clone(), &SharedProgress::default());
+        let position = Position::new(&self.machine.head);
+        shared.with(|it| it.report.height = position.height);
+        let retry_pause = Duration::ZERO;
+        let mut follower =
+            Follower { log, dir, inputs, shared, position, failed_downloads: 0, retry_pause };
+        let (topic, last_error) = (self.machine.head.cursor.topic.clone(), self.last_error.take());
+        let connect = async {
+            let error = follower.connect(&topic, last_error).await;
+            inputs.close();
+            Ok(error)
+        };
+        let execute = async {
+            let mut deliveries = Vec::new();
+            while let Ok(input) = received.recv().await {
+                match input {
+                    Input::NewStream => self.machine.begin_stream(),
+                    Input::Delivery(delivery) => deliveries.push(delivery),
+                    Input::LoadSnapshot(height, loaded) => {
+                        self.machine.head = snapshot::load(&self.database, height)?;
+                        let _ = loaded.try_send(self.machine.head.cursor.after.clone());
+                    }
+                    Input::NodeIsBehind
+                    | Input::Stop(_)
+                    | Input::ExpectBatch(..)
+                    | Input::Read(_) => {}
+                }
+            }
+            self.run(deliveries, &mut Vec::new())
+        };
+        let (error, ()) = smol::future::block_on(smol::future::try_zip(connect, execute))?;
+        Ok(self.last_error.insert(error).clone())
     }
 
-    /// Runs records in as few transactions as the executor would.
+    /// Runs records, and appends their results to `steps`.
     pub fn run(&mut self, deliveries: Vec<Delivery>, steps: &mut Vec<Step>) -> Result<(), Fault> {
-        let Replica { machine, database } = self;
+        let Replica { machine, database, .. } = self;
         let mut state = State::new(database, machine.head.cursor.bytes)?;
         for delivery in deliveries {
             match delivery {
-                Delivery::Switch(height) => _ = machine.take_switch(height),
-                Delivery::Block { height, hash } => machine.take_block(height, hash),
+                Delivery::Switch(height) => _ = machine.set_switch_height(height),
+                Delivery::Block { height, hash } => machine.set_next_block(height, hash),
                 Delivery::News(News::Through(_)) => {}
                 Delivery::News(News::Record(record)) => {
                     let (result, mut made) = (machine.run(&mut state, &record)?, None);
-                    if result.mark.is_some() || state.is_large() {
-                        state.finish(&machine.head)?;
-                        if result.mark.is_some_and(|mark| mark.is_kept) {
+                    if result.mark.is_some() || machine.must_commit(&state) {
+                        machine.commit(state)?;
+                        if result.mark.is_some_and(|mark| mark.makes_snapshot) {
                             let txn = database.env.read_txn()?;
-                            made = snapshot::scan(database, &txn, &machine.head, true)?.1;
+                            made = snapshot::hash_state(database, &txn, &machine.head, true)?.1;
                             snapshot::confirm(&database.dir, record.height)?;
                         }
                         state = State::new(database, machine.head.cursor.bytes)?;
@@ -88,10 +121,10 @@ impl<P: Program> Replica<P> {
                 }
             }
         }
-        state.finish(&machine.head)
+        machine.commit(state)
     }
 
-    /// Looks at the state.
+    /// Reads the committed state.
     pub fn read<T>(&self, read: impl FnOnce(&mut State<'_>) -> T) -> Result<T, Fault> {
         Machine::<P>::read(&mut State::new(&self.database, self.machine.head.cursor.bytes)?, read)
     }
@@ -99,11 +132,6 @@ impl<P: Program> Replica<P> {
     /// The hash of the state, in hex.
     pub fn root(&self) -> Result<String, Fault> {
         let txn = self.database.env.read_txn()?;
-        Ok(snapshot::hex(&snapshot::scan(&self.database, &txn, &self.machine.head, false)?.0))
-    }
-
-    /// Replaces the state by a snapshot whose file is in its directory.
-    pub fn load(&mut self, height: u64) -> Result<(), Fault> {
-        snapshot::load(&self.database, height).map(|head| self.machine.head = head)
+        Ok(hex(&snapshot::hash_state(&self.database, &txn, &self.machine.head, false)?.0))
     }
 }

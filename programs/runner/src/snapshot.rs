@@ -1,5 +1,5 @@
-//! The image of a space: a first line, the cursor, the ranges, the rows, and after the switch the accounts.
-//! Its hash is the root, and its file a snapshot.
+//! Serialises a state: a version line, the cursor, the ranges, the rows, and after the switch the
+//! accounts. The hash of these bytes is the *root*, and a file with them is a *snapshot*.
 //!
 //! Cursor, keys and values each follow their length in four bytes, and an empty key ends a table. The root is computed from all
 //! rows each time. One that is kept up to date with each call would be cheaper, but would not show what a disk has changed.
@@ -9,41 +9,36 @@ use std::fs::{self, File};
 use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::path::{Path, PathBuf};
 
-use blake2::digest::consts::U32;
-use blake2::{Blake2b, Digest};
-use ct_codecs::{Encoder, Hex};
+use blake2::Digest;
 use heed::{PutFlags, RoTxn};
 
 use crate::database::{Database, Head};
+use crate::encoding::{Hasher, Root, encode, hex};
+use crate::error::Fault;
 use crate::log::Snapshot;
-use crate::program::Fault;
 
-/// Before the switch, and after it.
-const FIRST_LINES: [&[u8; 21]; 2] = [b"hypernode snapshot 1\n", b"hypernode snapshot 2\n"];
-/// Of the files that other members rely on, and of those that wait until enough members have the same root.
-const HELD: &str = "snapshot-";
-const UNCONFIRMED: &str = "unconfirmed-";
-/// Files that are being written: by this member, and from another.
-const MADE: &str = "made.tmp";
-pub(crate) const FETCHED: &str = "fetched.tmp";
+/// The line that begins a snapshot: version 1 before the switch, and version 2 after it.
+const VERSION_LINES: [&[u8; 21]; 2] = [b"hypernode snapshot 1\n", b"hypernode snapshot 2\n"];
+/// Begins the file names of confirmed snapshots, which other members rely on.
+const CONFIRMED_PREFIX: &str = "snapshot-";
+const UNCONFIRMED_PREFIX: &str = "unconfirmed-";
+/// The temporary file into which we write a snapshot of our own state.
+const DRAFT_FILE: &str = "made.tmp";
+pub(crate) const DOWNLOAD_FILE: &str = "fetched.tmp";
 /// A transaction holds its pages in memory, so a snapshot is loaded in pieces.
-const LOAD_BYTES: usize = 4 * 1024 * 1024;
-/// So many unconfirmed ones stay.
+const LOAD_CHUNK_BYTES: usize = 4 * 1024 * 1024;
+/// How many snapshots are kept that still wait for enough members to confirm their root.
 const UNCONFIRMED_MAX: usize = 2;
-
-/// BLAKE2b-256 of an image.
-pub(crate) type Root = [u8; 32];
-pub(crate) type Hasher = Blake2b<U32>;
 
 /// Hashes and counts what it is given, and passes it on to a file if there is one.
 #[derive(Default)]
-struct Image {
+struct HashingWriter {
     hasher: Hasher,
     bytes: u64,
     file: Option<File>,
 }
 
-impl Write for Image {
+impl Write for HashingWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         self.file.iter_mut().try_for_each(|file| file.write_all(bytes))?;
         self.hasher.update(bytes);
@@ -58,68 +53,66 @@ impl Write for Image {
 
 /// The file of the snapshot at a height, in the directory of a space.
 pub fn snapshot_file(dir: &Path, height: u64) -> PathBuf {
-    dir.join(format!("{HELD}{height}"))
+    dir.join(format!("{CONFIRMED_PREFIX}{height}"))
 }
 
-pub(crate) fn hex(root: &Root) -> String {
-    Hex::encode_to_string(root).expect("it is short")
-}
-
-/// The root of a state. With `is_kept` the image is written, too.
-pub(crate) fn scan(
+/// Computes the root of a state, and also writes an unconfirmed snapshot if `makes_snapshot`.
+pub(crate) fn hash_state(
     database: &Database,
     txn: &RoTxn<'_>,
     head: &Head,
-    is_kept: bool,
+    makes_snapshot: bool,
 ) -> Result<(Root, Option<Snapshot>), Fault> {
-    let (cursor, draft) = (&head.cursor, database.dir.join(MADE));
-    let file = is_kept.then(|| File::create(&draft)).transpose()?;
-    let mut out = BufWriter::with_capacity(1 << 16, Image { file, ..Image::default() });
-    out.write_all(FIRST_LINES[usize::from(head.is_switched)])?;
-    put(&mut out, &postcard::to_stdvec(cursor).expect("it is plain data"))?;
+    let (cursor, draft) = (&head.cursor, database.dir.join(DRAFT_FILE));
+    let file = makes_snapshot.then(|| File::create(&draft)).transpose()?;
+    let mut out =
+        BufWriter::with_capacity(1 << 16, HashingWriter { file, ..HashingWriter::default() });
+    out.write_all(VERSION_LINES[usize::from(head.is_switched)])?;
+    write_field(&mut out, &encode(cursor))?;
     for table in head.tables() {
         for row in database.table(*table).iter(txn)? {
             let (key, value) = row?;
-            put(&mut out, key).and_then(|()| put(&mut out, value))?;
+            write_field(&mut out, key).and_then(|()| write_field(&mut out, value))?;
         }
-        put(&mut out, &[])?;
+        write_field(&mut out, &[])?;
     }
     out.flush()?;
-    let (Image { hasher, bytes, .. }, _) = out.into_parts();
+    let (HashingWriter { hasher, bytes, .. }, _) = out.into_parts();
     let (root, height) = (hasher.finalize().into(), cursor.height);
-    if is_kept {
-        fs::rename(draft, database.dir.join(format!("{UNCONFIRMED}{height}")))?;
+    if makes_snapshot {
+        fs::rename(draft, database.dir.join(format!("{UNCONFIRMED_PREFIX}{height}")))?;
     }
     let (topic, records) = (cursor.topic.clone(), cursor.records_below);
-    Ok((root, is_kept.then(|| Snapshot { topic, height, records, bytes, root: hex(&root) })))
+    Ok((root, makes_snapshot.then(|| Snapshot { topic, height, records, bytes, root: hex(&root) })))
 }
 
-/// Whether a file is this snapshot.
-pub(crate) fn is_whole(path: &Path, snapshot: &Snapshot) -> bool {
-    let mut image = Image::default();
-    let is_read = File::open(path).and_then(|mut file| io::copy(&mut file, &mut image)).is_ok();
-    is_read && hex(&image.hasher.finalize().into()) == snapshot.root
+/// Whether the file can be read, and hashes to the snapshot's root.
+pub(crate) fn is_intact(path: &Path, snapshot: &Snapshot) -> bool {
+    let mut writer = HashingWriter::default();
+    let is_read = File::open(path).and_then(|mut file| io::copy(&mut file, &mut writer)).is_ok();
+    is_read && hex(&writer.hasher.finalize().into()) == snapshot.root
 }
 
-/// Replaces the state by a snapshot that is known to be whole. The cursor is stored last, so a part of it never counts.
+/// Replaces the state with a verified snapshot. The cursor is stored last, so the next start
+/// discards an interrupted load.
 pub(crate) fn load(database: &Database, height: u64) -> Result<Head, Fault> {
     let mut file = BufReader::new(File::open(snapshot_file(&database.dir, height))?);
-    let mut line = [0; FIRST_LINES[0].len()];
+    let mut line = [0; VERSION_LINES[0].len()];
     file.read_exact(&mut line)?;
-    let cursor = FIRST_LINES.contains(&&line).then(|| take(&mut file)).transpose()?;
+    let cursor = VERSION_LINES.contains(&&line).then(|| read_field(&mut file)).transpose()?;
     let cursor = cursor.and_then(|bytes| postcard::from_bytes(&bytes).ok()).ok_or_else(|| {
         Fault::Broken("the snapshot is of a later version; update this program".to_owned())
     })?;
-    let head = Head { cursor, is_switched: line == *FIRST_LINES[1], block: None };
-    let (mut txn, mut bytes) = (database.env.write_txn()?, LOAD_BYTES);
+    let head = Head { cursor, is_switched: line == *VERSION_LINES[1], block: None };
+    let (mut txn, mut bytes) = (database.env.write_txn()?, LOAD_CHUNK_BYTES);
     database.clear(&mut txn)?;
     for table in head.tables().iter().map(|it| database.table(*it)) {
-        while let Some(key) = Some(take(&mut file)?).filter(|key| !key.is_empty()) {
-            if bytes >= LOAD_BYTES {
+        while let Some(key) = Some(read_field(&mut file)?).filter(|key| !key.is_empty()) {
+            if bytes >= LOAD_CHUNK_BYTES {
                 database.commit(txn)?;
                 (txn, bytes) = (database.env.write_txn()?, 0);
             }
-            let value = take(&mut file)?;
+            let value = read_field(&mut file)?;
             table.put_with_flags(&mut txn, PutFlags::APPEND, &key, &value)?;
             bytes += key.len() + value.len();
         }
@@ -127,45 +120,47 @@ pub(crate) fn load(database: &Database, height: u64) -> Result<Head, Fault> {
     database.finish(txn, &head).map(|()| head)
 }
 
-/// From now on the snapshot that was made at this height stays.
+/// Durably renames the unconfirmed snapshot at `height`, so that it is kept and served.
 pub(crate) fn confirm(dir: &Path, height: u64) -> io::Result<()> {
-    fs::rename(dir.join(format!("{UNCONFIRMED}{height}")), snapshot_file(dir, height))?;
+    fs::rename(dir.join(format!("{UNCONFIRMED_PREFIX}{height}")), snapshot_file(dir, height))?;
     File::open(dir)?.sync_all()
 }
 
 /// Deletes the snapshots that are no longer needed. `agreed` are the heights of those that enough members hold.
 ///
-/// One that we have said we hold may become agreed at any time. So it stays until we hold a later one that is.
+/// A snapshot that we announced may become agreed at any time, so it stays until a later one is.
 pub(crate) fn delete_old(dir: &Path, agreed: &[u64]) -> io::Result<()> {
-    let held = heights(dir, HELD)?;
+    let held = list_heights(dir, CONFIRMED_PREFIX)?;
     let needed = agreed.iter().filter(|it| held.contains(it)).max().unwrap_or(&0);
     held.range(..needed).try_for_each(|height| fs::remove_file(snapshot_file(dir, *height)))?;
-    let mut unconfirmed = heights(dir, UNCONFIRMED)?.into_iter().rev().skip(UNCONFIRMED_MAX);
-    unconfirmed.try_for_each(|height| fs::remove_file(dir.join(format!("{UNCONFIRMED}{height}"))))
+    let mut unconfirmed =
+        list_heights(dir, UNCONFIRMED_PREFIX)?.into_iter().rev().skip(UNCONFIRMED_MAX);
+    unconfirmed
+        .try_for_each(|height| fs::remove_file(dir.join(format!("{UNCONFIRMED_PREFIX}{height}"))))
 }
 
 /// Deletes all snapshots but those at these heights.
 pub(crate) fn delete_all_but(dir: &Path, agreed: &[u64]) -> io::Result<()> {
-    for prefix in [HELD, UNCONFIRMED] {
-        for height in heights(dir, prefix)?.iter().filter(|it| !agreed.contains(it)) {
+    for prefix in [CONFIRMED_PREFIX, UNCONFIRMED_PREFIX] {
+        for height in list_heights(dir, prefix)?.iter().filter(|it| !agreed.contains(it)) {
             fs::remove_file(dir.join(format!("{prefix}{height}")))?;
         }
     }
     Ok(())
 }
 
-fn heights(dir: &Path, prefix: &str) -> io::Result<BTreeSet<u64>> {
+fn list_heights(dir: &Path, prefix: &str) -> io::Result<BTreeSet<u64>> {
     let height_of =
         |entry: fs::DirEntry| entry.file_name().to_str()?.strip_prefix(prefix)?.parse().ok();
     Ok(fs::read_dir(dir)?.flatten().filter_map(height_of).collect())
 }
 
-fn put(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
+fn write_field(out: &mut impl Write, bytes: &[u8]) -> io::Result<()> {
     out.write_all(&u32::try_from(bytes.len()).map_err(io::Error::other)?.to_be_bytes())?;
     out.write_all(bytes)
 }
 
-fn take(file: &mut impl Read) -> io::Result<Vec<u8>> {
+fn read_field(file: &mut impl Read) -> io::Result<Vec<u8>> {
     let mut length = [0; 4];
     file.read_exact(&mut length)?;
     let mut bytes = vec![0; u32::from_be_bytes(length) as usize];
@@ -180,7 +175,7 @@ mod tests {
     fn snapshot_that_we_hold_stays_until_a_later_one_is_agreed() {
         let dir = tempfile::tempdir().unwrap();
         (1..=8).for_each(|height| {
-            fs::write(dir.path().join(format!("{UNCONFIRMED}{height}")), []).unwrap()
+            fs::write(dir.path().join(format!("{UNCONFIRMED_PREFIX}{height}")), []).unwrap()
         });
         (1..=5).for_each(|height| confirm(dir.path(), height).unwrap());
         delete_old(dir.path(), &[9, 2, 1]).unwrap();

@@ -1,71 +1,69 @@
-//! The state of a key space, as a program sees it: an ordered map of bytes, whose changes can be taken back.
+//! The state of a key space as a program sees it: an ordered map of bytes, with rollback.
 //!
 //! LMDB holds the changed pages of a transaction in memory, and so does our list of the old values. One call may change a million rows,
 //! which no board could hold. So a transaction that grows too large is *spilled*: it is committed together with its old values, and
 //! marked as unfinished. A refusal takes the changes back from there, and so does the next start after a crash.
 
 use std::ops::Bound;
+use std::path::Path;
 
-use heed::types::Bytes;
 use heed::{PutFlags, RwTxn};
 use serde::{Deserialize, Serialize};
 
-use crate::database::{Database, Head, Table};
+use crate::database::{Database, Head, Table, Tuning};
+use crate::encoding::{decode, encode};
+use crate::error::Fault;
 use crate::fuel::{self, Meter};
-use crate::program::Fault;
-use crate::ranges::{decode, encode};
 
-/// The longest key, by LMDB. A program must refuse calls that would need a longer one, or an empty one.
+/// The longest key that LMDB allows. Writing a longer key, or an empty one, refuses the call.
 pub const KEY_BYTES_MAX: usize = 511;
-/// So many bytes of changed rows weigh as much as one change, which may touch a page of its own.
-const CHANGE_BYTES: usize = 512;
-
-pub(crate) type Rows = heed::Database<Bytes, Bytes>;
+/// In the size of a transaction, this many changed bytes count as one more change.
+const BYTES_PER_CHANGE: usize = 512;
 
 /// A key and its value.
 pub type Row<'a> = (&'a [u8], &'a [u8]);
 
-/// The rows of a space.
+/// The ordered map of byte keys and values that a program reads and changes.
 pub struct State<'a> {
     database: &'a Database,
-    /// Nothing only after a commit has failed.
+    /// Invariant: `None` only after spilling has failed.
     txn: Option<RwTxn<'a>>,
     bytes: u64,
-    /// The changes since the last finished transaction, the first one first. The first `spilled` are in the database.
+    /// How many entries of the undo log are in the database. The newer ones are in `changes`.
     spilled: u64,
-    changes: Vec<Change>,
-    /// So many of all these changes are of earlier calls, and stay.
-    kept: u64,
+    changes: Vec<UndoEntry>,
+    /// The length of the undo log at the last savepoint. Invariant: `<= spilled + changes.len()`.
+    savepoint: u64,
     /// The size of the open LMDB transaction, in changes.
-    weight: usize,
+    txn_size: usize,
     /// Whether the database is marked as unfinished.
     is_unfinished: bool,
     pub(crate) meter: Meter,
     pub(crate) caller: Caller,
 }
 
-/// For whom a program uses the state.
+/// On whose behalf the state is being used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Caller {
     Reader,
     /// A call from before the switch, or of a program without prices.
-    OldCall,
-    /// A call from the switch on, of a member that has stored so many bytes.
+    UnmeteredCall,
+    /// A call after the switch, from a member that is charged for `stored` bytes.
     Member {
         stored: u64,
     },
 }
 
-/// What a key held before.
+/// An entry of the undo log: the value that a key had before a change.
 #[derive(Serialize, Deserialize)]
-struct Change {
+struct UndoEntry {
     table: Table,
     key: Vec<u8>,
     old: Option<Vec<u8>>,
 }
 
 impl<'a> State<'a> {
-    /// Begins a transaction on rows of so many bytes.
+    /// Begins a transaction. `bytes` is the current size of the program's rows.
     pub(crate) fn new(database: &'a Database, bytes: u64) -> Result<State<'a>, Fault> {
         let txn = database.env.write_txn()?;
         let spilled = database.undo.len(&txn)?;
@@ -75,37 +73,37 @@ impl<'a> State<'a> {
             bytes,
             spilled,
             changes: Vec::new(),
-            kept: 0,
-            weight: 0,
+            savepoint: 0,
+            txn_size: 0,
             is_unfinished: spilled > 0,
-            meter: Meter::free(),
-            caller: Caller::OldCall,
+            meter: Meter::unlimited(),
+            caller: Caller::UnmeteredCall,
         })
     }
 
-    /// The bytes of all keys and values.
+    /// The total size of all keys and values.
     pub fn bytes(&self) -> u64 {
         self.bytes
     }
 
     /// The value of a key.
     pub fn get(&self, key: &[u8]) -> Result<Option<&[u8]>, Fault> {
-        let value = if is_key(key) { self.value_in(Table::Rows, key)? } else { None };
-        self.meter.spend(fuel::of_read(value.map_or(0, <[u8]>::len)))?;
+        let value = if is_valid_key(key) { self.value_in(Table::Rows, key)? } else { None };
+        self.meter.spend(fuel::read_cost(value.map_or(0, <[u8]>::len)))?;
         Ok(value)
     }
 
-    /// Keys and values from one key on, and below another.
+    /// Iterates in key order over the rows with `from <= key < below`.
     pub fn range<'s>(
         &'s self,
         from: &[u8],
         below: &[u8],
     ) -> Result<impl Iterator<Item = Result<Row<'s>, Fault>> + use<'s>, Fault> {
         let meter = &self.meter;
-        meter.spend(fuel::of_read(0))?;
+        meter.spend(fuel::read_cost(0))?;
         Ok(self.range_in(Table::Rows, from, below)?.map(move |row| {
             let row = row?;
-            meter.spend(fuel::of_read(row.1.len())).map(|()| row)
+            meter.spend(fuel::read_cost(row.1.len())).map(|()| row)
         }))
     }
 
@@ -119,9 +117,9 @@ impl<'a> State<'a> {
         self.change(key, None)
     }
 
-    /// Whether this is a call from before the switch, which must give the result that it has always given. A read is not.
+    /// Whether a call from before the switch is running, whose result must never change.
     pub fn is_before_switch(&self) -> bool {
-        self.caller == Caller::OldCall
+        self.caller == Caller::UnmeteredCall
     }
 
     /// Whether the state may grow, if it is full at `limit` bytes. From the switch on, members that have stored less than a quarter
@@ -131,20 +129,21 @@ impl<'a> State<'a> {
         self.bytes < limit + if is_modest { reserve } else { 0 }
     }
 
-    /// Pays for work beside reading and writing rows. It fails when the call has used all that it may.
+    /// Charges for work other than reading and writing rows. Fails if the call exceeds its limit.
     pub fn spend_fuel(&self, fuel: u64) -> Result<(), Fault> {
         self.meter.spend(fuel)
     }
 
-    /// Fails in the same way unless so much is left, and spends nothing. This is for work whose price is known only afterwards.
+    /// Fails unless `fuel` is left, but spends none. Use it before work that is charged afterwards.
     pub fn require_fuel(&self, fuel: u64) -> Result<(), Fault> {
         self.meter.require(fuel)
     }
 
     /// Does work that earlier calls have paid for, such as deleting what they have stored. It costs nothing unless the call fails.
     ///
-    /// From here on the call has no limit. So little work may follow, and nothing that its sender can make fail: the work would be
-    /// taken back, and could be asked for again and again.
+    /// This lifts the fuel limit for the rest of the call. So do little afterwards, and nothing
+    /// that the sender can make fail: after a rollback it could ask for the same work again and
+    /// again.
     pub fn prepaid<T>(
         &mut self,
         work: impl FnOnce(&mut State<'a>) -> Result<T, Fault>,
@@ -159,17 +158,18 @@ impl<'a> State<'a> {
         result
     }
 
-    /// The changes so far stay.
-    pub(crate) fn keep(&mut self) {
-        self.kept = self.spilled + self.changes.len() as u64;
+    /// Protects the changes so far from a later `roll_back`.
+    pub(crate) fn set_savepoint(&mut self) {
+        self.savepoint = self.spilled + self.changes.len() as u64;
     }
 
-    /// Takes back the changes since `keep`.
-    pub(crate) fn undo(&mut self) -> Result<(), Fault> {
-        while self.spilled + self.changes.len() as u64 > self.kept {
-            let Change { table, key, old } = match self.changes.pop() {
+    /// Undoes the changes since the last savepoint.
+    pub(crate) fn roll_back(&mut self) -> Result<(), Fault> {
+        debug_assert!(self.savepoint <= self.spilled + self.changes.len() as u64);
+        while self.spilled + self.changes.len() as u64 > self.savepoint {
+            let UndoEntry { table, key, old } = match self.changes.pop() {
                 Some(change) => change,
-                None => self.unspill()?,
+                None => self.pop_spilled()?,
             };
             self.replace(table, &key, old.as_deref())?;
             self.spill_if_large()?;
@@ -179,24 +179,24 @@ impl<'a> State<'a> {
 
     /// Whether the transaction should end after this record, so that the next one is not spilled.
     pub(crate) fn is_large(&self) -> bool {
-        self.is_unfinished || 2 * self.weight >= self.database.tuning.changes_max
+        self.is_unfinished || 2 * self.txn_size >= self.database.tuning.changes_max
     }
 
-    /// Stores all changes, and how far the space has come with them.
+    /// Commits all changes together with the new head.
     pub(crate) fn finish(mut self, head: &Head) -> Result<(), Fault> {
-        let mut txn = self.txn.take().ok_or_else(failed_before)?;
+        let mut txn = self.txn.take().ok_or_else(lost_transaction)?;
         if self.is_unfinished {
             self.database.undo.clear(&mut txn)?;
         }
         self.database.finish(txn, head)
     }
 
-    /// The value of a key in any table, for no fuel.
+    /// Reads a key of any table, without charging fuel.
     pub(crate) fn value_in(&self, table: Table, key: &[u8]) -> Result<Option<&[u8]>, Fault> {
         Ok(self.database.table(table).get(self.txn()?, key)?)
     }
 
-    /// The same for a range.
+    /// Iterates over a range of any table, without charging fuel.
     pub(crate) fn range_in<'s>(
         &'s self,
         table: Table,
@@ -208,7 +208,7 @@ impl<'a> State<'a> {
         Ok(self.database.table(table).range(self.txn()?, &bounds)?.map(|row| Ok(row?)))
     }
 
-    /// The same for a change.
+    /// Sets a key of any table, or deletes it with `None`, without charging fuel.
     pub(crate) fn change_in(
         &mut self,
         table: Table,
@@ -216,19 +216,19 @@ impl<'a> State<'a> {
         value: Option<&[u8]>,
     ) -> Result<(), Fault> {
         let old = self.replace(table, key, value)?;
-        self.changes.push(Change { table, key: key.to_vec(), old });
+        self.changes.push(UndoEntry { table, key: key.to_vec(), old });
         self.spill_if_large()
     }
 
     fn change(&mut self, key: &[u8], value: Option<&[u8]>) -> Result<(), Fault> {
-        if !is_key(key) {
+        if !is_valid_key(key) {
             return Err(Fault::Refused(format!("a key has 1 to {KEY_BYTES_MAX} bytes").into()));
         }
         let before = self.bytes;
         self.change_in(Table::Rows, key, value)?;
         let new = value.map_or(0, |it| key.len() + it.len());
         let old = usize::try_from((before + new as u64).saturating_sub(self.bytes)).unwrap_or(0);
-        self.meter.spend(fuel::of_change(old + new))
+        self.meter.spend(fuel::write_cost(old + new))
     }
 
     fn replace(
@@ -245,7 +245,7 @@ impl<'a> State<'a> {
         }
         let size = |value: Option<&[u8]>| value.map_or(0, |it| key.len() + it.len());
         let (new_bytes, old_bytes) = (size(value), size(old.as_deref()));
-        self.weight += 1 + (new_bytes + old_bytes) / CHANGE_BYTES;
+        self.txn_size += 1 + (new_bytes + old_bytes) / BYTES_PER_CHANGE;
         if table == Table::Rows {
             self.bytes = (self.bytes + new_bytes as u64).saturating_sub(old_bytes as u64);
         }
@@ -253,22 +253,22 @@ impl<'a> State<'a> {
     }
 
     fn spill_if_large(&mut self) -> Result<(), Fault> {
-        if self.weight < self.database.tuning.changes_max {
+        if self.txn_size < self.database.tuning.changes_max {
             return Ok(());
         }
-        let (database, mut txn) = (self.database, self.txn.take().ok_or_else(failed_before)?);
+        let (database, mut txn) = (self.database, self.txn.take().ok_or_else(lost_transaction)?);
         for change in self.changes.drain(..) {
             let (number, change) = (self.spilled.to_be_bytes(), encode(&change));
             database.undo.put_with_flags(&mut txn, PutFlags::APPEND, &number, &change)?;
             self.spilled += 1;
         }
         database.commit_unfinished(txn)?;
-        (self.txn, self.weight, self.is_unfinished) = (Some(database.env.write_txn()?), 0, true);
+        (self.txn, self.txn_size, self.is_unfinished) = (Some(database.env.write_txn()?), 0, true);
         Ok(())
     }
 
     /// Takes the last spilled change out of the database.
-    fn unspill(&mut self) -> Result<Change, Fault> {
+    fn pop_spilled(&mut self) -> Result<UndoEntry, Fault> {
         self.spilled -= 1;
         let (undo, number, txn) = (self.database.undo, self.spilled.to_be_bytes(), self.txn_mut()?);
         let change = decode(undo.get(txn, &number)?.unwrap_or_default())?;
@@ -277,27 +277,40 @@ impl<'a> State<'a> {
     }
 
     fn txn(&self) -> Result<&RwTxn<'a>, Fault> {
-        self.txn.as_ref().ok_or_else(failed_before)
+        self.txn.as_ref().ok_or_else(lost_transaction)
     }
 
     fn txn_mut(&mut self) -> Result<&mut RwTxn<'a>, Fault> {
-        self.txn.as_mut().ok_or_else(failed_before)
+        self.txn.as_mut().ok_or_else(lost_transaction)
     }
 }
 
-fn failed_before() -> Fault {
+/// Opens the database in a locked directory, and rolls back what a crash has left unfinished.
+pub(crate) fn open_database(
+    dir: &Path,
+    topic: &str,
+    bytes_max: u64,
+    tuning: Tuning,
+) -> Result<(Database, Head), Fault> {
+    let (database, head) = Database::open(dir, topic, bytes_max, tuning)?;
+    let mut state = State::new(&database, head.cursor.bytes)?;
+    state.roll_back()?;
+    state.finish(&head)?;
+    Ok((database, head))
+}
+
+fn lost_transaction() -> Fault {
     Fault::Broken("the database could not be written".to_owned())
 }
 
-/// For LMDB any other is a fault, with which one call would stop the space at every member.
-fn is_key(key: &[u8]) -> bool {
+/// Whether LMDB accepts this key. A database error would stop the key space on every member.
+fn is_valid_key(key: &[u8]) -> bool {
     (1..=KEY_BYTES_MAX).contains(&key.len())
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::database::Tuning;
 
     #[test]
     fn key_that_the_database_cannot_have_is_refused_and_stops_nothing() {
@@ -322,12 +335,12 @@ mod tests {
         let (database, _) = Database::open(dir.path(), "test1:keys", 1 << 20, tuning).unwrap();
         let mut state = State::new(&database, 0).unwrap();
         state.put(b"kept", b"x").unwrap();
-        state.keep();
+        state.set_savepoint();
         for number in 0..1_000_u32 {
             state.put(&number.to_be_bytes(), b"x").unwrap();
             assert!(state.changes.len() < 16);
         }
-        state.undo().unwrap();
+        state.roll_back().unwrap();
         let rows: Vec<_> = state.range(&[], &[0xff]).unwrap().flatten().collect();
         assert_eq!((rows, state.bytes()), (vec![(&b"kept"[..], &b"x"[..])], 5));
     }

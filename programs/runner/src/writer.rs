@@ -1,33 +1,34 @@
 //! Packs the calls of this member's clients into records, and has them written.
 //!
-//! One request is under way at a time. A block costs far more than a call, and clients that have just got their results are about to
-//! call again. So after a request with many calls, the next waits a moment for as many.
+//! One request is in flight at a time. A block costs far more than a call, and clients that just
+//! got their results will call again. So each request briefly waits for as many calls as the last.
 
 use std::time::{Duration, Instant};
 
 use smol::Timer;
 use smol::channel::{Receiver, Sender};
 
-use crate::batch::{Batch, CALL_BYTES_MAX, Entry};
+use crate::CALL_BYTES_MAX;
+use crate::batch::{Batch, Entry};
 use crate::error::Error;
-use crate::executor::{Answer, Input};
+use crate::executor::{Input, ReplySender};
 use crate::log::Log;
 
-/// Records in one request. The node takes 512 KiB.
+/// The most records in one request. The node accepts requests of up to 512 KiB.
 const RECORDS_MAX: usize = 8;
-/// A node that restarts is asked so often, with this pause.
-const TRIES: u32 = 25;
-const PAUSE: Duration = Duration::from_millis(200);
+/// How often a write is attempted, so that it outlasts a restart of the node.
+const ATTEMPTS_MAX: u32 = 25;
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 /// The wait for more calls takes half as long as the last request at most, and never longer than this.
-const GATHER_MAX: Duration = Duration::from_millis(20);
-const GATHER_STEP: Duration = Duration::from_micros(500);
+const LINGER_MAX: Duration = Duration::from_millis(20);
+const LINGER_STEP: Duration = Duration::from_micros(500);
 
-/// Writes what comes until the space ends.
+/// Writes queued entries in batches until the key space stops.
 #[allow(clippy::disallowed_methods, reason = "the time decides only how calls are packed")]
-pub(crate) async fn write(
+pub(crate) async fn run(
     log: &impl Log,
     topic: &str,
-    calls: &Receiver<(Entry, Answer)>,
+    calls: &Receiver<(Entry, ReplySender)>,
     inputs: &Sender<Input>,
 ) {
     let (mut left_over, mut expected, mut until) = (None, 0, Instant::now());
@@ -40,37 +41,37 @@ pub(crate) async fn write(
             }
             left_over = Some(first);
             while 1 + calls.len() < expected && !calls.is_full() && Instant::now() < until {
-                Timer::after(GATHER_STEP).await;
+                Timer::after(LINGER_STEP).await;
             }
         }
         let (mut texts, mut waiting, mut key) = (Vec::new(), Vec::new(), String::new());
         while texts.len() < RECORDS_MAX && left_over.is_some() {
-            let (entries, answers) = fill(&mut left_over, calls);
+            let (entries, answers) = fill_batch(&mut left_over, calls);
             let batch = Batch::new(entries);
-            key = batch.key();
+            key = batch.idempotency_key();
             texts.push(batch.to_text());
-            // Weak ones, so that the end of the executor still ends the callers' wait.
+            // Weak senders, so that the callers still wake when the executor drops its own.
             waiting.extend(answers.iter().map(Sender::downgrade));
-            if inputs.send(Input::Expect(batch.nonce, answers)).await.is_err() {
+            if inputs.send(Input::ExpectBatch(batch.nonce, answers)).await.is_err() {
                 return;
             }
         }
         let begun = Instant::now();
-        if let Err(error) = persist(log, topic, &key, &texts).await {
+        if let Err(error) = write_with_retries(log, topic, &key, &texts).await {
             for answer in waiting.iter().filter_map(|it| it.upgrade()) {
                 let _ = answer.try_send(Ok(Err(error.clone())));
             }
         }
         expected = waiting.len() + calls.len();
-        until = Instant::now() + GATHER_MAX.min(begun.elapsed() / 2);
+        until = Instant::now() + LINGER_MAX.min(begun.elapsed() / 2);
     }
 }
 
-/// As many waiting entries as fit into a record. The first that does not is left over.
-fn fill(
-    next: &mut Option<(Entry, Answer)>,
-    calls: &Receiver<(Entry, Answer)>,
-) -> (Vec<Entry>, Vec<Answer>) {
+/// Takes as many queued entries as fit into a record, and leaves the following one in `next`.
+fn fill_batch(
+    next: &mut Option<(Entry, ReplySender)>,
+    calls: &Receiver<(Entry, ReplySender)>,
+) -> (Vec<Entry>, Vec<ReplySender>) {
     let (mut entries, mut answers, mut bytes) = (Vec::new(), Vec::new(), 0);
     while let Some((entry, answer)) =
         next.take_if(|(it, _)| bytes == 0 || bytes + it.bytes() <= CALL_BYTES_MAX)
@@ -85,17 +86,17 @@ fn fill(
     (entries, answers)
 }
 
-pub(crate) async fn persist(
+pub(crate) async fn write_with_retries(
     log: &impl Log,
     topic: &str,
     key: &str,
     texts: &[String],
 ) -> Result<(), Error> {
-    for _ in 1..TRIES {
+    for _ in 1..ATTEMPTS_MAX {
         if log.write(topic, key, texts).await.is_ok() {
             return Ok(());
         }
-        Timer::after(PAUSE).await;
+        Timer::after(RETRY_PAUSE).await;
     }
     log.write(topic, key, texts).await
 }

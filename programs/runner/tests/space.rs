@@ -8,7 +8,7 @@ use std::os::unix::net::UnixListener;
 use std::path::Path;
 use std::sync::{Arc, Mutex};
 
-use hypernode_runner::ranges::{Numbered, Outcome, Ran};
+use hypernode_runner::ranges::{CallGroup, GroupResult, Outcome};
 use hypernode_runner::{
     CALL_BYTES_MAX, Call, Error, Fault, Log, News, Node, Outlook, Program, Report, Sealed,
     Snapshot, Space, State,
@@ -23,7 +23,7 @@ struct Chain {
     followers: Vec<Sender<()>>,
 }
 
-/// Takes each write and loses the first answer. Its streams break after each record.
+/// A log that stores each write but loses the first answer. Its streams break after each record.
 #[derive(Clone)]
 struct Member(&'static str, Arc<Mutex<Chain>>);
 
@@ -72,7 +72,7 @@ impl Log for Member {
         }
     }
 
-    /// Only for one of them do the voters answer.
+    /// The voters answer only ben, so anna's reads must write a barrier.
     async fn fresh(&self) -> Result<u64, Error> {
         let height = self.1.lock().unwrap().records.len() as u64;
         (self.0 == "ben").then_some(height).ok_or(Error::Unavailable("no quorum".to_owned()))
@@ -188,19 +188,19 @@ fn numbered_calls_run_once_and_in_order_through_any_member() {
     let spaces = [open(dir.path(), &anna, false), open(dir.path(), &ben, false)];
     let bring = |member: usize, owner, first, calls: &[&str]| {
         let calls = calls.iter().map(|it| it.as_bytes().to_vec()).collect();
-        block_on(spaces[member].call_numbered(Numbered { range: 7, owner, first, calls })).unwrap()
+        block_on(spaces[member].call_numbered(CallGroup { range: 7, owner, first, calls })).unwrap()
     };
     let done = |texts: &[&str]| {
-        Ran::All(texts.iter().map(|it| Outcome::Done(it.as_bytes().to_vec())).collect())
+        GroupResult::All(texts.iter().map(|it| Outcome::Done(it.as_bytes().to_vec())).collect())
     };
-    assert_eq!(bring(0, 1, 1, &["b"]), Ran::Gap);
+    assert_eq!(bring(0, 1, 1, &["b"]), GroupResult::Gap);
     assert_eq!(bring(0, 1, 0, &["a"]), done(&["a"]));
     assert_eq!(bring(1, 1, 0, &["a", "b"]), done(&["a", "ab"]));
     assert_eq!(bring(0, 1, 0, &["a"]), done(&["a"]));
-    assert_eq!(bring(1, 2, 2, &["x"]), Ran::Taken);
-    assert_eq!(bring(1, 1, 1, &["x"]), Ran::Used);
-    assert_eq!(bring(1, 1, 2, &["no"]), Ran::All(vec![Outcome::Refused(b"why".to_vec())]));
-    assert_eq!(bring(0, 1, 0, &["a", "b"]), Ran::Used);
+    assert_eq!(bring(1, 2, 2, &["x"]), GroupResult::Taken);
+    assert_eq!(bring(1, 1, 1, &["x"]), GroupResult::Used);
+    assert_eq!(bring(1, 1, 2, &["no"]), GroupResult::All(vec![Outcome::Refused(b"why".to_vec())]));
+    assert_eq!(bring(0, 1, 0, &["a", "b"]), GroupResult::Used);
     assert_eq!(text(&spaces[1]), b"ab");
     assert_eq!(block_on(spaces[1].epoch()).unwrap().ranges, [(7, 3)].into());
 }
@@ -231,6 +231,6 @@ fn fresh_after(errors: &[&str]) -> Result<Option<u64>, Error> {
 fn read_writes_only_if_the_node_knows_no_other_way() {
     assert_eq!(fresh_after(&[r#","retry_after":1"#; 2]), Ok(Some(7)));
     assert_eq!(fresh_after(&[r#","retry_after":30"#]), Err(Error::Unavailable("why; do".into())));
-    // In a large network, and on any node of 0.2.0.
+    // There is no `retry_after` in a large network, nor from a node of 0.2.0.
     assert_eq!(fresh_after(&[""]), Ok(None));
 }

@@ -1,5 +1,5 @@
-//! What the API answers, as JSON: one object with its schema, unknown is null, names in snake_case. Only additions are
-//! allowed within a version of a schema.
+//! The JSON documents of the API. Each is one object that names its schema, with keys in snake_case
+//! and null for what is unknown. Within one version of a schema, keys may only be added.
 
 use std::collections::BTreeMap;
 
@@ -29,7 +29,6 @@ mod listing;
 mod members;
 mod names;
 mod outages;
-mod outlook;
 mod overview;
 mod presence;
 mod record;
@@ -68,7 +67,7 @@ pub(crate) use vote::called;
 pub use vote::{VoteError, VoteOrder, WantedDecision};
 pub use watch::{AwayDocument, NoticeDocument, SentNotice, WatchDocument, WatchOrder};
 
-/// A body with the name and version of its form.
+/// A JSON object with an added key `schema`, which names its format and version.
 #[derive(Debug, Serialize)]
 pub struct Document<T> {
     schema: &'static str,
@@ -76,25 +75,26 @@ pub struct Document<T> {
     body: T,
 }
 
-/// `hypernode.status/1`.
+/// The health and status of the node and its process (`hypernode.status/1`).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct StatusDocument {
     #[serde(flatten)]
     pub verdict: Verdict,
-    /// Of the program that answers.
+    /// The software version of the node that answers.
     #[serde(default)]
     pub version: String,
-    /// Connections that came to nothing since the process started, by code.
+    /// How many connections were refused since the process started, by the code of the reason.
     pub refused_connections: BTreeMap<String, u64>,
-    /// Descriptors that the process may hold; null for no limit.
+    /// The process's limit of open file descriptors; null for no limit.
     pub open_files_max: Option<u64>,
-    /// Bytes that the process has had written to disks since its start; null where the kernel does not count them.
+    /// The bytes that the process has written to disk; null if the kernel does not count them.
     #[serde(default)]
     pub bytes_written: Option<u64>,
-    /// Milliseconds since that start. `uptime_ms` begins anew whenever the process opens its database again.
+    /// The age of the process. Unlike `uptime_ms`, it does not restart when the database is
+    /// reopened.
     #[serde(default)]
     pub process_ms: u64,
-    /// Absent when the storage failed.
+    /// The core's status, whose keys are absent while the storage has failed.
     #[serde(flatten)]
     pub status: Option<Status>,
 }
@@ -104,16 +104,16 @@ pub struct StatusDocument {
 pub(crate) struct WithReach<T> {
     #[serde(flatten)]
     pub document: T,
-    /// Empty if the node is of a version that does not tell it.
+    /// What the node knows about reachability. It is empty in the answers of older versions.
     #[serde(default)]
     pub reach: Reach,
 }
 
-/// `hypernode.peers/1`.
+/// The node's current, ended and missing connections (`hypernode.peers/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub struct PeersDocument {
     pub peers: Vec<PeerStatus>,
-    /// Connections that are over or were not let in, the newest first: the last ones, 64 of each at most.
+    /// The last 64 connections that ended and the last 64 that were refused, newest first.
     #[serde(default)]
     pub ended: Vec<EndedPeer>,
     /// Banned peers, the newest ban first: the last 64.
@@ -124,19 +124,19 @@ pub struct PeersDocument {
     pub unreached: Vec<UnreachedMember>,
 }
 
-/// `hypernode.mempool/1`.
+/// The messages that wait for a block (`hypernode.mempool/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub struct MempoolDocument {
     pub messages: Vec<PoolEntry>,
 }
 
-/// `hypernode.tx/1`: the message is held, on disk.
+/// Confirms that a submitted message is stored on disk (`hypernode.tx/1`).
 #[derive(Debug, Serialize)]
 pub struct TxIdDocument {
     pub id: TxId,
 }
 
-/// `hypernode.headers/1`.
+/// A list of block headers of the best chain (`hypernode.headers/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub struct HeadersDocument {
     pub headers: Vec<HeaderDocument>,
@@ -148,16 +148,15 @@ pub struct RecentDocument {
     pub blocks: Vec<RecentBlock>,
 }
 
-/// `hypernode.blocks/1`.
+/// One page of blocks with their messages (`hypernode.blocks/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub struct BlocksDocument {
     pub blocks: Vec<BlockDocument>,
-    /// Null, unless some of the blocks that were asked for did not fit into this answer. Then it is the height of the first of them:
-    /// ask again with that as `start`.
+    /// If not all requested blocks fit, the height to pass as `start` for the next page.
     pub next: Option<Height>,
 }
 
-/// `hypernode.block/1`.
+/// A block with its messages (`hypernode.block/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub struct BlockDocument {
     #[serde(flatten)]
@@ -165,12 +164,12 @@ pub struct BlockDocument {
     pub messages: Vec<TxDocument>,
 }
 
-/// A block of the best chain without its messages. Genesis has a height and a hash.
+/// A block of the best chain without its messages. Genesis has only a height and a hash.
 #[derive(Debug, Default, Clone, Serialize, Deserialize)]
 pub struct HeaderDocument {
     pub height: Height,
     pub hash: Option<BlockHash>,
-    /// Distinct forgers summed over rounds, up to and with this block.
+    /// The chain's weight at this block: the distinct forgers of each round, summed over rounds.
     pub weight: u64,
     pub round: Option<Round>,
     pub slot: Option<Slot>,
@@ -199,12 +198,12 @@ pub struct TxDocument {
 }
 
 impl<T: Serialize> Document<T> {
-    /// A body under its schema.
+    /// Labels `body` with a schema, such as `hypernode.status/1`.
     pub fn new(schema: &'static str, body: T) -> Document<T> {
         Document { schema, body }
     }
 
-    /// One line of JSON.
+    /// Encodes the document as one line of JSON, with a newline.
     pub fn to_json(&self) -> Vec<u8> {
         let mut json = serde_json::to_vec(self).expect("documents are plain data with text keys");
         json.push(b'\n');
@@ -220,7 +219,8 @@ pub fn verdict(status: Result<&Status, &Failure>) -> Verdict {
     }
 }
 
-/// The same with what a [`Status`] has no field for: a newcomer's admission, open ports, the disk's reserve, and all that runs beside the core.
+/// Like [`verdict`], but also judges what [`Status`] has no field for: a newcomer's admission, open
+/// ports, the disk's reserve, and the tasks that run beside the core.
 pub(crate) fn health_of(engine: &Engine, status: &Result<Status, &Failure>) -> Verdict {
     match (status, engine.node()) {
         (Ok(status), Ok(node)) => {
@@ -261,7 +261,7 @@ impl StatusDocument {
 }
 
 impl HeaderDocument {
-    /// The block at a height of the best chain; nothing above its tip.
+    /// Reads the header at a height of the best chain. Returns `None` above the tip.
     pub fn at(db: &dyn Reader, names: Names<'_>, height: Height) -> Option<HeaderDocument> {
         if height == Height(0) {
             let hash = Some(genesis(names.network).hash);
@@ -270,7 +270,8 @@ impl HeaderDocument {
         let hash = tables::main_record(db, height)?.hash;
         let stored = tables::header(db, &Point { height, hash })?;
         let header = &stored.header.header;
-        let (forger_address, forger_name) = names::in_block(db, names, &stored, &header.forger);
+        let (forger_address, forger_name) =
+            names::address_and_name_at(db, names, &stored, &header.forger);
         Some(HeaderDocument {
             height,
             hash: Some(hash),
@@ -309,7 +310,7 @@ impl BlocksDocument {
 }
 
 impl BlockDocument {
-    /// The same with its messages.
+    /// Reads the block at a height of the best chain, with its messages.
     pub fn at(db: &dyn Reader, names: Names<'_>, height: Height) -> Option<BlockDocument> {
         let header = HeaderDocument::at(db, names, height)?;
         let messages = match header.hash {
@@ -327,10 +328,10 @@ impl BlockDocument {
 }
 
 impl TxDocument {
-    /// `block` is the one that holds it, if there is one.
+    /// `block` holds the message, and gives the name of a sender that has left since.
     fn new(tx: Tx, db: &dyn Reader, names: Names<'_>, block: Option<&StoredHeader>) -> TxDocument {
         let (sender_address, sender_name) = match block {
-            Some(block) => names::in_block(db, names, block, &tx.sender),
+            Some(block) => names::address_and_name_at(db, names, block, &tx.sender),
             None => names.of(&tx.sender),
         };
         TxDocument {

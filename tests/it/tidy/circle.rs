@@ -56,3 +56,13 @@ fn two_files_that_import_each_other_are_reported_but_not_a_parent_with_its_child
     let parent = ("core/src/x.rs", "use a::A;\nuse crate::x::a::A;");
     assert_eq!(run(&[parent, ("core/src/x/a.rs", "use super::X;")]), Vec::<String>::new());
 }
+
+#[test]
+fn circle_in_a_package_of_programs_is_reported_but_not_equal_names_in_two_packages() {
+    let run = |path| {
+        let first = Source::new("programs/kv/src/a.rs", "use crate::b::B;");
+        circles(&[first, Source::new(path, "use crate::a::A;")]).len()
+    };
+    assert_eq!(run("programs/kv/src/b.rs"), 1);
+    assert_eq!(run("programs/evm/src/b.rs"), 0);
+}

@@ -2,7 +2,7 @@
 
 use super::source::Source;
 
-/// The packages, and where their modules are.
+/// The packages outside `programs/`, each with the folder of its modules.
 const PACKAGES: [(&str, &str); 3] =
     [("hypernode_core", "core/src/"), ("hypernode_sim", "sim/src/"), ("hypernode", "src/")];
 
@@ -15,14 +15,23 @@ pub struct Import {
     pub is_of_tests: bool,
 }
 
+/// The package of a source file, and the file's path below that package's `src/`.
+fn package(file: &Source) -> Option<(String, &str)> {
+    if let Some(rest) = file.path.strip_prefix("programs/") {
+        let (name, path) = rest.split_once("/src/")?;
+        return Some((format!("hypernode_{name}"), path));
+    }
+    PACKAGES
+        .iter()
+        .find_map(|(name, folder)| Some(((*name).to_owned(), file.path.strip_prefix(folder)?)))
+}
+
 /// The module that a file of a package is: `hypernode::shell::net` for `src/shell/net.rs`.
 pub fn module(file: &Source) -> Option<String> {
-    let (package, path) = PACKAGES
-        .iter()
-        .find_map(|(package, folder)| Some((package, file.path.strip_prefix(folder)?)))?;
+    let (package, path) = package(file)?;
     match path.strip_suffix(".rs")? {
         "main" => None,
-        "lib" => Some((*package).to_owned()),
+        "lib" => Some(package),
         path => Some(format!("{package}::{}", path.replace('/', "::"))),
     }
 }
@@ -32,7 +41,7 @@ pub fn is_in(path: &str, module: &str) -> bool {
     path.strip_prefix(module).is_some_and(|rest| rest.is_empty() || rest.starts_with("::"))
 }
 
-/// All paths in a file that lead into one of our packages.
+/// All paths in a file that lead into its own package, or into one of `PACKAGES`.
 pub fn imports(file: &Source) -> Vec<Import> {
     let (code, here) = (&file.code, module(file).unwrap_or_default());
     let tests_begin = code.find("#[cfg(test)]\nmod tests {").unwrap_or(code.len());

@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::Path;
 
-/// Folders and files that people write; the rest is made or fetched.
+/// The folders and files that are checked. Everything else is generated or downloaded.
 const ROOTS: [&str; 18] = [
     "core",
     "sim",
@@ -28,7 +28,7 @@ const ROOTS: [&str; 18] = [
 
 /// A file of the repository.
 pub struct Source {
-    /// From the root of the repository, with `/`.
+    /// The path relative to the repository's root, separated by `/`.
     pub path: String,
     pub text: String,
     /// The text of a Rust file without comments and the insides of literals; lines stay where they are.
@@ -36,18 +36,16 @@ pub struct Source {
 }
 
 impl Source {
-    /// A file as it would be read.
     pub fn new(path: &str, text: &str) -> Source {
         let code = if path.ends_with(".rs") { blank(text) } else { String::new() };
         Source { path: path.to_owned(), text: text.to_owned(), code }
     }
 
-    /// Whether it is Rust.
     pub fn is_rust(&self) -> bool {
         self.path.ends_with(".rs")
     }
 
-    /// Whether it is Rust of a package itself, not of its tests, examples or benches.
+    /// Whether this is Rust source of a package itself, not of its tests, examples or benches.
     pub fn is_shipped(&self) -> bool {
         let places = ["core/src/", "sim/src/", "src/"];
         let is_program = self.path.starts_with("programs/") && self.path.contains("/src/");
@@ -63,7 +61,7 @@ pub fn repository() -> Vec<Source> {
     files
 }
 
-/// The same of any checkout.
+/// All files of the checkout at `root`, in the order of their paths.
 pub fn repository_at(root: &Path) -> Vec<Source> {
     let mut files = Vec::new();
     for name in ROOTS {
@@ -86,7 +84,7 @@ fn collect(root: &Path, name: &str, files: &mut Vec<Source>) {
     }
 }
 
-/// Whether a word stands alone; lifetimes (`'static`) are other words.
+/// Whether `line` contains `word` as a whole word. Lifetimes (`'static`) are other words.
 pub fn has_word(line: &str, word: &str) -> bool {
     let part = |c: char| c.is_alphanumeric() || c == '_' || c == '\'';
     line.match_indices(word).any(|(at, _)| {
@@ -131,7 +129,7 @@ fn find(chars: &[char], from: usize, what: &str) -> Option<usize> {
     (from..chars.len()).find(|at| chars[*at..].starts_with(&what))
 }
 
-/// After `r"…"` or `r#"…"#`; the same place when it is another thing that starts with r.
+/// The index after the raw string that begins at `at`, or `at` itself if none begins there.
 fn raw_end(chars: &[char], at: usize) -> usize {
     let hashes = chars[at + 1..].iter().take_while(|c| **c == '#').count();
     if chars.get(at + 1 + hashes) != Some(&'"') {

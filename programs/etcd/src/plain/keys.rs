@@ -1,69 +1,65 @@
 //! Reads, writes, deletes and watches keys in plain JSON. Keys and values are texts, and base64 only where they are no UTF-8.
 
 use hypernode_kv::messages::{
-    Compare, DeleteRangeRequest, Event, KeyValue, PutRequest, Query, RangeRequest, RangeResponse,
-    RequestOp, TxnRequest, TxnResponse, WatchCreateRequest,
+    Compare, CompareTarget, DeleteRangeRequest, Event, EventType, KeyValue, PutRequest, Query,
+    RangeRequest, RangeResponse, RequestOp, TxnRequest, TxnResponse, WatchCreateRequest,
 };
-use hypernode_kv::{Json, Refusal};
+use hypernode_kv::{Code, Json, Refusal};
 use serde_json::{Value, json};
 
 use super::options::Options;
 use crate::service::{Right, Service};
 use crate::wire::invalid;
 
-/// Keys in one answer. So many of the longest values fit an answer of the store.
+/// The most keys in one answer. Even with the longest values, they fit the store's answer limit.
 const LIMIT_MAX: i64 = 300;
 const LIMIT_DEFAULT: i64 = 100;
-/// A list ends with the key that brings its JSON to so many bytes.
+/// A page gets no further key once its JSON has reached this size.
 const LIST_BYTES_MAX: usize = 2 * 1024 * 1024;
 
-/// `GET /v1/kv`.
+/// Answers `GET /v1/kv` with one page of keys.
 pub(super) async fn list(
     service: &Service,
-    right: Right<'_>,
+    context: Right<'_>,
     mut options: Options,
 ) -> Result<Value, Refusal> {
-    let (mut key, range_end) = span(&mut options)?.unwrap_or_else(|| of_prefix(Vec::new()));
+    let (mut key, range_end) =
+        take_key_range(&mut options)?.unwrap_or_else(|| prefix_range(Vec::new()));
     if let Some(from) = options.bytes("from")?.filter(|_| !range_end.is_empty()) {
         key = key.max(from);
     }
     let revision = options.number("revision", 1)?.unwrap_or(0);
-    let found = range(
-        service,
-        right,
-        RangeRequest { key, range_end, revision, ..RangeRequest::default() },
-        options,
-    )
-    .await?;
-    let (keys, next) = page(&found, of_key);
+    let request = RangeRequest { key, range_end, revision, ..RangeRequest::default() };
+    let found = range(service, context, request, options).await?;
+    let (keys, next) = page(&found, key_to_json);
     let mut list = json!({ "revision": found.header.map_or(0, |it| it.revision), "count": found.count, "keys": keys });
     if let Some(next) = next {
-        put_bytes(&mut list, "next", &next);
+        insert_bytes(&mut list, "next", &next);
     }
     Ok(list)
 }
 
-/// Reads a range, by the options `limit` and `stale`. It has one key more than is wanted if there is one.
+/// Reads a range with the options `limit` and `stale`, plus one key to find the next page's start.
 pub(super) async fn range(
     service: &Service,
-    right: Right<'_>,
+    context: Right<'_>,
     request: RangeRequest,
     mut options: Options,
 ) -> Result<RangeResponse, Refusal> {
     let limit = options.number("limit", 1)?.unwrap_or(LIMIT_DEFAULT);
     let serializable = options.number("stale", 0)? > Some(0);
     if limit > LIMIT_MAX {
-        return Err(options.bad(format!("limit is 1 to {LIMIT_MAX}")));
+        return Err(options.refusal(format!("limit is 1 to {LIMIT_MAX}")));
     }
     options.end()?;
     let request_range = Some(RangeRequest { limit: limit + 1, serializable, ..request });
     let mut done =
-        service.txn(right, RequestOp { request_range, ..RequestOp::default() }.into()).await?;
+        service.txn(context, RequestOp { request_range, ..RequestOp::default() }.into()).await?;
     let found = done.responses.pop().and_then(|it| it.response_range).unwrap_or_default();
     Ok(RangeResponse { more: found.count > limit, ..found })
 }
 
-/// The keys that fit an answer, and the first that does not.
+/// Renders the keys that fit into one page, and returns the key at which the next page starts.
 pub(super) fn page(
     found: &RangeResponse,
     show: impl Fn(&KeyValue) -> Value,
@@ -79,10 +75,10 @@ pub(super) fn page(
     (shown, next)
 }
 
-/// `POST /v1/kv/put`.
+/// Answers `POST /v1/kv/put`, which sets one key.
 pub(super) async fn put(
     service: &Service,
-    right: Right<'_>,
+    context: Right<'_>,
     mut options: Options,
 ) -> Result<Value, Refusal> {
     let (key, value) = (options.bytes("key")?, options.bytes("value")?);
@@ -92,19 +88,18 @@ pub(super) async fn put(
         invalid(r#"expected a key and a value, such as {"key": "door", "value": "open"}"#)
     })?;
     let request_put = Some(PutRequest { key: key.clone(), value, ..PutRequest::default() });
-    let done =
-        write(service, right, (key, expected), RequestOp { request_put, ..RequestOp::default() })
-            .await?;
+    let step = RequestOp { request_put, ..RequestOp::default() };
+    let done = write_if_unchanged(service, context, key, expected, step).await?;
     Ok(json!({ "revision": done.header.map_or(0, |it| it.revision) }))
 }
 
-/// `POST /v1/kv/delete`.
+/// Answers `POST /v1/kv/delete`, which deletes a key or all keys with a prefix.
 pub(super) async fn delete(
     service: &Service,
-    right: Right<'_>,
+    context: Right<'_>,
     mut options: Options,
 ) -> Result<Value, Refusal> {
-    let (span, expected) = (span(&mut options)?, options.number("if_revision", 0)?);
+    let (span, expected) = (take_key_range(&mut options)?, options.number("if_revision", 0)?);
     options.end()?;
     let (key, range_end) = span.ok_or_else(|| invalid("expected a key or a prefix"))?;
     if expected.is_some() && !range_end.is_empty() {
@@ -112,29 +107,26 @@ pub(super) async fn delete(
     }
     let request_delete_range =
         Some(DeleteRangeRequest { key: key.clone(), range_end, prev_kv: false });
-    let mut done = write(
-        service,
-        right,
-        (key, expected),
-        RequestOp { request_delete_range, ..RequestOp::default() },
-    )
-    .await?;
+    let step = RequestOp { request_delete_range, ..RequestOp::default() };
+    let mut done = write_if_unchanged(service, context, key, expected, step).await?;
     let deleted =
         done.responses.pop().and_then(|it| it.response_delete_range).map_or(0, |it| it.deleted);
     Ok(json!({ "revision": done.header.map_or(0, |it| it.revision), "deleted": deleted }))
 }
 
-/// Does a step, if the key was last changed in the expected revision.
-async fn write(
+/// Runs `step`, unless `expected` is given and is not the revision in which `key` last changed.
+async fn write_if_unchanged(
     service: &Service,
-    right: Right<'_>,
-    (key, expected): (Vec<u8>, Option<i64>),
+    context: Right<'_>,
+    key: Vec<u8>,
+    expected: Option<i64>,
     step: RequestOp,
 ) -> Result<TxnResponse, Refusal> {
+    let target = CompareTarget::Mod.into();
     let compare =
-        expected.map(|mod_revision| Compare { target: 2, key, mod_revision, ..Compare::default() });
+        expected.map(|mod_revision| Compare { target, key, mod_revision, ..Compare::default() });
     let done = service
-        .txn(right, TxnRequest { compare: compare.into_iter().collect(), ..step.into() })
+        .txn(context, TxnRequest { compare: compare.into_iter().collect(), ..step.into() })
         .await?;
     let message = match expected {
         Some(0) => "nothing is changed: the key is there already".to_owned(),
@@ -142,21 +134,22 @@ async fn write(
             format!("nothing is changed: the key does not have revision {}", revision.unwrap_or(0))
         }
     };
-    done.succeeded.then_some(done).ok_or(Refusal { code: 9, message })
+    done.succeeded.then_some(done).ok_or(Refusal::new(Code::FailedPrecondition, message))
 }
 
-/// `GET /v1/kv/changes`.
+/// Answers `GET /v1/kv/changes`, a long poll for the changes from a revision on.
 pub(super) async fn changes(
     service: &Service,
-    right: Right<'_>,
+    context: Right<'_>,
     mut options: Options,
 ) -> Result<Value, Refusal> {
-    let (key, range_end) = span(&mut options)?.unwrap_or_else(|| of_prefix(Vec::new()));
+    let (key, range_end) =
+        take_key_range(&mut options)?.unwrap_or_else(|| prefix_range(Vec::new()));
     let from = options.number("from", 1)?;
     options.end()?;
     let Some(start_revision) = from else {
         let present =
-            service.read(right.share, Query { fresh: true, ..Query::default() }).await?.revision;
+            service.read(context.share, Query { fresh: true, ..Query::default() }).await?.revision;
         return Ok(json!({ "changes": [], "next": present + 1 }));
     };
     let watches = vec![WatchCreateRequest {
@@ -165,18 +158,18 @@ pub(super) async fn changes(
         start_revision,
         ..WatchCreateRequest::default()
     }];
-    let mut found = super::look(service, right, Query { watches, ..Query::default() }).await?;
+    let mut found = super::look(service, context, Query { watches, ..Query::default() }).await?;
     let news = found.news.pop().unwrap_or_default();
     if news.canceled {
         let message = match news.cancel_reason {
             reason if !reason.is_empty() => reason,
             _ => format!("the changes before revision {} are compacted", news.compact_revision),
         };
-        return Err(Refusal { code: 11, message });
+        return Err(Refusal::new(Code::OutOfRange, message));
     }
     let change = |event: &Event| {
-        let mut change = event.kv.as_ref().map_or_else(|| json!({}), of_key);
-        change["deleted"] = (event.kind == Event::DELETE).into();
+        let mut change = event.kv.as_ref().map_or_else(|| json!({}), key_to_json);
+        change["deleted"] = (event.kind == EventType::Delete as i32).into();
         change
     };
     Ok(
@@ -185,30 +178,30 @@ pub(super) async fn changes(
 }
 
 /// A range as etcd names it: its first key, and its end unless it is one key.
-type Span = (Vec<u8>, Vec<u8>);
+type KeyRange = (Vec<u8>, Vec<u8>);
 
-fn span(options: &mut Options) -> Result<Option<Span>, Refusal> {
+fn take_key_range(options: &mut Options) -> Result<Option<KeyRange>, Refusal> {
     match (options.bytes("key")?, options.bytes("prefix")?) {
         (Some(_), Some(_)) => Err(invalid("key and prefix exclude each other")),
-        (key, prefix) => Ok(key.map(|key| (key, Vec::new())).or(prefix.map(of_prefix))),
+        (key, prefix) => Ok(key.map(|key| (key, Vec::new())).or(prefix.map(prefix_range))),
     }
 }
 
-fn of_prefix(prefix: Vec<u8>) -> Span {
+fn prefix_range(prefix: Vec<u8>) -> KeyRange {
     let last = prefix.iter().rposition(|byte| *byte < u8::MAX);
     let end = last.map_or_else(|| vec![0], |at| [&prefix[..at], &[prefix[at] + 1]].concat());
     (if prefix.is_empty() { vec![0] } else { prefix }, end)
 }
 
-fn of_key(kv: &KeyValue) -> Value {
+fn key_to_json(kv: &KeyValue) -> Value {
     let mut key = json!({ "revision": kv.mod_revision, "create_revision": kv.create_revision, "version": kv.version });
-    put_bytes(&mut key, "key", &kv.key);
-    put_bytes(&mut key, "value", &kv.value);
+    insert_bytes(&mut key, "key", &kv.key);
+    insert_bytes(&mut key, "value", &kv.value);
     key
 }
 
-/// Adds bytes to an object, as a text if they are one.
-pub(super) fn put_bytes(object: &mut Value, name: &str, bytes: &[u8]) {
+/// Adds bytes to an object: as text under `name` if they are UTF-8, else under `NAME_base64`.
+pub(super) fn insert_bytes(object: &mut Value, name: &str, bytes: &[u8]) {
     match std::str::from_utf8(bytes) {
         Ok(text) => object[name] = text.into(),
         Err(_) => object[format!("{name}_base64")] = bytes.to_vec().to_json(),

@@ -1,10 +1,12 @@
 //! Records in the store: texts that are appended to a topic, each in a revision of its own.
 //!
-//! A record of the chain is signed by one member. If that dies, nobody knows whether it will still publish it, so a gateway could
-//! not hand it to another. These are calls, and run once through whichever member.
+//! A record of the chain is signed by one member. If that member dies, nobody knows whether it will
+//! still publish the record, so a gateway could not retry through another. Records in the store are
+//! calls instead, which run once through whichever member.
 
 use hypernode_kv::messages::{Command, KeyValue, PutRequest, PutResponse, RangeRequest};
 use hypernode_kv::{Refusal, appended_key};
+use hypernode_runner::TOPIC_BYTES_MAX;
 use serde_json::{Value, json};
 
 use super::keys;
@@ -12,16 +14,15 @@ use super::options::Options;
 use crate::service::{Right, Service, in_time};
 use crate::wire::invalid;
 
-const TOPIC_BYTES_MAX: usize = 32;
-
-/// `POST /v1/kv/records`.
+/// Answers `POST /v1/kv/records`, which appends a record to a topic.
 pub(super) async fn append(
     service: &Service,
-    right: Right<'_>,
+    context: Right<'_>,
     mut options: Options,
 ) -> Result<Value, Refusal> {
-    let (key, content, wait) =
-        (prefix(&mut options)?, options.bytes("content")?, options.take::<String>("wait")?);
+    let key = take_topic_prefix(&mut options)?;
+    let content = options.bytes("content")?;
+    let wait = options.take::<String>("wait")?;
     options.end()?;
     let value = content.ok_or_else(|| {
         invalid(r#"expected a content, such as {"topic": "door", "content": "open"}"#)
@@ -32,34 +33,30 @@ pub(super) async fn append(
     };
     match wait.as_deref() {
         None | Some("sealed") => {
-            let done: PutResponse = service.call(right, command).await?;
+            let done: PutResponse = service.call(context, command).await?;
             Ok(json!({ "revision": done.header.map_or(0, |it| it.revision) }))
         }
         Some("stored") => Ok(
-            json!({ "revision": null, "number": in_time(service.space.accept(&command, right.key)).await? }),
+            json!({ "revision": null, "number": in_time(service.space.accept(&command, context.key)).await? }),
         ),
         Some(_) => Err(invalid("wait is sealed or stored")),
     }
 }
 
-/// `GET /v1/kv/records`.
+/// Answers `GET /v1/kv/records` with one page of a topic's records.
 pub(super) async fn list(
     service: &Service,
-    right: Right<'_>,
+    context: Right<'_>,
     mut options: Options,
 ) -> Result<Value, Refusal> {
-    let (prefix, from) = (prefix(&mut options)?, options.number("from", 0)?.unwrap_or(0));
+    let prefix = take_topic_prefix(&mut options)?;
+    let from = options.number("from", 0)?.unwrap_or(0);
     let (key, range_end) = (appended_key(&prefix, from), appended_key(&prefix, i64::MAX));
-    let found = keys::range(
-        service,
-        right,
-        RangeRequest { key, range_end, ..RangeRequest::default() },
-        options,
-    )
-    .await?;
+    let request = RangeRequest { key, range_end, ..RangeRequest::default() };
+    let found = keys::range(service, context, request, options).await?;
     let (records, next) = keys::page(&found, |kv: &KeyValue| {
         let mut record = json!({ "revision": kv.create_revision });
-        keys::put_bytes(&mut record, "content", &kv.value);
+        keys::insert_bytes(&mut record, "content", &kv.value);
         record
     });
     let after = found.header.map_or(0, |it| it.revision + 1).max(from);
@@ -67,8 +64,8 @@ pub(super) async fn list(
     Ok(json!({ "records": records, "more": next.is_some(), "next": from }))
 }
 
-/// What the keys of a topic begin with.
-fn prefix(options: &mut Options) -> Result<Vec<u8>, Refusal> {
+/// Takes the option `topic`, and returns the prefix of the keys that hold its records.
+fn take_topic_prefix(options: &mut Options) -> Result<Vec<u8>, Refusal> {
     let topic: String = options.take("topic")?.unwrap_or_default();
     match topic.len() <= TOPIC_BYTES_MAX
         && topic.bytes().all(|it| it.is_ascii_alphanumeric() || b"._-/".contains(&it))

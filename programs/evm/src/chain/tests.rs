@@ -122,7 +122,7 @@ fn hostile_transactions_fail_by_themselves() {
 #[test]
 fn longest_code_fits_a_call_and_its_gas() {
     with_wallet(|wallet| {
-        // Returns the 24,576 bytes behind it.
+        // This init code returns the 24,576 bytes that follow it.
         let code = [&hex!("61600080600a5f395ff3")[..], &[0x5b; 24_576]].concat();
         assert!(wallet.signed(TxKind::Create, 0, &code).len() < CALL_BYTES_MAX);
         let block = wallet.send(TxKind::Create, 0, &code).unwrap();

@@ -8,24 +8,24 @@ use hypernode_runner::State;
 use serde_json::Value;
 
 use super::params::{self, Params, invalid, optional};
-use super::shapes::{self, hex, quantity};
-use super::{Answer, Failure, Rpc};
+use super::render::{self, hex, quantity};
+use super::{Code, Rpc, RpcError, RpcResult};
 use crate::blocks;
 
-/// The logs of one answer, and the bytes of their data.
+/// The most logs in one answer.
 const LOGS_MAX: usize = 10_000;
 const DATA_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// Addresses of a filter, and choices for each of its topics.
+/// The most addresses in a filter, and the most alternatives for each of its topics.
 const CHOICES_MAX: usize = 256;
-/// Beyond so many, the filter that was asked longest ago is forgotten.
+/// The most filters. Beyond that, the least recently used one is evicted.
 const FILTERS_MAX: usize = 256;
-/// A filter goes on by so many blocks at a time.
-const STEP_BLOCKS: u64 = 1_000;
+/// One poll of a filter reads at most this many blocks beyond its first.
+const POLL_BLOCKS_MAX: u64 = 1_000;
 
-/// Which logs are wanted. An empty list takes any.
+/// Selects logs by block range, address and topics. An empty list matches everything.
 #[derive(Clone, Default)]
 pub struct LogFilter {
-    /// As `params::number` takes them.
+    /// The first block as the client named it: by tag, number or hash.
     from: Value,
     to: Value,
     addresses: Vec<Address>,
@@ -33,21 +33,21 @@ pub struct LogFilter {
 }
 
 #[derive(Clone)]
-enum Kind {
+enum FilterKind {
     Logs(LogFilter),
     Blocks,
-    /// No transaction ever waits.
+    /// A filter for pending transactions. It never finds any, since there is no mempool.
     Pending,
 }
 
 struct Filter {
-    kind: Kind,
-    /// The first block that it has not told of.
+    kind: FilterKind,
+    /// The first block that the client has not been sent yet.
     next: u64,
-    used: u64,
+    last_used: u64,
 }
 
-/// The filters of this server.
+/// The filters that clients have installed, by id.
 #[derive(Default)]
 pub struct Filters {
     all: BTreeMap<U256, Filter>,
@@ -55,20 +55,17 @@ pub struct Filters {
 }
 
 impl LogFilter {
-    /// From the object that a client sends.
-    pub fn parse(asked: &Value) -> Result<LogFilter, Failure> {
-        let topics = asked["topics"]
-            .as_array()
-            .into_iter()
-            .flatten()
-            .map(choices)
-            .collect::<Result<Vec<_>, _>>()?;
-        if !asked.is_object() || topics.len() > 4 {
+    /// Parses the filter object of `eth_getLogs` or `eth_newFilter`.
+    pub fn parse(request: &Value) -> Result<LogFilter, RpcError> {
+        let topics = request["topics"].as_array().into_iter().flatten();
+        let topics = topics.map(parse_choices).collect::<Result<Vec<_>, _>>()?;
+        if !request.is_object() || topics.len() > 4 {
             return Err(invalid("expected a filter with four topics at most"));
         }
         let end = |name: &str| {
-            let block = asked.get("blockHash").filter(|it| !it.is_null()).unwrap_or(&asked[name]);
-            // It is kept, so it must be short.
+            let block =
+                request.get("blockHash").filter(|it| !it.is_null()).unwrap_or(&request[name]);
+            // The value is stored with the filter, so its size must be bounded.
             (block.to_string().len() < 100)
                 .then(|| block.clone())
                 .ok_or_else(|| invalid("expected a block"))
@@ -76,48 +73,41 @@ impl LogFilter {
         Ok(LogFilter {
             from: end("fromBlock")?,
             to: end("toBlock")?,
-            addresses: choices(&asked["address"])?,
+            addresses: parse_choices(&request["address"])?,
             topics,
         })
     }
 
-    /// All that it finds.
-    pub fn all(&self, state: &State<'_>) -> Answer {
-        let (head, from) = (blocks::head(state)?, params::number(state, &self.from)?);
-        // Logs from genesis on are wanted by whoever counts on having all.
+    /// Returns all matching logs in the filter's block range.
+    pub fn find_all(&self, state: &State<'_>) -> RpcResult {
+        let (head, from) = (blocks::head(state)?, params::block_number(state, &self.from)?);
+        // A client that asks for pruned blocks must not mistake a partial answer for all logs.
         if from.max(1) < head.oldest {
-            return Err(Failure::new(
-                4444,
-                format_args!("pruned history unavailable: the oldest block is {}", head.oldest),
-            ));
+            let message =
+                format!("pruned history unavailable: the oldest block is {}", head.oldest);
+            return Err(RpcError::new(Code::PrunedHistory, message));
         }
-        self.within(state, from..=params::number(state, &self.to)?.min(head.newest))
+        self.find_in_blocks(state, from..=params::block_number(state, &self.to)?.min(head.newest))
     }
 
-    fn within(&self, state: &State<'_>, numbers: RangeInclusive<u64>) -> Answer {
+    fn find_in_blocks(&self, state: &State<'_>, numbers: RangeInclusive<u64>) -> RpcResult {
         let (mut found, mut bytes) = (Vec::new(), 0);
         for number in numbers {
             let Some(block) = blocks::block(state, number)? else { continue };
-            found.extend(shapes::logs(&block, |log| self.takes(log)));
-            bytes += block
-                .logs
-                .iter()
-                .filter(|log| self.takes(log))
-                .map(|log| log.data.data.len())
-                .sum::<usize>();
+            found.extend(render::logs(&block, |log| self.matches(log)));
+            let matching = block.logs.iter().filter(|log| self.matches(log));
+            bytes += matching.map(|log| log.data.data.len()).sum::<usize>();
             if found.len() > LOGS_MAX || bytes > DATA_BYTES_MAX {
-                return Err(Failure::new(
-                    -32005,
-                    format_args!(
-                        "query returned more than {LOGS_MAX} results or 4 MiB: end it before block {number}"
-                    ),
-                ));
+                let message = format!(
+                    "query returned more than {LOGS_MAX} results or 4 MiB: end it before block {number}"
+                );
+                return Err(RpcError::new(Code::LimitExceeded, message));
             }
         }
         Ok(found.into())
     }
 
-    fn takes(&self, log: &Log) -> bool {
+    fn matches(&self, log: &Log) -> bool {
         let fits =
             |(choices, topic): (&Vec<B256>, &B256)| choices.is_empty() || choices.contains(topic);
         (self.addresses.is_empty() || self.addresses.contains(&log.address))
@@ -126,73 +116,74 @@ impl LogFilter {
     }
 }
 
-/// One, several or any.
-fn choices<T: std::str::FromStr>(asked: &Value) -> Result<Vec<T>, Failure> {
-    let list = asked.as_array().map_or(std::slice::from_ref(asked), Vec::as_slice);
+/// Parses one value or a list of alternatives. A null matches anything, and gives an empty list.
+fn parse_choices<T: std::str::FromStr>(request: &Value) -> Result<Vec<T>, RpcError> {
+    let list = request.as_array().map_or(std::slice::from_ref(request), Vec::as_slice);
     if list.len() > CHOICES_MAX {
         return Err(invalid(format_args!(
             "a filter has {CHOICES_MAX} addresses or topics at most"
         )));
     }
-    let all = list.iter().map(optional).collect::<Result<Option<Vec<T>>, Failure>>()?;
+    let all = list.iter().map(optional).collect::<Result<Option<Vec<T>>, RpcError>>()?;
     Ok(all.unwrap_or_default())
 }
 
 impl Filters {
-    /// Returns whether it was there.
-    pub fn remove(&mut self, params: &Params) -> Result<bool, Failure> {
+    /// Uninstalls the filter whose id is the first parameter, and returns whether it existed.
+    pub fn remove(&mut self, params: &Params) -> Result<bool, RpcError> {
         Ok(self.all.remove(&params.read(0)?).is_some())
     }
 
-    fn put(&mut self, id: U256, kind: Kind, next: u64) {
+    fn put(&mut self, id: U256, kind: FilterKind, next: u64) {
         self.uses += 1;
-        self.all.insert(id, Filter { kind, next, used: self.uses });
-        let oldest = self.all.iter().min_by_key(|it| it.1.used).map(|it| *it.0);
+        self.all.insert(id, Filter { kind, next, last_used: self.uses });
+        let oldest = self.all.iter().min_by_key(|it| it.1.last_used).map(|it| *it.0);
         oldest.filter(|_| self.all.len() > FILTERS_MAX).map(|id| self.all.remove(&id));
     }
 }
 
 impl Rpc {
-    pub(super) async fn new_filter(&self, method: &str, params: &Params) -> Answer {
+    pub(super) async fn new_filter(&self, method: &str, params: &Params) -> RpcResult {
         let kind = match method {
-            "eth_newFilter" => Kind::Logs(LogFilter::parse(params.at(0))?),
-            "eth_newBlockFilter" => Kind::Blocks,
-            _ => Kind::Pending,
+            "eth_newFilter" => FilterKind::Logs(LogFilter::parse(params.at(0))?),
+            "eth_newBlockFilter" => FilterKind::Blocks,
+            _ => FilterKind::Pending,
         };
         let next = self.read(|state| Ok(blocks::head(state)?.newest + 1)).await?;
-        // With the time in it, an id of before a restart names no new filter.
+        // The id contains the time, so that ids are not reused after a restart.
         let id =
             U256::from(hypernode_runner::now_ms()) << 64 | U256::from(self.filters.borrow().uses);
         self.filters.borrow_mut().put(id, kind, next);
         Ok(quantity(id))
     }
 
-    /// What a filter finds: all, or what is new since it was last asked.
-    pub(super) async fn filtered(&self, params: &Params, only_new: bool) -> Answer {
+    /// Returns all matches of an installed filter, or with `only_new` those since its last poll.
+    pub(super) async fn poll_filter(&self, params: &Params, only_new: bool) -> RpcResult {
         let id: U256 = params.read(0)?;
         let known = self.filters.borrow().all.get(&id).map(|it| (it.kind.clone(), it.next));
-        let (kind, from) = known.ok_or_else(|| Failure::new(-32000, "filter not found"))?;
-        let asked = kind.clone();
+        let (kind, from) =
+            known.ok_or_else(|| RpcError::new(Code::Rejected, "filter not found"))?;
+        let request = kind.clone();
         let find = move |state: &State<'_>| {
-            let last = blocks::head(state)?.newest.min(from + STEP_BLOCKS);
+            let last = blocks::head(state)?.newest.min(from + POLL_BLOCKS_MAX);
             let hash = |number| Ok(blocks::block(state, number)?.map(|it| hex(it.hash)));
-            let found = match &asked {
-                Kind::Logs(filter) if !only_new => return Ok((filter.all(state)?, from)),
-                Kind::Logs(filter) => {
+            let found = match &request {
+                FilterKind::Logs(filter) if !only_new => {
+                    return Ok((filter.find_all(state)?, from));
+                }
+                FilterKind::Logs(filter) => {
                     let first = if filter.from.as_str().is_some_and(|it| it.starts_with("0x")) {
-                        params::number(state, &filter.from)?
+                        params::block_number(state, &filter.from)?
                     } else {
                         0
                     };
-                    filter.within(
-                        state,
-                        from.max(first)..=last.min(params::number(state, &filter.to)?),
-                    )?
+                    let end = last.min(params::block_number(state, &filter.to)?);
+                    filter.find_in_blocks(state, from.max(first)..=end)?
                 }
-                Kind::Blocks => (from..=last)
+                FilterKind::Blocks => (from..=last)
                     .filter_map(|it| hash(it).transpose())
-                    .collect::<Result<Value, Failure>>()?,
-                Kind::Pending => Value::Array(Vec::new()),
+                    .collect::<Result<Value, RpcError>>()?,
+                FilterKind::Pending => Value::Array(Vec::new()),
             };
             Ok((found, last + 1))
         };

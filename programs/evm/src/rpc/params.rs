@@ -6,28 +6,28 @@ use alloy_primitives::{B256, U256};
 use hypernode_runner::State;
 use serde_json::Value;
 
-use super::Failure;
+use super::{Code, RpcError};
 use crate::blocks::{self, Block};
 use crate::world::{PAST_BLOCKS, World};
 
-/// In their order. One that is left out is null.
+/// The positional parameters of a request.
 pub struct Params(pub Vec<Value>);
 
 impl Params {
-    /// The one at a place.
-    pub fn at(&self, place: usize) -> &Value {
-        self.0.get(place).unwrap_or(&Value::Null)
+    /// The parameter at `index`, or null if it was omitted.
+    pub fn at(&self, index: usize) -> &Value {
+        self.0.get(index).unwrap_or(&Value::Null)
     }
 
-    /// One that must be there.
-    pub fn read<T: FromStr>(&self, place: usize) -> Result<T, Failure> {
-        optional(self.at(place))?
-            .ok_or_else(|| invalid(format_args!("parameter {} is missing", place + 1)))
+    /// Parses a required parameter.
+    pub fn read<T: FromStr>(&self, index: usize) -> Result<T, RpcError> {
+        optional(self.at(index))?
+            .ok_or_else(|| invalid(format_args!("parameter {} is missing", index + 1)))
     }
 }
 
-/// A number, an address or some bytes, unless it is null.
-pub fn optional<T: FromStr>(value: &Value) -> Result<Option<T>, Failure> {
+/// Parses a number, an address, a hash or bytes. Null gives `None`.
+pub fn optional<T: FromStr>(value: &Value) -> Result<Option<T>, RpcError> {
     let text = match value {
         Value::Null => return Ok(None),
         Value::String(text) => text.clone(),
@@ -44,20 +44,22 @@ pub fn optional<T: FromStr>(value: &Value) -> Result<Option<T>, Failure> {
         .map_err(|_| invalid(format_args!("expected {kind} in hex, not {text:.70}")))
 }
 
-/// A number that is cut down to 64 bits.
-pub fn count(value: &Value) -> Result<Option<u64>, Failure> {
+/// Parses an optional number, which saturates at `u64::MAX`.
+pub fn optional_u64(value: &Value) -> Result<Option<u64>, RpcError> {
     Ok(optional::<U256>(value)?.map(|it| it.saturating_to()))
 }
 
-/// The number that a tag, a number or a hash names. Every block is final.
-pub fn number(state: &State<'_>, name: &Value) -> Result<u64, Failure> {
+/// Resolves a block tag, number or hash. Every block is final, so most tags mean the newest.
+pub fn block_number(state: &State<'_>, name: &Value) -> Result<u64, RpcError> {
     let name = name.get("blockNumber").or(name.get("blockHash")).unwrap_or(name);
     Ok(match name.as_str() {
         _ if name.is_null() => blocks::head(state)?.newest,
         Some("latest" | "pending" | "safe" | "finalized") => blocks::head(state)?.newest,
         Some("earliest") => blocks::head(state)?.oldest,
-        Some(text) if text.len() == 66 => by_hash(state, name)?.map_or(u64::MAX, |it| it.number),
-        _ => count(name)
+        Some(text) if text.len() == 66 => {
+            block_by_hash(state, name)?.map_or(u64::MAX, |it| it.number)
+        }
+        _ => optional_u64(name)
             .map_err(|_| {
                 invalid(format_args!(
                     "expected a block's number in hex, its hash, or \"latest\", not {:.70}",
@@ -68,30 +70,26 @@ pub fn number(state: &State<'_>, name: &Value) -> Result<u64, Failure> {
     })
 }
 
-/// The block that has a hash.
-pub fn by_hash(state: &State<'_>, hash: &Value) -> Result<Option<Block>, Failure> {
+fn block_by_hash(state: &State<'_>, hash: &Value) -> Result<Option<Block>, RpcError> {
     let hash: B256 = optional(hash)?.unwrap_or_default();
     Ok(blocks::find(state, &hash)?.filter(|it| it.hash == hash))
 }
 
 /// The state after the block that is named, and that block.
-pub fn world<'a, 'b>(
+pub fn world_at<'a, 'b>(
     state: &'a State<'b>,
     name: &Value,
-) -> Result<(World<'a, 'b>, Block), Failure> {
-    let (wanted, newest) = (number(state, name)?, blocks::head(state)?.newest);
+) -> Result<(World<'a, 'b>, Block), RpcError> {
+    let (wanted, newest) = (block_number(state, name)?, blocks::head(state)?.newest);
     if newest.saturating_sub(wanted) > PAST_BLOCKS {
-        return Err(Failure::new(
-            -32000,
-            format_args!("missing trie node: the state is kept for {PAST_BLOCKS} blocks"),
-        ));
+        let message = format!("missing trie node: the state is kept for {PAST_BLOCKS} blocks");
+        return Err(RpcError::new(Code::Rejected, message));
     }
-    let block =
-        blocks::block(state, wanted)?.ok_or_else(|| Failure::new(-32000, "header not found"))?;
+    let block = blocks::block(state, wanted)?
+        .ok_or_else(|| RpcError::new(Code::Rejected, "header not found"))?;
     Ok((World { state, block: (wanted < newest).then_some(wanted) }, block))
 }
 
-/// The error for wrong parameters.
-pub fn invalid(why: impl std::fmt::Display) -> Failure {
-    Failure::new(-32602, format_args!("invalid params: {why}"))
+pub fn invalid(why: impl std::fmt::Display) -> RpcError {
+    RpcError::new(Code::InvalidParams, format_args!("invalid params: {why}"))
 }

@@ -1,15 +1,16 @@
 //! The chain, and a store that runs each of its records at once and never fails.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use hypernode_runner::simulation::{Entry, Replica, Reply, record_text};
 use hypernode_runner::{CALL_FUEL_MAX, Delivery, News, Sealed, Snapshot};
 
-use crate::model::{self, BURN, Model, Tested};
-use crate::{Dice, TICK_MS};
+use crate::model::{self, BURN, Model, TestStore};
+use crate::{Rng, TICK_MS};
 
 const START_MS: u64 = 1_800_000_000_000;
-/// What the manual promises about a member's expensive calls: so much fuel at once, and so much more in each millisecond.
+/// The fuel that the manual allows a member for a burst of expensive calls.
 const EXTRA_AT_ONCE: u64 = 250_000;
 const EXTRA_PER_MS: u64 = 60;
 
@@ -17,7 +18,7 @@ const EXTRA_PER_MS: u64 = 60;
 #[derive(Clone)]
 pub struct Write {
     pub sender: &'static str,
-    /// By this its writer knows it again.
+    /// A unique number by which the writer recognises the record when it is sealed.
     pub tag: u64,
     pub entries: Vec<Entry>,
     text: String,
@@ -31,7 +32,7 @@ pub struct Block {
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Trouble {
+enum Outage {
     /// The voters answer, but a dead juror holds up the blocks.
     Stall,
     NoQuorum,
@@ -39,20 +40,20 @@ enum Trouble {
 
 pub struct Chain {
     pub now_ms: u64,
-    /// The first has height 1.
-    pub blocks: Vec<Block>,
+    /// The sealed blocks, beginning with height 1.
+    pub blocks: Vec<Arc<Block>>,
     pub switch: u64,
     /// The newest snapshot, and the height below which calls are pruned.
     pub snapshot: Option<Snapshot>,
-    pub gone_below: u64,
+    pub pruned_below: u64,
     pub dir: PathBuf,
-    /// The leases of the reference, and when a quorum was last missing.
+    /// The ids of the leases that exist in the reference store.
     pub leases: Vec<i64>,
     pub no_quorum_at_ms: u64,
     waiting: Vec<Write>,
     next_tag: u64,
-    trouble: Option<(Trouble, u64)>,
-    reference: Replica<Tested>,
+    outage: Option<(Outage, u64)>,
+    reference: Replica<TestStore>,
     model: Model,
     /// The fuel that calls above the switch have burnt, and the time of the first of them.
     burnt: Option<(u64, u64)>,
@@ -62,19 +63,19 @@ impl Chain {
     pub fn new(dir: &Path, switch: u64) -> Chain {
         let dir = dir.join("reference");
         std::fs::create_dir(&dir).unwrap();
-        let reference = Replica::open(&dir, Tested, usize::MAX, u64::MAX).unwrap();
+        let reference = Replica::open(&dir, TestStore, usize::MAX, u64::MAX).unwrap();
         Chain {
             now_ms: START_MS,
             blocks: Vec::new(),
             switch,
             snapshot: None,
-            gone_below: 0,
+            pruned_below: 0,
             dir,
             leases: Vec::new(),
             no_quorum_at_ms: 0,
             waiting: Vec::new(),
             next_tag: 0,
-            trouble: None,
+            outage: None,
             reference,
             model: Model::default(),
             burnt: None,
@@ -90,10 +91,10 @@ impl Chain {
     }
 
     pub fn has_quorum(&self) -> bool {
-        self.trouble.is_none_or(|(trouble, _)| trouble != Trouble::NoQuorum)
+        self.outage.is_none_or(|(outage, _)| outage != Outage::NoQuorum)
     }
 
-    /// Hands a record to the network, by a sender whose clock is off by so much. Returns its tag.
+    /// Queues a record from a sender whose clock is wrong by `off_ms`, and returns its tag.
     pub fn write(&mut self, sender: &'static str, entries: Vec<Entry>, off_ms: i64) -> u64 {
         let text = record_text(entries.clone(), self.now_ms.saturating_add_signed(off_ms));
         self.next_tag += 1;
@@ -101,75 +102,52 @@ impl Chain {
         self.next_tag
     }
 
-    /// The same for a text that is no batch.
+    /// Queues a record whose text is not a batch.
     pub fn write_text(&mut self, sender: &'static str, text: String) {
         self.waiting.push(Write { sender, tag: 0, entries: Vec::new(), text });
     }
 
     /// Lets time pass, and seals what waits if it can. Returns each record with its replies.
-    pub fn tick(&mut self, is_calm: bool, dice: &mut Dice) -> Vec<(Write, Vec<Reply>)> {
+    pub fn tick(&mut self, is_calm: bool, rng: &mut Rng) -> Vec<(Write, Vec<Reply>)> {
         self.now_ms += TICK_MS;
         if !self.has_quorum() {
             self.no_quorum_at_ms = self.now_ms;
         }
-        if self.trouble.is_some() {
-            self.trouble.take_if(|(_, until)| is_calm || self.now_ms >= *until);
-        } else if !is_calm && dice.one_in(60) {
-            let trouble = [Trouble::Stall, Trouble::NoQuorum][dice.index(2)];
-            self.trouble = Some((trouble, self.now_ms + 4_000 + dice.below(6_000)));
+        if self.outage.is_some() {
+            self.outage.take_if(|(_, until)| is_calm || self.now_ms >= *until);
+        } else if !is_calm && rng.one_in(60) {
+            let outage = [Outage::Stall, Outage::NoQuorum][rng.index(2)];
+            self.outage = Some((outage, self.now_ms + 4_000 + rng.below(6_000)));
         }
-        if self.trouble.is_some() || self.waiting.is_empty() {
+        if self.outage.is_some() || self.waiting.is_empty() {
             return Vec::new();
         }
         let mut writes = std::mem::take(&mut self.waiting);
         // Each sender's records stay in their order.
-        let lots: [u64; 26] = std::array::from_fn(|_| dice.below(100));
+        let lots: [u64; 26] = std::array::from_fn(|_| rng.below(100));
         writes.sort_by_key(|it| lots[usize::from(it.sender.as_bytes()[0] - b'a')]);
-        self.blocks.push(Block {
-            hash: dice.below(u64::MAX).to_string(),
+        self.blocks.push(Arc::new(Block {
+            hash: rng.below(u64::MAX).to_string(),
             time_ms: self.now_ms,
             writes,
-        });
-        if let Some(snapshot) = self.snapshot.as_ref().filter(|_| dice.one_in(20)) {
-            self.gone_below = snapshot.height;
+        }));
+        if let Some(snapshot) = self.snapshot.as_ref().filter(|_| rng.one_in(20)) {
+            self.pruned_below = snapshot.height;
         }
         self.run_reference(self.height())
     }
 
-    /// What a node at height `to` delivers after the record with this id.
-    pub fn deliveries(&self, after: Option<&str>, to: u64, member: Option<&str>) -> Vec<Delivery> {
-        let (from, passed) = after.map_or((1, 0), parse_id);
-        let mut all = Vec::from_iter((to >= self.switch).then_some(Delivery::Switch(self.switch)));
-        for height in from..=to {
-            let Block { hash, time_ms, writes } = self.block(height);
-            all.push(Delivery::Block { height, hash: hash.clone() });
-            for (write, number) in
-                writes.iter().zip(1..).filter(|it| height > from || it.1 > passed)
-            {
-                all.push(Delivery::News(News::Record(Sealed {
-                    id: format!("{height}-{number}"),
-                    height,
-                    sender: write.sender.to_owned(),
-                    is_own: member.is_none_or(|it| it == write.sender),
-                    time_ms: *time_ms,
-                    text: write.text.clone(),
-                })));
-            }
-        }
-        all
-    }
-
     /// All nodes go back to an archive, and the chain grows another way from there.
-    pub fn restore(&mut self, dice: &mut Dice) {
+    pub fn restore(&mut self, rng: &mut Rng) {
         let least = self.snapshot.as_ref().map_or(0, |it| it.height).min(self.height());
-        let height = least + dice.below((self.height() - least).max(1));
+        let height = least + rng.below((self.height() - least).max(1));
         let dir = self.dir.with_extension("restored");
         std::fs::create_dir(&dir).unwrap();
         *self = Chain {
             blocks: self.blocks[..usize::try_from(height).unwrap()].to_vec(),
             now_ms: self.now_ms,
             next_tag: self.next_tag,
-            gone_below: self.gone_below,
+            pruned_below: self.pruned_below,
             ..Chain::new(&dir, self.switch)
         };
         (1..=height).for_each(|height| drop(self.run_reference(height)));
@@ -192,8 +170,9 @@ impl Chain {
     }
 
     fn run_reference(&mut self, height: u64) -> Vec<(Write, Vec<Reply>)> {
-        let (deliveries, mut steps) =
-            (self.deliveries(self.reference.after(), height, None), Vec::new());
+        let blocks = &self.blocks[..usize::try_from(height).unwrap()];
+        let deliveries = deliveries(blocks, self.switch, self.reference.after(), None);
+        let mut steps = Vec::new();
         self.reference.run(deliveries, &mut steps).unwrap();
         let Block { writes, time_ms, .. } = self.block(height).clone();
         for (write, step) in writes.iter().zip(&steps) {
@@ -227,4 +206,31 @@ impl Chain {
 pub fn parse_id(id: &str) -> (u64, usize) {
     let (height, number) = id.split_once('-').unwrap();
     (height.parse().unwrap(), number.parse().unwrap())
+}
+
+/// What a node with these blocks delivers after the record with this id.
+pub fn deliveries(
+    blocks: &[Arc<Block>],
+    switch: u64,
+    after: Option<&str>,
+    member: Option<&str>,
+) -> Vec<Delivery> {
+    let to = blocks.len() as u64;
+    let (from, passed) = after.map_or((1, 0), parse_id);
+    let mut all = Vec::from_iter((to >= switch).then_some(Delivery::Switch(switch)));
+    for height in from..=to {
+        let Block { hash, time_ms, writes } = &*blocks[usize::try_from(height).unwrap() - 1];
+        all.push(Delivery::Block { height, hash: hash.clone() });
+        for (write, number) in writes.iter().zip(1..).filter(|it| height > from || it.1 > passed) {
+            all.push(Delivery::News(News::Record(Sealed {
+                id: format!("{height}-{number}"),
+                height,
+                sender: write.sender.to_owned(),
+                is_own: member.is_none_or(|it| it == write.sender),
+                time_ms: *time_ms,
+                text: write.text.clone(),
+            })));
+        }
+    }
+    all
 }

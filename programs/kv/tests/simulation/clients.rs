@@ -5,14 +5,14 @@ use hypernode_kv::messages::{
     PutRequest, RangeRequest, RequestOp, TxnRequest,
 };
 use hypernode_runner::CALL_BYTES_MAX;
-use hypernode_runner::ranges::{self, Numbered, Outcome, Ran, RangeKey};
+use hypernode_runner::ranges::{self, CallGroup, GroupResult, Outcome, RangeKey};
 use hypernode_runner::simulation::{Entry, Reply};
 use prost::Message;
 
 use crate::chain::{Chain, Write};
 use crate::member::DAY_MS;
 use crate::model::BURN;
-use crate::{Coverage, Dice};
+use crate::{Coverage, Rng};
 
 const HONEST: [&str; 3] = ["anna", "ben", "cleo"];
 const HOSTILE: &str = "mallory";
@@ -39,19 +39,19 @@ struct Holder {
 struct Gateway {
     key: RangeKey,
     /// The group that it sends until it has run.
-    group: Numbered,
+    group: CallGroup,
     waits_for: Option<u64>,
 }
 
 impl Clients {
-    pub fn new(dice: &mut Dice) -> Clients {
+    pub fn new(rng: &mut Rng) -> Clients {
         let (range, seed) =
-            (dice.below(1 << 40), std::array::from_fn(|_| dice.below(255).to_le_bytes()[0]));
+            (rng.below(1 << 40), std::array::from_fn(|_| rng.below(255).to_le_bytes()[0]));
         let key = RangeKey::from_seed(seed);
-        let group = Numbered { range, owner: key.owner(), first: 0, calls: Vec::new() };
+        let group = CallGroup { range, owner: key.owner(), first: 0, calls: Vec::new() };
         let holder = |number| Holder {
             id: i64::try_from(range * 4).unwrap() + number,
-            ttl_ms: 3_000 + 1_000 * dice.below(3),
+            ttl_ms: 3_000 + 1_000 * rng.below(3),
             confirmed_ms: None,
             waits_for: None,
             renews: true,
@@ -63,26 +63,26 @@ impl Clients {
         }
     }
 
-    pub fn write(&mut self, chain: &mut Chain, is_calm: bool, dice: &mut Dice) {
+    pub fn write(&mut self, chain: &mut Chain, is_calm: bool, rng: &mut Rng) {
         for (at, holder) in self.leases.iter_mut().enumerate() {
             holder.renews &=
-                at == 0 || holder.confirmed_ms.is_none() || !is_calm && !dice.one_in(150);
-            holder.write(chain, HONEST[at], dice);
+                at == 0 || holder.confirmed_ms.is_none() || !is_calm && !rng.one_in(150);
+            holder.write(chain, HONEST[at], rng);
         }
         if is_calm {
             return;
         }
-        self.gateway.write(chain, dice);
-        if dice.one_in(2) {
-            let entries = (0..=dice.below(3)).map(|_| any_entry(dice)).collect();
-            chain.write(HONEST[dice.index(3)], entries, 0);
+        self.gateway.write(chain, rng);
+        if rng.one_in(2) {
+            let entries = (0..=rng.below(3)).map(|_| any_entry(rng)).collect();
+            chain.write(HONEST[rng.index(3)], entries, 0);
         }
-        if dice.one_in(3) {
-            self.attack(chain, dice);
+        if rng.one_in(3) {
+            self.attack(chain, rng);
         }
     }
 
-    pub fn hear(
+    pub fn on_sealed(
         &mut self,
         (write, replies): &(Write, Vec<Reply>),
         chain: &Chain,
@@ -96,7 +96,9 @@ impl Clients {
         }
         if self.gateway.waits_for.take_if(|tag| *tag == write.tag).is_some() {
             let ran = ranges::decode(replies.last().unwrap().as_ref().unwrap().as_ref().unwrap());
-            let Ok(Ran::All(outcomes)) = ran else { panic!("the gateway is stopped: {ran:?}") };
+            let Ok(GroupResult::All(outcomes)) = ran else {
+                panic!("the gateway is stopped: {ran:?}")
+            };
             assert!(outcomes.iter().all(|it| matches!(it, Outcome::Done(_))), "{outcomes:?}");
             self.gateway.group.first += std::mem::take(&mut self.gateway.group.calls).len() as u64;
             coverage.signed_groups += u64::from(!matches!(write.entries[0], Entry::Numbered(_)));
@@ -116,43 +118,41 @@ impl Clients {
 
     pub fn check_end(&self, chain: &Chain) {
         assert!(self.leases.iter().all(|it| it.renews || it.has_ended), "a lease never ends");
-        let Numbered { range, first, .. } = self.gateway.group;
+        let CallGroup { range, first, .. } = self.gateway.group;
         let mut keys = chain.gateways_keys();
         keys.retain(|(key, _)| key.starts_with(format!("g{range}/").as_bytes()));
         assert_eq!(keys, Vec::from_iter((0..first).map(|number| (gateways_key(range, number), 1))));
     }
 
-    fn attack(&self, chain: &mut Chain, dice: &mut Dice) {
-        let bytes = |dice: &mut Dice| {
-            (0..dice.below(6)).map(|_| dice.below(256).to_le_bytes()[0]).collect()
-        };
+    fn attack(&self, chain: &mut Chain, rng: &mut Rng) {
+        let bytes =
+            |rng: &mut Rng| (0..rng.below(6)).map(|_| rng.below(256).to_le_bytes()[0]).collect();
         let Gateway { key, group, .. } = &self.gateway;
         let forged =
-            Numbered { calls: vec![put(gateways_key(group.range, 999), 1, 0)], ..group.clone() };
-        let entries = match dice.below(6) {
-            0 => return chain.write_text(HOSTILE, "AAAA".repeat(dice.index(20))),
-            1 => (0..4).map(|_| Entry::Call(bytes(dice))).collect(),
-            2 => {
-                (0..4).map(|_| Entry::Call(vec![BURN, dice.below(256).to_le_bytes()[0]])).collect()
-            }
+            CallGroup { calls: vec![put(gateways_key(group.range, 999), 1, 0)], ..group.clone() };
+        let entries = match rng.below(6) {
+            0 => return chain.write_text(HOSTILE, "AAAA".repeat(rng.index(20))),
+            1 => (0..4).map(|_| Entry::Call(bytes(rng))).collect(),
+            2 => (0..4).map(|_| Entry::Call(vec![BURN, rng.below(256).to_le_bytes()[0]])).collect(),
             // A range is safe once a signed group has run.
             3 if self.gateway.is_safe(chain) => {
                 vec![Entry::Numbered(forged.clone()), Entry::Signed(forged, key.sign(TOPIC, group))]
             }
             4 => {
-                let long = Numbered { calls: vec![vec![0; CALL_BYTES_MAX]], ..forged };
-                let mut parts = Entry::Signed(long, key.sign(TOPIC, group)).split(dice.below(2));
-                vec![parts.remove(dice.index(2))]
+                let long = CallGroup { calls: vec![vec![0; CALL_BYTES_MAX]], ..forged };
+                let mut parts = Entry::Signed(long, key.sign(TOPIC, group)).split(rng.below(2));
+                vec![parts.remove(rng.index(2))]
             }
-            _ => vec![any_entry(dice), Entry::Mark, Entry::Root(dice.below(99), [7; 32])],
+            _ => vec![any_entry(rng), Entry::Mark, Entry::Root(rng.below(99), [7; 32])],
         };
-        chain.write(HOSTILE, entries, [0, 9 * DAY_MS][dice.index(2)]);
+        chain.write(HOSTILE, entries, [0, 9 * DAY_MS][rng.index(2)]);
     }
 }
 
 impl Holder {
-    /// Its member's clock is right until the switch, since old calls go by it.
-    fn write(&mut self, chain: &mut Chain, member: &'static str, dice: &mut Dice) {
+    /// Grants or renews the lease when due. Clocks are wrong only after the switch, which ignores
+    /// them.
+    fn write(&mut self, chain: &mut Chain, member: &'static str, rng: &mut Rng) {
         let is_due = self.confirmed_ms.is_none_or(|at| chain.now_ms >= at + self.ttl_ms / 3);
         // Without a quorum its requests fail, and it takes a while to find a server again.
         let can_write =
@@ -172,30 +172,30 @@ impl Holder {
                 vec![Command { keep_alive, ..Command::default() }.encode_to_vec()]
             }
         };
-        let off_ms = [0, 2 * DAY_MS][usize::from(chain.height() >= chain.switch && dice.one_in(3))];
+        let off_ms = [0, 2 * DAY_MS][usize::from(chain.height() >= chain.switch && rng.one_in(3))];
         self.waits_for =
             Some(chain.write(member, calls.into_iter().map(Entry::Call).collect(), off_ms));
     }
 }
 
 impl Gateway {
-    fn write(&mut self, chain: &mut Chain, dice: &mut Dice) {
-        if self.waits_for.is_some() || !dice.one_in(20) {
+    fn write(&mut self, chain: &mut Chain, rng: &mut Rng) {
+        if self.waits_for.is_some() || !rng.one_in(20) {
             return;
         }
-        let Numbered { range, first, .. } = self.group;
+        let CallGroup { range, first, .. } = self.group;
         // The longest group needs two records with its signature.
         let (count, bytes) =
-            if dice.one_in(20) { (1, CALL_BYTES_MAX - 72) } else { (1 + dice.below(3), 4) };
+            if rng.one_in(20) { (1, CALL_BYTES_MAX - 72) } else { (1 + rng.below(3), 4) };
         self.group.calls =
             (first..first + count).map(|it| put(gateways_key(range, it), bytes, 0)).collect();
         let entry = match chain.height() >= chain.switch {
             true => Entry::Signed(self.group.clone(), self.key.sign(TOPIC, &self.group)),
             false => Entry::Numbered(self.group.clone()),
         };
-        // It does not wait long for the first member.
-        for member in &HONEST[dice.index(3)..] {
-            for part in entry.clone().split(dice.below(u64::MAX)) {
+        // An impatient gateway sends the same group through several members.
+        for member in &HONEST[rng.index(3)..] {
+            for part in entry.clone().split(rng.below(u64::MAX)) {
                 self.waits_for = Some(chain.write(member, vec![part], 0));
             }
         }
@@ -217,13 +217,13 @@ fn put(key: Vec<u8>, bytes: usize, lease: i64) -> Vec<u8> {
 }
 
 /// A mark, a compaction, or a transaction on a few keys. Some of those are refused after they have changed many rows.
-fn any_entry(dice: &mut Dice) -> Entry {
+fn any_entry(rng: &mut Rng) -> Entry {
     let key = |number: u64| format!("k{number:02}").into_bytes();
-    let (from, count) = (dice.below(60), 1 + dice.below(12));
-    let steps: Vec<RequestOp> = match dice.below(8) {
+    let (from, count) = (rng.below(60), 1 + rng.below(12));
+    let steps: Vec<RequestOp> = match rng.below(8) {
         0 => return Entry::Mark,
         1 => {
-            let compact = Some(CompactionRequest { revision: dice.below(200).try_into().unwrap() });
+            let compact = Some(CompactionRequest { revision: rng.below(200).try_into().unwrap() });
             return Entry::Call(Command { compact, ..Command::default() }.encode_to_vec());
         }
         2 | 3 => {
@@ -244,13 +244,13 @@ fn any_entry(dice: &mut Dice) -> Entry {
         _ => (from..from + count)
             .map(|number| PutRequest {
                 key: key(number),
-                value: key(dice.below(99)),
+                value: key(rng.below(99)),
                 ..PutRequest::default()
             })
             .map(|put| RequestOp { request_put: Some(put), ..RequestOp::default() })
             .collect(),
     };
-    let is_missing = Compare { key: key(dice.below(120)), ..Compare::default() };
+    let is_missing = Compare { key: key(rng.below(120)), ..Compare::default() };
     let txn = Some(TxnRequest { compare: vec![is_missing], success: steps, failure: Vec::new() });
     Entry::Call(Command { txn, ..Command::default() }.encode_to_vec())
 }

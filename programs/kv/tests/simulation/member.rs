@@ -1,100 +1,98 @@
 //! An honest member: its node, which may lag; its store, which may crash; and its timers.
 
+use std::cell::OnceCell;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
-use hypernode_kv::messages::Command;
-use hypernode_kv::{Order, Timers};
-use hypernode_runner::simulation::{Entry, Replica, Standing};
+use hypernode_kv::{LeaseAction, Timers};
+use hypernode_runner::simulation::{Entry, Replica};
 use hypernode_runner::{
-    Error, Fault, Location, Log, News, Outlook, Report, Snapshot, snapshot_file,
+    Delivery, Error, Fault, Location, Log, News, Outlook, Report, Snapshot, snapshot_file,
 };
-use prost::Message;
 
-use crate::chain::{Chain, parse_id};
-use crate::model::Tested;
-use crate::{Coverage, Dice};
+use crate::chain::{Block, Chain, deliveries, parse_id};
+use crate::model::TestStore;
+use crate::{Coverage, Rng};
 
 pub const DAY_MS: i64 = 24 * 3_600_000;
 
 pub struct Member {
     name: &'static str,
     dir: PathBuf,
-    /// The final height of its node.
-    height: u64,
-    store: Option<Replica<Tested>>,
-    /// Whether the store has compared its state with the chain since it was opened.
-    is_checked: bool,
+    store: Option<Replica<TestStore>>,
     changes_max: usize,
     timers: Timers,
-    asked_at: u64,
-    /// The tag of its barrier, and the number of the order.
+    /// The record tag of the pending barrier, and the time at which the timers requested it.
     barrier: Option<(u64, u64)>,
-    /// Until then it does nothing.
+    /// The member is stalled or switched off until this time.
     off_until_ms: u64,
 }
 
-/// What a node says about its chain.
+/// A node whose stream of records ends at its newest block.
 struct Node {
-    hashes: Vec<String>,
+    member: &'static str,
+    blocks: Vec<Arc<Block>>,
+    switch: u64,
     fresh: Option<u64>,
+    pruned_below: u64,
+    snapshot: Option<Snapshot>,
+    snapshot_dir: PathBuf,
+    /// The record after which the follower has asked for the stream, once it has got one.
+    streamed_after: OnceCell<Option<String>>,
 }
 
 impl Member {
-    pub fn new(name: &'static str, dir: &Path, dice: &mut Dice) -> Member {
+    pub fn new(name: &'static str, dir: &Path, rng: &mut Rng) -> Member {
         let dir = dir.join(name);
         std::fs::create_dir(&dir).unwrap();
         Member {
             name,
             dir,
-            height: 0,
             store: None,
-            is_checked: false,
-            changes_max: 2 + dice.index(40),
+            changes_max: 2 + rng.index(40),
             timers: Timers::default(),
-            asked_at: 0,
             barrier: None,
             off_until_ms: 0,
         }
     }
 
-    /// Its node starts again on this chain.
-    pub fn restart(&mut self, chain: &Chain) {
-        (self.store, self.height) = (None, self.height.min(chain.height()));
+    /// Closes the store, as a restart of the node does.
+    pub fn restart(&mut self) {
+        self.store = None;
     }
 
     pub fn tick(
         &mut self,
         chain: &mut Chain,
         is_calm: bool,
-        dice: &mut Dice,
+        rng: &mut Rng,
         coverage: &mut Coverage,
     ) {
-        if !is_calm && (chain.now_ms < self.off_until_ms || dice.one_in(4)) {
+        if !is_calm && (chain.now_ms < self.off_until_ms || rng.one_in(4)) {
             return;
         }
-        if !is_calm && dice.one_in(50) {
-            // It is held up, or switched off, or has lost its state.
-            self.off_until_ms = chain.now_ms + dice.below(8_000);
-            self.store.take_if(|_| dice.one_in(2));
-            if self.store.is_none() && dice.one_in(2) {
+        if !is_calm && rng.one_in(50) {
+            // The member stalls, or is switched off, or loses its state.
+            self.off_until_ms = chain.now_ms + rng.below(8_000);
+            self.store.take_if(|_| rng.one_in(2));
+            if self.store.is_none() && rng.one_in(2) {
                 std::fs::write(self.dir.join("data.mdb"), []).unwrap();
             }
             return;
         }
-        self.height = chain.height();
         if self.store.is_none() {
-            (self.timers, self.barrier) = (Timers::new(dice.below(u64::MAX)), None);
+            (self.timers, self.barrier) = (Timers::new(rng.below(u64::MAX)), None);
         }
-        let commits = if is_calm || dice.one_in(2) { u64::MAX } else { dice.below(60) };
+        let commits = if is_calm || rng.one_in(2) { u64::MAX } else { rng.below(60) };
         match self.follow(chain, commits, coverage) {
-            Ok(true) => self.run_timers(chain, dice),
+            Ok(true) => self.run_timers(chain, rng),
             Ok(false) => {}
             Err(fault) => self.crash(&fault, coverage),
         }
     }
 
     pub fn check_end(&mut self, chain: &Chain, coverage: &mut Coverage) {
-        (self.store, self.height) = (None, chain.height());
+        self.restart();
         while !self.follow(chain, u64::MAX, coverage).unwrap() {}
         assert_eq!(
             self.store.as_ref().unwrap().root().unwrap(),
@@ -109,7 +107,7 @@ impl Member {
         (self.store, coverage.crashes) = (None, coverage.crashes + 1);
     }
 
-    /// Does what the follower does. Returns whether the store has caught up with its node.
+    /// Lets the real follower connect once. Returns whether the store has caught up with its node.
     fn follow(
         &mut self,
         chain: &Chain,
@@ -117,59 +115,46 @@ impl Member {
         coverage: &mut Coverage,
     ) -> Result<bool, Fault> {
         if self.store.is_none() {
-            self.store = Some(Replica::open(&self.dir, Tested, self.changes_max, commits)?);
-            self.is_checked = false;
+            self.store = Some(Replica::open(&self.dir, TestStore, self.changes_max, commits)?);
         }
         let store = self.store.as_mut().unwrap();
-        if !self.is_checked && store.after().is_some() {
-            let hashes = (1..=self.height).map(|height| chain.block(height).hash.clone()).collect();
-            let node = Node { hashes, fresh: chain.has_quorum().then(|| chain.height()) };
-            let standing = store.check(&node, &[])?;
-            if standing == Standing::OtherChain {
-                (self.store, coverage.states_dropped) = (None, coverage.states_dropped + 1);
-            }
-            if standing != Standing::Fits {
-                return Ok(false);
-            }
+        let node = Node {
+            member: self.name,
+            blocks: chain.blocks.clone(),
+            switch: chain.switch,
+            fresh: chain.has_quorum().then(|| chain.height()),
+            pruned_below: chain.pruned_below,
+            snapshot: chain.snapshot.clone(),
+            snapshot_dir: chain.dir.clone(),
+            streamed_after: OnceCell::new(),
+        };
+        let before = store.after().map(str::to_owned);
+        if let Error::Stopped(_) = store.follow(&node)? {
+            (self.store, coverage.states_dropped) = (None, coverage.states_dropped + 1);
         }
-        self.is_checked = true;
-        let store = self.store.as_mut().unwrap();
-        if store.after().map_or(1, |id| parse_id(id).0) < chain.gone_below {
-            let height = chain.snapshot.as_ref().unwrap().height;
-            std::fs::copy(snapshot_file(&chain.dir, height), snapshot_file(&self.dir, height))?;
-            store.load(height)?;
-            coverage.snapshots_loaded += 1;
-        }
-        store
-            .run(chain.deliveries(store.after(), self.height, Some(self.name)), &mut Vec::new())?;
+        let Some(after) = node.streamed_after.get() else { return Ok(false) };
+        coverage.snapshots_loaded += u64::from(*after != before);
         let has_run = |tag| chain.blocks.iter().flat_map(|it| &it.writes).any(|it| it.tag == tag);
         if let Some((_, since)) = self.barrier.take_if(|(tag, _)| has_run(*tag)) {
-            self.timers.barrier_has_run(since, chain.now_ms);
+            self.timers.on_barrier_done(since, chain.now_ms);
         }
         Ok(true)
     }
 
-    /// Does what `expiry.rs` of the server does.
-    fn run_timers(&mut self, chain: &mut Chain, dice: &mut Dice) {
+    /// Carries out the actions of the lease timers on the simulated chain.
+    fn run_timers(&mut self, chain: &mut Chain, rng: &mut Rng) {
         let (now, timers) = (chain.now_ms, &mut self.timers);
-        if timers.wants_quorum(self.asked_at, now) {
-            self.asked_at = now;
-            timers.note_quorum(chain.has_quorum(), now);
+        if timers.poll_quorum_check(now) {
+            timers.on_quorum_check(chain.has_quorum(), now);
         }
-        self.store.as_ref().unwrap().read(|state| timers.look(state, now)).unwrap().unwrap();
-        let off_ms = [0, 0, 2 * DAY_MS, -2 * DAY_MS][dice.index(4)];
-        match timers.order(now) {
-            Some(Order::Barrier(since)) => {
+        self.store.as_ref().unwrap().read(|state| timers.scan(state, now)).unwrap().unwrap();
+        let off_ms = [0, 0, 2 * DAY_MS, -2 * DAY_MS][rng.index(4)];
+        match timers.next_action(now) {
+            Some(LeaseAction::Barrier(since)) => {
                 self.barrier = Some((chain.write(self.name, vec![Entry::Barrier], off_ms), since))
             }
-            Some(Order::End(ends)) => {
-                let call =
-                    |end| Command { expire: Some(end), ..Command::default() }.encode_to_vec();
-                chain.write(
-                    self.name,
-                    ends.into_iter().map(call).map(Entry::Call).collect(),
-                    off_ms,
-                );
+            Some(LeaseAction::Expire(ends)) => {
+                chain.write(self.name, ends.into_iter().map(Entry::Call).collect(), off_ms);
             }
             Some(_) | None => {}
         }
@@ -178,8 +163,8 @@ impl Member {
 
 impl Log for Node {
     async fn locate(&self, height: u64) -> Result<Location, Error> {
-        let hash = self.hashes.get(usize::try_from(height).unwrap() - 1).cloned();
-        Ok(hash.map_or(Location::NodeIsLower(self.hashes.len() as u64), Location::Block))
+        let hash = self.blocks.get(usize::try_from(height).unwrap() - 1).map(|it| it.hash.clone());
+        Ok(hash.map_or(Location::NodeIsLower(self.blocks.len() as u64), Location::Block))
     }
 
     async fn fresh(&self) -> Result<u64, Error> {
@@ -187,22 +172,38 @@ impl Log for Node {
     }
 
     async fn write(&self, _: &str, _: &str, _: &[String]) -> Result<(), Error> {
-        panic!("a check writes nothing")
+        panic!("the follower writes nothing")
     }
 
     async fn follow(&self, _: &str, _: Option<&str>, _: impl AsyncFnMut(News)) -> Error {
-        panic!("a check follows nothing")
+        panic!("the follower uses `follow_chain`")
+    }
+
+    async fn follow_chain(
+        &self,
+        _: &str,
+        after: Option<&str>,
+        mut deliver: impl AsyncFnMut(Delivery),
+    ) -> Error {
+        if after.map_or(1, |id| parse_id(id).0) < self.pruned_below {
+            return Error::Gone;
+        }
+        self.streamed_after.set(after.map(str::to_owned)).unwrap();
+        for delivery in deliveries(&self.blocks, self.switch, after, Some(self.member)) {
+            deliver(delivery).await;
+        }
+        Error::Unavailable("the stream has ended".to_owned())
     }
 
     async fn report(&self, _: &Report) -> Result<Outlook, Error> {
-        panic!("a check reports nothing")
+        Ok(Outlook { snapshots: Vec::from_iter(self.snapshot.clone()), ..Outlook::default() })
     }
 
     async fn hold(&self, _: &Snapshot) -> Result<(), Error> {
-        panic!("a check holds nothing")
+        panic!("the follower holds nothing")
     }
 
-    async fn part(&self, _: &Snapshot, _: u32, _: usize) -> Result<Vec<u8>, Error> {
-        panic!("a check fetches nothing")
+    async fn part(&self, snapshot: &Snapshot, _: u32, _: usize) -> Result<Vec<u8>, Error> {
+        Ok(std::fs::read(snapshot_file(&self.snapshot_dir, snapshot.height)).unwrap())
     }
 }

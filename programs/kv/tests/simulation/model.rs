@@ -13,9 +13,9 @@ use prost::Message;
 pub const BURN: u8 = 0xff;
 
 /// The store, with a call that costs fuel and no time.
-pub struct Tested;
+pub struct TestStore;
 
-impl Program for Tested {
+impl Program for TestStore {
     const NAME: &'static str = Store::NAME;
     const BYTES_MAX: u64 = 1 << 20;
     const HAS_PRICES: bool = true;
@@ -32,12 +32,12 @@ impl Program for Tested {
 
 #[derive(Default)]
 pub struct Model {
-    /// Each with its value and lease.
+    /// Maps each key to its value and lease.
     pub keys: BTreeMap<Vec<u8>, (Vec<u8>, i64)>,
 }
 
 impl Model {
-    /// Takes a call that was done.
+    /// Applies a call that succeeded in the real store.
     pub fn apply(&mut self, call: &[u8], result: &[u8]) {
         match Command::decode(call).unwrap_or_default() {
             Command { txn: Some(txn), .. } => self.txn(&txn, &TxnResponse::decode(result).unwrap()),

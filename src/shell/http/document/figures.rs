@@ -1,4 +1,4 @@
-//! What members have done in some rounds.
+//! Statistics of each member over a period of rounds: presence, blocks and test results.
 
 use std::collections::BTreeSet;
 
@@ -16,16 +16,16 @@ use hypernode_core::types::network::{Network, Source};
 use hypernode_core::types::pow::PowAddress;
 use serde::{Deserialize, Serialize};
 
-/// `hypernode.figures/1`.
+/// The members' statistics over a period of rounds (`hypernode.figures/1`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FiguresDocument {
-    /// The first and the last round that are counted. Some rounds are sealed together with the next one: then these differ from those that
-    /// were asked for. What is counted from one round to another, and from the one after that on, is counted once.
+    /// The first round that is counted. `from` and `to` can differ from the request, because some
+    /// rounds are sealed together with the next. Adjacent periods never count a round twice.
     pub from: Round,
     pub to: Round,
-    /// How many of these rounds have a block.
+    /// How many rounds of the period have a block.
     pub rounds: u64,
-    /// Members after the last of these rounds, by address.
+    /// Those who are members at the end of the period, ordered by address.
     pub members: Vec<FigureDocument>,
 }
 
@@ -34,51 +34,53 @@ pub struct FiguresDocument {
 pub(crate) struct PeriodDocument {
     #[serde(flatten)]
     pub figures: FiguresDocument,
-    /// Who left in these rounds or got another reward address, with what it did in them until then.
+    /// Members that left or changed their reward address in the period, with their figures until
+    /// then.
     pub left: Vec<FigureDocument>,
     /// Whether the period is pruned, and so counted from daily readings.
     #[serde(default)]
     pub by_days: bool,
 }
 
-/// What a member has done.
+/// The statistics of one member over a period.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FigureDocument {
     pub name: Option<Name>,
     pub address: String,
-    /// Where its owner wants rewards, on the PoW ledger; null without one, and for founders.
+    /// The member's reward address on the PoW ledger; null without a ledger, and for founders.
     pub reward: Option<String>,
-    /// In how many rounds it was heard, and of how many. Rounds before it became a member do not count.
+    /// In how many rounds the member was heard, out of the `of_rounds` in which it was a member.
     pub rounds: u64,
     pub of_rounds: u64,
-    /// In how many slots it could forge, and how many blocks it has forged.
+    /// In how many slots the member was entitled to forge a block.
     pub slots: u64,
     pub blocks: u64,
-    /// Its weight, added up over the rounds in which it was heard.
+    /// The member's weight, summed over the rounds in which it was heard.
     pub shares: u64,
-    /// Results of the tests in which it was tested. In a disputed test the two sides contradict each other.
+    /// How many tests by other members this member has passed.
     pub tests_passed: u64,
     pub tests_failed: u64,
     pub tests_disputed: u64,
-    /// Disputed tests in which it was the tester.
+    /// The tests that this member ran, and whose result the tested member contradicts.
     pub tests_disputed_as_tester: u64,
     /// At least half of its pings were answered within this time: 5, 10, 20, 50, 100, 200, 500 or 65535. Null without a ping.
     pub median_latency_ms: Option<u16>,
 }
 
 impl FiguresDocument {
-    /// The figures of these rounds. Nothing if the last of them is not sealed yet, or none is left.
+    /// Reads the figures of a period. Returns `None` if its end is not sealed yet, or it is pruned.
     pub fn read(
         db: &dyn Reader,
         (network, state): (&Network, &SealedState),
         (from, to): (Round, Round),
     ) -> Option<FiguresDocument> {
-        let (from, last, before, after) = readings(db, network, (from, to))?;
+        let (from, last, before, after) = read_counters(db, network, from, to)?;
         let Figures { rounds, members } = after.since(&before);
         let founders = founders(network);
         let members = members.iter().map(|member| {
             let entry = state.registered(&member.address);
-            let reward = entry.and_then(|entry| reward(network, entry)).map(|it| it.to_string());
+            let reward =
+                entry.and_then(|entry| reward_address(network, entry)).map(|it| it.to_string());
             FigureDocument {
                 name: state.name_of(&member.address),
                 reward,
@@ -97,7 +99,7 @@ impl PeriodDocument {
         (network, ledger): (&Network, &Registry),
         (from, to): (Round, Round),
     ) -> Option<PeriodDocument> {
-        let (from, last, before, _) = readings(db, network, (from, to))?;
+        let (from, last, before, _) = read_counters(db, network, from, to)?;
         let founders = founders(network);
         let exact = leavers::of_period(db, network, (from, last), &before);
         let by_days = exact.is_none() || pruned::is_round_below(db, from);
@@ -105,8 +107,8 @@ impl PeriodDocument {
             exact.or_else(|| leavers::of_pruned_period(db, network, (from, last), &before))?;
         let Figures { rounds, members } = period.figures;
         let document = |figures: &MemberFigures, entry: Option<&Registered>, until: Round| {
-            let reward = entry.and_then(|entry| reward(network, entry));
-            let rounds = rounds.min(counted(db, from.previous(), (from, until)));
+            let reward = entry.and_then(|entry| reward_address(network, entry));
+            let rounds = rounds.min(counted_rounds(db, from.previous(), from, until));
             FigureDocument {
                 name: entry.and_then(|entry| entry.name),
                 reward: reward.map(|reward| ledger.text_of(&reward)),
@@ -124,7 +126,7 @@ impl PeriodDocument {
 
 /// How many rounds from the first to the last count in the figures: on a quiet network only the beats do. `sealed` is a sealed
 /// round just before them.
-fn counted(db: &dyn Reader, sealed: Round, (first, last): (Round, Round)) -> u64 {
+fn counted_rounds(db: &dyn Reader, sealed: Round, first: Round, last: Round) -> u64 {
     let all = last.next().0.saturating_sub(first.0);
     let before = tables::figures_from(db, sealed).filter(|(round, _)| *round < first);
     let readings = before.zip(tables::figures_from(db, last));
@@ -134,7 +136,7 @@ fn counted(db: &dyn Reader, sealed: Round, (first, last): (Round, Round)) -> u64
 }
 
 impl FigureDocument {
-    /// Without name and reward address, for a period with so many rounds up to the last.
+    /// A member's figures, without name and reward address, for `rounds` rounds that end at `last`.
     fn new(
         db: &dyn Reader,
         founders: &BTreeSet<Address>,
@@ -142,7 +144,7 @@ impl FigureDocument {
         rounds: u64,
         last: Round,
     ) -> FigureDocument {
-        // The round in which a member is admitted is over when that counts, and the next one is planned without it.
+        // An admission takes effect after its round, and the next round is already planned by then.
         let first = member.since.0 + 2 * u64::from(!founders.contains(&member.address));
         FigureDocument {
             name: None,
@@ -150,7 +152,7 @@ impl FigureDocument {
             reward: None,
             rounds: member.rounds,
             of_rounds: rounds
-                .min(counted(db, member.since, (Round(first), last)))
+                .min(counted_rounds(db, member.since, Round(first), last))
                 .max(member.rounds),
             slots: member.slots,
             blocks: member.blocks,
@@ -164,11 +166,12 @@ impl FigureDocument {
     }
 }
 
-/// The first and the last round that are counted, and the readings before and after them.
-fn readings(
+/// The first and last round that are counted, and the cumulative counters before and after them.
+fn read_counters(
     db: &dyn Reader,
     network: &Network,
-    (from, to): (Round, Round),
+    from: Round,
+    to: Round,
 ) -> Option<(Round, Round, Figures, Figures)> {
     if to < network.first_round {
         return None;
@@ -192,6 +195,6 @@ fn founders(network: &Network) -> BTreeSet<Address> {
 }
 
 /// Where a member's rewards go. A founder's address is all zeros, and coins sent there would be lost.
-fn reward(network: &Network, entry: &Registered) -> Option<PowAddress> {
+fn reward_address(network: &Network, entry: &Registered) -> Option<PowAddress> {
     Some(entry.reward).filter(|it| network.source == Source::Ledger && *it != PowAddress([0; 28]))
 }

@@ -1,4 +1,4 @@
-//! Why a node has halted, with what proves it: for its operator, and for whoever is to judge.
+//! The reason why a node has halted, with evidence that others can check.
 
 use hypernode_core::finality::halt::{HaltReason, HaltRecord};
 use hypernode_core::rules::refusal::Refusal;
@@ -10,13 +10,13 @@ use hypernode_core::types::hex;
 use hypernode_core::types::seal::Quorum;
 use serde::{Deserialize, Serialize};
 
-/// `hypernode.halt/1`.
+/// Whether the node has halted, and the evidence (`hypernode.halt/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub struct HaltDocument {
     pub halted: bool,
     /// Null while the node has not halted, and when its record cannot be read.
     pub evidence: Option<Evidence>,
-    /// There is a record that cannot be read: the node does not start.
+    /// Whether the stored halt record is damaged. The node then does not start.
     #[serde(default)]
     pub unreadable: bool,
 }
@@ -27,30 +27,30 @@ pub struct Evidence {
     pub code: String,
     pub message: String,
     pub at: Timestamp,
-    /// The seal that it is about.
+    /// The index of the seal at which the node halted.
     pub index: u64,
-    /// The certificate that the node holds, or that it cannot follow; then the one against it.
+    /// The certificate that the node holds or cannot follow, and then any that conflicts with it.
     pub certificates: Vec<Quorum>,
-    /// The listed checkpoint, when it is about one.
+    /// The checkpoint from the network file, if a conflict with it caused the halt.
     pub listed: Option<Checkpoint>,
-    /// Digest of the state that the node computes, when it is another.
+    /// The state digest that this node computed, if it differs from the sealed one.
     pub state: Option<Hash>,
     /// Why the rules refuse the sealed block.
     pub refusal: Option<Refusal>,
-    /// Voters of the instance, by position.
+    /// The voters of this seal, in the order by which the certificates refer to them.
     pub voters: Vec<Voter>,
-    /// The canonical bytes of all of it, in hexadecimal digits.
+    /// The canonical encoding of the whole halt record, in hex.
     pub bytes: String,
 }
 
 impl HaltDocument {
-    /// The document of a node that has halted for this, or not.
+    /// Describes a halt record, or with `None` a node that has not halted.
     pub fn new(record: Option<&HaltRecord>) -> HaltDocument {
         let evidence = record.map(Evidence::new);
         HaltDocument { halted: record.is_some(), evidence, unreadable: false }
     }
 
-    /// The document of a node whose record cannot be read: that it has halted is all that is known.
+    /// Describes a node that has halted, but whose halt record cannot be read.
     pub fn unreadable() -> HaltDocument {
         HaltDocument { halted: true, evidence: None, unreadable: true }
     }

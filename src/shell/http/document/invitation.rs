@@ -1,4 +1,4 @@
-//! What somebody needs to become a member.
+//! Invitations to join a network, and the API's documents for making and revoking them.
 
 use bech32::{Bech32m, Hrp};
 use hypernode_core::node::Node;
@@ -24,10 +24,10 @@ pub struct Invitation {
     pub network_id: Hash,
     /// The newest seal when the invitation was made. The friend's node refuses chains that do not contain it.
     pub seal: SealRef,
-    /// The one-time key is made of it.
+    /// The secret from which the invitation's one-time key is derived.
     pub secret: [u8; 16],
     pub voucher: Voucher,
-    /// Where members listen.
+    /// The addresses of members at which the friend's node can ask to join.
     pub endpoints: Vec<HostPort>,
 }
 
@@ -35,18 +35,18 @@ pub struct Invitation {
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct InvitationLine {
     pub invitation: String,
-    /// Until when it can be used, in Unix seconds.
+    /// When the invitation expires, in Unix seconds.
     pub until: u64,
     pub endpoints: Vec<HostPort>,
-    /// Whether it works only in the same home network.
+    /// Whether all endpoints are private addresses, which work only in the same home network.
     pub is_private: bool,
 }
 
-/// `hypernode.invitation/1`.
+/// What a node contributes to an invitation: all but the secret (`hypernode.invitation/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub struct InvitationDocument {
     pub network_id: Hash,
-    /// The newest seal: a newcomer follows no history without it.
+    /// The newest seal. The newcomer refuses chains that do not contain it.
     pub seal: SealRef,
     /// The canonical bytes of a [`Voucher`], in hex.
     pub voucher: String,
@@ -69,32 +69,32 @@ pub(crate) enum InvitationChange {
         key: PublicKey,
         until_hour: u32,
     },
-    /// Makes the one-time key, too. `address` is where the friend can reach this node.
+    /// Makes a complete invitation with a new key. `address` is where the friend can reach us.
     Line {
         #[serde(default)]
         address: Option<String>,
     },
     RevokeAll,
-    /// The request of who has this key.
+    /// Declines the request to join from the applicant with this key.
     Decline {
         public_key: PublicKey,
     },
 }
 
-/// `hypernode.revoked/1`.
+/// The result of revoking invitations or declining a request (`hypernode.revoked/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct EndedInvitations {
     /// How many invitations no member accepts any more.
     pub revoked: usize,
-    /// Whose requests this node no longer shows.
+    /// The names of the applicants whose requests this node no longer shows.
     pub requests: Vec<Name>,
 }
 
 impl Invitation {
-    /// What all invitations begin with, before a 1.
+    /// The human-readable part of an invitation in Bech32m, so each begins with `hn1`.
     pub(crate) const PREFIX: Hrp = Hrp::parse_unchecked("hn");
 
-    /// The one word.
+    /// Encodes the invitation as the Bech32m string that people send each other.
     pub fn to_text(&self) -> String {
         bech32::encode::<Bech32m>(Invitation::PREFIX, &codec::encode(self))
             .expect("it is short enough")
@@ -106,20 +106,20 @@ impl Invitation {
     }
 }
 
-/// The one-time key that is made of a secret.
+/// Derives an invitation's one-time key from its secret.
 pub fn one_time_key(secret: &[u8; 16]) -> SecretKey {
     SecretKey::from_seed(hash("invitation", &[secret]).0)
 }
 
 impl InvitationDocument {
-    /// The line for the friend, given the secret of its one-time key. Nothing if no place is known at which he could ask.
+    /// Completes the invitation with its secret. Returns `None` if no endpoint is known.
     pub(crate) fn line(
         &self,
         secret: [u8; 16],
         address: Option<HostPort>,
     ) -> Option<InvitationLine> {
         let mut endpoints = address.map_or_else(|| self.own.clone(), |given| vec![given]);
-        // One place is for another member, in case our port is closed.
+        // Leave one endpoint for another member, in case our port is closed.
         endpoints.truncate(ENDPOINTS_MAX - 1);
         for other in &self.others {
             if endpoints.len() < ENDPOINTS_MAX && !endpoints.contains(other) {
@@ -149,7 +149,7 @@ impl InvitationDocument {
         })
     }
 
-    /// The voucher, if its text is one.
+    /// Decodes the voucher, or returns `None` if it is malformed.
     pub fn voucher(&self) -> Option<Voucher> {
         codec::decode(&hex::decode(&self.voucher).ok()?, 1024).ok()
     }

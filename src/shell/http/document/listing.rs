@@ -1,4 +1,4 @@
-//! A checkpoint for the network file as JSON: the way out when voters are gone for good.
+//! A checkpoint to list in the network file, which recovers a network whose voters are lost.
 
 use hypernode_core::rules::names::Names;
 use hypernode_core::types::checkpoint::Checkpoint;
@@ -9,11 +9,11 @@ use serde::{Deserialize, Serialize};
 
 use super::VoterDocument;
 
-/// `hypernode.checkpoint/1`. At most 4,096 voters, 1.5 MiB with the entry.
+/// A checkpoint for the network file (`hypernode.checkpoint/1`): 1.5 MiB with 4,096 voters.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ListingDocument {
     pub index: u64,
-    /// H("checkpoint", …): who lists the same has the same one.
+    /// The checkpoint's hash, by which operators can check that they list the same one.
     pub id: Hash,
     pub round: Round,
     pub height: Height,
@@ -23,9 +23,9 @@ pub struct ListingDocument {
     pub registry_digest: Hash,
     pub signers_digest: Hash,
     pub voters_digest: Hash,
-    /// The voters that it brings, by address.
+    /// The new voters that the checkpoint installs, ordered by address.
     pub electorate: Vec<VoterDocument>,
-    /// The entry of the network file.
+    /// The TOML text to add to the network file.
     pub toml: String,
 }
 
@@ -38,7 +38,7 @@ pub(crate) struct RecoveryOrder {
 }
 
 impl ListingDocument {
-    /// How it is listed.
+    /// Describes a listed checkpoint, with the names of its voters.
     pub fn new(listed: &Listed, names: Names<'_>) -> ListingDocument {
         let Checkpoint { index, round, height, block, history, .. } = listed.checkpoint;
         let Checkpoint { state, registry, signers, voters, .. } = listed.checkpoint;

@@ -9,6 +9,7 @@ use hypernode_core::membership::join_requests::Invited;
 use hypernode_core::node::Node;
 use hypernode_core::rules::beats::Beats;
 use hypernode_core::rules::decisions::{Ballots, Decided, Tally, tally};
+use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::rules::sealed::SealedState;
 use hypernode_core::types::address::Address;
 use hypernode_core::types::checkpoint::Registered;
@@ -25,23 +26,23 @@ use serde::{Deserialize, Serialize};
 
 /// More than this part of the weight must be for a decision, in percent.
 const NEEDED_PERCENT: u64 = 67;
-/// By the chain, a member is up when it was heard in so many of the rounds before the newest seal: a heartbeat may come late. What was
-/// heard since, only the next seal shows. While none comes, nobody becomes away for it.
+/// The chain shows a member as up if it was heard within this many rounds before the newest seal,
+/// since a heartbeat may be late. So a lack of new seals makes nobody count as away.
 const UP_ROUNDS: u64 = 2;
 
-/// `hypernode.members/1`.
+/// The members, parameters and open decisions of the network (`hypernode.members/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub struct MembersDocument {
     pub members: Vec<MemberDocument>,
     /// Voters that are no members any more, and whose votes seals still need.
     #[serde(default)]
     pub leaving: Vec<MemberDocument>,
-    /// Those in force since the newest seal.
+    /// The network's parameters as of the newest seal.
     pub parameters: Parameters,
     /// The parameters of rules 2 that are decided, by their names.
     #[serde(default)]
     pub later_parameters: BTreeMap<String, u64>,
-    /// Null if the node does not know it, or is of a version that does not tell it.
+    /// Which rules apply. Null if the node does not know, or is too old to report it.
     #[serde(default)]
     pub rules: Option<RulesStatus>,
     /// The address of this node.
@@ -51,7 +52,7 @@ pub struct MembersDocument {
     pub others: Vec<HostPort>,
     /// Who wants to become a member.
     pub requests: Vec<RequestDocument>,
-    /// The one that has been open for the longest time first.
+    /// The open decisions, oldest first.
     pub decisions: Vec<DecisionDocument>,
 }
 
@@ -60,20 +61,20 @@ pub struct MembersDocument {
 pub struct MemberDocument {
     pub name: Option<Name>,
     pub address: String,
-    /// Null until it was heard.
+    /// Null until the chain has heard from the member for the first time.
     pub public_key: Option<PublicKey>,
     pub weight: u8,
-    /// Whether it votes on seals and decisions.
+    /// Whether the member votes on seals and decisions.
     pub votes: bool,
     pub state: MemberState,
-    /// Since when it is away, in Unix seconds. Null if it is not away.
+    /// Since when the member has been away, in Unix seconds; null if it is not away.
     pub since: Option<u64>,
     /// The version of its software; null if it is not connected to this node.
     pub version: Option<String>,
     /// Its present IP addresses, as far as this node knows them.
     #[serde(default)]
     pub ips: Vec<IpAddr>,
-    /// Null if it has none, or if this node is still fetching old records.
+    /// Null if the member has no cold key, or if this node is still fetching old records.
     #[serde(default)]
     pub cold_key: Option<ColdKeyDocument>,
 }
@@ -93,67 +94,67 @@ pub struct ColdKeyDocument {
 pub struct RequestDocument {
     pub name: Name,
     pub public_key: PublicKey,
-    /// Name or address of the member who has invited him.
+    /// The name or address of the member that invited the applicant.
     pub invited_by: String,
     /// When the request is forgotten, in Unix seconds.
     pub until: u64,
-    /// Whether this node has voted for him.
+    /// Whether this node has voted to admit the applicant.
     #[serde(default)]
     pub voted: bool,
 }
 
-/// Whether a member is there.
+/// Whether a member is online.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum MemberState {
-    /// Nobody has heard of it yet.
+    /// The member has never been heard from.
     New,
     Up,
-    /// It is not up, or this node cannot tell. `reach.unknown` names the members of the second kind.
+    /// The member is offline, or this node cannot tell. `reach.unknown` lists the latter.
     Away,
-    /// The members have voided it.
+    /// The other members have voted to void this member's registration.
     Void,
 }
 
-/// A decision that some members are for.
+/// An open decision that has some votes, but is not carried out yet.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct DecisionDocument {
     pub kind: String,
-    /// Name or address of the member that it is about, or name of the parameter.
+    /// The member (by name or address) or the parameter that the decision is about.
     pub subject: String,
-    /// The name that it is to have, and the weight.
+    /// The name that the member would get.
     pub name: Option<Name>,
     pub weight: Option<u8>,
     /// The value that the parameter is to have.
     #[serde(default)]
     pub value: Option<u64>,
-    /// The address of who has that name now, and would be no member any more.
+    /// The address of the member that has this name now, and would lose its membership.
     pub replaces: Option<String>,
-    /// Names or addresses of those who are for it.
+    /// The names or addresses of the members that have voted for the decision.
     pub yes: Vec<String>,
-    /// Their part of the weight of all who decide.
+    /// The weight of the votes in favour, in percent of all who may vote.
     pub percent: u64,
-    /// What part it needs.
+    /// The percentage of the weight that the decision needs.
     pub needed: u64,
-    /// Null unless seals would be at risk after it.
+    /// A warning if the decision would put sealing at risk, otherwise null.
     #[serde(default)]
     pub warning: Option<String>,
-    /// Whether this node is for it.
+    /// Whether this node has voted for the decision.
     #[serde(default)]
     pub voted: bool,
-    /// As a vote names it. Null if this node does not know the key or the parameter.
+    /// What to send in order to vote for it. Null if this node lacks the key or the parameter.
     #[serde(default)]
     pub decision: Option<WantedDecision>,
 }
 
 impl MembersDocument {
-    /// What a node knows.
+    /// Lists the members as of the newest seal, with the node's current view of votes and peers.
     pub fn new(node: &Node, network: &Network, now: Now) -> MembersDocument {
         let state = node.sealed_state();
         let ballots = node.ballots(now);
         let open = tally(&ballots, &state.voters, &Decided::from(state), network);
-        let versions = versions(node, now);
-        let listed = |hn| member(hn, &versions, node, network);
+        let versions = software_versions(node, now);
+        let listed = |hn| member_document(hn, &versions, node, network);
         let leaving = state.leaving.iter().filter(|hn| !state.is_void(&hn.address));
         let mut document = MembersDocument {
             members: state.registry.iter().map(listed).collect(),
@@ -166,12 +167,15 @@ impl MembersDocument {
                 .collect(),
             rules: node.rules_status(now),
             own: node.address().to_string(),
-            requests: node.join_requests().map(|it| request(it, node, state, network)).collect(),
+            requests: node
+                .join_requests()
+                .map(|it| request_document(it, node, state, network))
+                .collect(),
             others: node.other_hosts(),
             decisions: Vec::new(),
         };
         for tally in &open {
-            let mut open = decision(tally, &ballots, node, network);
+            let mut open = decision_document(tally, &ballots, node, network);
             let lost = match tally.decision {
                 Decision::Drop { member } | Decision::Void { member } => Some(member.to_string()),
                 Decision::Admit { .. } | Decision::Set(_) | Decision::Unvoid { .. } => {
@@ -184,9 +188,63 @@ impl MembersDocument {
         }
         document
     }
+
+    /// Whether the voters that run could not seal without this node.
+    pub(crate) fn needs_own_vote(&self) -> bool {
+        let voters = || self.members.iter().chain(&self.leaving).filter(|it| it.votes);
+        let own =
+            voters().find(|it| it.address == self.own).map(|it| name::title(it.name, &it.address));
+        indispensable_voters(voters().collect())
+            .is_none_or(|names| own.is_some_and(|it| names.contains(&it)))
+    }
+
+    /// A warning, if seals would be at risk without the member of this address. `is_dropped`: the members drop it, and do not void it.
+    pub(crate) fn warning(&self, address: &str, is_dropped: bool) -> Option<String> {
+        // This predicts what `core/src/rules/sealed_state_builder.rs` will do.
+        let gone = self.members.iter().find(|it| it.address == address && it.votes)?;
+        let gone = name::title(gone.name, &gone.address);
+        let others = || {
+            let known =
+                |it: &&MemberDocument| matches!(it.state, MemberState::Up | MemberState::Away);
+            self.members.iter().filter(known).filter(|it| it.address != address)
+        };
+        if indispensable_voters(others().collect()).is_some_and(|needed| needed.is_empty()) {
+            return None;
+        }
+        if !others().any(|it| it.votes) {
+            // Nobody can drop the last voter.
+            return None;
+        }
+        Some(
+            match indispensable_voters(others().filter(|it| it.votes).collect())
+                .filter(|_| is_dropped)
+            {
+                Some(needed) if needed.is_empty() => return None,
+                Some(needed) => format!(
+                    "without {gone} no voter is left to spare: no round can be sealed unless these run: {}",
+                    needed.join(", ")
+                ),
+                None => format!(
+                    "{gone} is still needed after this, because too few other voters run: without its node no round can be sealed"
+                ),
+            },
+        )
+    }
 }
 
-fn request(
+/// The running voters that a quorum cannot do without, or `None` if there is no quorum even now.
+fn indispensable_voters(voters: Vec<&MemberDocument>) -> Option<Vec<String>> {
+    let weight = |voter: &&MemberDocument| u64::from(voter.weight);
+    let all = voters.iter().map(weight).sum();
+    let running: Vec<_> = voters.into_iter().filter(|it| it.state == MemberState::Up).collect();
+    let present: u64 = running.iter().map(weight).sum();
+    let needed = running.iter().filter(|it| !is_two_thirds(present - weight(it), all));
+    let mut names: Vec<String> = needed.map(|it| name::title(it.name, &it.address)).collect();
+    names.sort();
+    is_two_thirds(present, all).then_some(names)
+}
+
+fn request_document(
     invited: &Invited,
     node: &Node,
     state: &SealedState,
@@ -203,13 +261,13 @@ fn request(
 }
 
 /// The versions of the software of this node and of its peers, by address.
-fn versions(node: &Node, now: Now) -> BTreeMap<String, String> {
+fn software_versions(node: &Node, now: Now) -> BTreeMap<String, String> {
     let own = (node.address().to_string(), version::text(version::OWN));
     let peers = node.peers(now).into_iter().filter_map(|peer| peer.address.zip(peer.version));
     peers.chain([own]).collect()
 }
 
-fn member(
+fn member_document(
     hn: &Registered,
     versions: &BTreeMap<String, String>,
     node: &Node,
@@ -218,7 +276,7 @@ fn member(
     let (state, presence) = (node.sealed_state(), node.presence());
     let heard = state.heard.iter().find(|heard| heard.address == hn.address);
     let end_of = |round: Round| network.clock.end_of_forging(round);
-    // Connections tell it sooner than blocks. Of members that were away when this node started, only blocks tell.
+    // Connections show an absence sooner than blocks, unless it began before this node started.
     let since = heard.and_then(|heard| {
         let (last, key) = (end_of(heard.last_round), &heard.public_key);
         let is_silent = Beats::of(state, network).from(heard.last_round.next()).0 + UP_ROUNDS - 1
@@ -250,7 +308,7 @@ fn member(
         votes: state.voters.iter().any(|voter| is_it(&voter.public_key)),
         state: match heard {
             _ if state.is_void(&hn.address) => MemberState::Void,
-            // The state forgets when those were heard who are long away, or gone by a listed checkpoint.
+            // The state drops `heard` for members long away, or removed by a listed checkpoint.
             None if state.figures.of(&hn.address).is_some_and(|it| it.rounds > 0) => {
                 MemberState::Away
             }
@@ -262,7 +320,12 @@ fn member(
     }
 }
 
-fn decision(tally: &Tally, ballots: &Ballots, node: &Node, network: &Network) -> DecisionDocument {
+fn decision_document(
+    tally: &Tally,
+    ballots: &Ballots,
+    node: &Node,
+    network: &Network,
+) -> DecisionDocument {
     let state = node.sealed_state();
     let is_for = |key: &&PublicKey| {
         ballots.get(*key).is_some_and(|it| it.iter().any(|it| it.decision == tally.decision))
@@ -274,7 +337,7 @@ fn decision(tally: &Tally, ballots: &Ballots, node: &Node, network: &Network) ->
             (if is_member { "change" } else { "admit" }, Some(name), Some(weight))
         }
         Decision::Drop { .. } => ("drop", None, None),
-        Decision::Set(setting) if is_switch(&setting, node) => ("upgrade", None, None),
+        Decision::Set(setting) if is_upgrade(&setting, node) => ("upgrade", None, None),
         Decision::Set(_) => ("parameter", None, None),
         Decision::Void { .. } => ("void", None, None),
         Decision::Unvoid { .. } => ("unvoid", None, None),
@@ -285,8 +348,8 @@ fn decision(tally: &Tally, ballots: &Ballots, node: &Node, network: &Network) ->
         | Decision::Void { member }
         | Decision::Unvoid { member } => (title(&member, state), None),
         Decision::Set(setting) if setting.parameter == SWITCH => (NEW_RULES.to_owned(), None),
-        Decision::Set(setting) if is_switch(&setting, node) => ("rules 2".to_owned(), None),
-        // Only a newer version has the name of an unknown one.
+        Decision::Set(setting) if is_upgrade(&setting, node) => ("rules 2".to_owned(), None),
+        // A parameter of a newer version has no name here, so it is shown by its number.
         Decision::Set(setting) => match setting.name() {
             Some(name) => (name.to_owned(), Some(setting.value)),
             None => (format!("parameter {}", setting.parameter), Some(setting.value)),
@@ -307,11 +370,15 @@ fn decision(tally: &Tally, ballots: &Ballots, node: &Node, network: &Network) ->
         needed: NEEDED_PERCENT,
         warning: None,
         voted: is_for(&&node.public_key()),
-        decision: wanted(&tally.decision, node, network),
+        decision: to_wanted_decision(&tally.decision, node, network),
     }
 }
 
-fn wanted(decision: &Decision, node: &Node, network: &Network) -> Option<WantedDecision> {
+fn to_wanted_decision(
+    decision: &Decision,
+    node: &Node,
+    network: &Network,
+) -> Option<WantedDecision> {
     Some(match *decision {
         Decision::Admit { member, name, weight } => {
             let members = node.sealed_state().heard.iter().map(|heard| heard.public_key);
@@ -322,7 +389,7 @@ fn wanted(decision: &Decision, node: &Node, network: &Network) -> Option<WantedD
         Decision::Drop { member } => WantedDecision::Drop { member: member.to_string() },
         Decision::Void { member } => WantedDecision::Void { member: member.to_string() },
         Decision::Unvoid { member } => WantedDecision::Unvoid { member: member.to_string() },
-        Decision::Set(setting) if is_switch(&setting, node) => {
+        Decision::Set(setting) if is_upgrade(&setting, node) => {
             WantedDecision::Upgrade { force: false }
         }
         Decision::Set(setting) => {
@@ -331,11 +398,11 @@ fn wanted(decision: &Decision, node: &Node, network: &Network) -> Option<WantedD
     })
 }
 
-/// What people call the switch.
+/// How the vote for the switch (§22) is shown to users.
 const NEW_RULES: &str = "the rules of version 0.3";
 
 /// Whether `members upgrade` votes for this setting.
-fn is_switch(setting: &Setting, node: &Node) -> bool {
+fn is_upgrade(setting: &Setting, node: &Node) -> bool {
     setting.parameter == SWITCH
         || setting.parameter == BEAT_ROUNDS && !node.sealed_state().has_rules_2()
 }

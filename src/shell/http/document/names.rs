@@ -8,7 +8,7 @@ use hypernode_core::types::name::Name;
 use hypernode_core::types::network::Source;
 
 /// The address of a key, and the name that its owner has now or else had when the block was forged.
-pub(super) fn in_block(
+pub(super) fn address_and_name_at(
     db: &dyn Reader,
     names: Names<'_>,
     block: &StoredHeader,
@@ -17,7 +17,7 @@ pub(super) fn in_block(
     let address = names.network.address_of(key);
     let seals = match names.network.source {
         Source::Members => [block.anchor.index, block.header.header.seal.index],
-        // Only founders have names there.
+        // On a network with a ledger only founders have names, so genesis has them all.
         Source::Ledger => [0, 0],
     };
     let then =

@@ -9,23 +9,23 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::Name;
 use serde::{Deserialize, Serialize};
 
-/// The most outages in one answer, 400 KiB of them. The same for times that are undecided.
+/// The most outages in one answer (400 KiB), and also the most undecided periods.
 const OUTAGES_MAX: usize = 2_000;
 
-/// `hypernode.outages/1`.
+/// The members' outages and uptime (`hypernode.outages/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct OutagesDocument {
     pub time: Timestamp,
-    /// The newest first.
+    /// The outages of all members, newest first.
     pub outages: Vec<OutageDocument>,
     /// How many older outages did not fit into the answer.
     pub left_out: usize,
-    /// The newest first.
+    /// The periods in which it is unclear which of two members was offline, newest first.
     pub undecided: Vec<UndecidedDocument>,
     pub members: Vec<PresenceDocument>,
 }
 
-/// A time in which a member was out.
+/// A period in which a member was offline.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct OutageDocument {
     pub name: Option<Name>,
@@ -45,12 +45,12 @@ pub(crate) struct UndecidedDocument {
     pub to: Option<Timestamp>,
 }
 
-/// How much of the time a member was there.
+/// How long a member was online, offline, or in an unknown state.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct PresenceDocument {
     pub name: Option<Name>,
     pub address: String,
-    /// The part of the known time; null if none is known.
+    /// The fraction of the known time in which the member was online; null if none is known.
     pub present: Option<f32>,
     pub present_ms: u64,
     pub out_ms: u64,
@@ -58,7 +58,7 @@ pub(crate) struct PresenceDocument {
 }
 
 impl OutagesDocument {
-    /// Lists what has not ended before `since`.
+    /// Lists the outages that lasted until `since` or later, and each member's uptime since then.
     pub(crate) fn new<'a>(
         histories: impl Iterator<Item = (&'a Registered, History)>,
         state: &SealedState,
@@ -100,7 +100,7 @@ impl OutagesDocument {
     }
 }
 
-/// Thousandths as a number from 0 to 1.
+/// Converts thousandths into a fraction from 0 to 1.
 pub(super) fn fraction(per_mille: u16) -> f32 {
     f32::from(per_mille) / 1000.0
 }

@@ -16,12 +16,12 @@ use super::seal::SealDocument;
 
 /// The most members that are shown.
 pub(super) const MEMBERS_MAX: usize = 64;
-/// Characters of an address that stand for a member without a name.
+/// How many characters of its address are shown for a member without a name.
 const LABEL_LENGTH: usize = 8;
-/// No word is as long as this, and every address and key is.
+/// A longer word in a text is taken for an address or a key, and hidden from the public.
 const WORD_MAX: usize = 24;
 
-/// `hypernode.overview/1`.
+/// The public summary of the network that the node's page shows (`hypernode.overview/1`).
 #[derive(Debug, Default, Serialize)]
 pub(crate) struct OverviewDocument {
     network: String,
@@ -53,7 +53,7 @@ pub(crate) struct Sighting {
     pub is_sent: bool,
 }
 
-/// What travels.
+/// The kind of a message that the page shows travelling between members.
 #[derive(Debug, Clone, Copy, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum TrafficKind {
@@ -118,14 +118,14 @@ struct TrafficView {
 }
 
 impl OverviewDocument {
-    /// What is known without the database.
+    /// The overview of a node whose database is not open: only the network's name and timing.
     pub(crate) fn bare(network: &Network, now: Now) -> OverviewDocument {
         let (slot_ms, round_ms) = (network.clock.slot_ms, network.clock.round_ms());
         let network = network.name.clone();
         OverviewDocument { network, time: now.wall, slot_ms, round_ms, ..Default::default() }
     }
 
-    /// What a node knows, with this traffic.
+    /// Builds the overview from the node's state and its recent `traffic`.
     pub(crate) fn new(
         db: &dyn Reader,
         (node, network): (&Node, &Network),
@@ -138,7 +138,7 @@ impl OverviewDocument {
         let (member_count, unknown) = (members.len(), node.reach().unknown);
         let peer_of =
             |address: &str| peers.iter().find(|it| it.address.as_deref() == Some(address));
-        // Of a large network: this node and its peers first.
+        // If not all members fit, prefer this node and its peers.
         members.sort_by_key(|it| (it.address != status.address, peer_of(&it.address).is_none()));
         members.truncate(MEMBERS_MAX);
         members.sort_by_key(|it| label(it.name, &it.address));
@@ -207,7 +207,7 @@ impl From<JudgedRound> for RoundView {
 }
 
 impl TrafficView {
-    /// Nothing unless the peer is a member that is still connected.
+    /// Returns `None` unless the peer is a member that is still connected.
     fn new(seen: &Sighting, own: &str, peers: &[PeerStatus]) -> Option<TrafficView> {
         let peer = peers.iter().find(|it| it.peer == seen.peer && it.masternode)?;
         let (own, other) = (own.to_owned(), label(peer.name, peer.address.as_ref()?));
@@ -216,24 +216,24 @@ impl TrafficView {
     }
 }
 
-/// What a member is called in public.
+/// A member's name, or the start of its address if it has none.
 pub(super) fn label(name: Option<Name>, address: &str) -> String {
     name.map_or_else(|| address.chars().take(LABEL_LENGTH).collect(), |name| name.to_string())
 }
 
-/// A verdict for strangers. Its texts keep their advice, and lose every word that may be a host, an address, a contact or a path.
+/// Redacts a health verdict for the public: hides words that may be hosts, addresses or paths.
 pub(crate) fn without_places(mut verdict: Verdict) -> Verdict {
-    let is_place = |word: &str| {
+    let is_private = |word: &str| {
         let inner = word.trim_end_matches(['.', ',', ':', ';', ')', '`']);
         let is_page = inner.ends_with(".md") && inner.starts_with("docs/");
         let is_time =
             matches!(inner.as_bytes(), [b'0'..=b'2', b'0'..=b'9', b':', b'0'..=b'5', b'0'..=b'9']);
         !is_page && !is_time && (inner.len() > WORD_MAX || inner.contains(['.', ':', '@', '/']))
     };
-    // Who asks to join is no member, and has not agreed to be shown.
+    // Applicants are not members, and have not agreed to be shown.
     verdict.reasons.retain(|reason| reason.code != "applicants");
     for reason in &mut verdict.reasons {
-        let words = reason.text.split(' ').map(|word| if is_place(word) { "…" } else { word });
+        let words = reason.text.split(' ').map(|word| if is_private(word) { "…" } else { word });
         reason.text = words.collect::<Vec<_>>().join(" ");
     }
     verdict

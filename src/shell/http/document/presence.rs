@@ -1,4 +1,4 @@
-//! When each member was there in the last 30 days.
+//! Each member's uptime and outages in the last 30 days.
 //!
 //! This comes from the record of outages. For the time before that begins, it comes from the sealed figures, which know only whole rounds.
 
@@ -17,14 +17,14 @@ use super::overview::{MEMBERS_MAX, label};
 
 const DAYS: u64 = 30;
 const DAY_MS: u64 = 86_400_000;
-/// Outages of one member that are shown.
+/// The most outages that are shown for one member.
 const OUTAGES_MAX: usize = 10;
-/// A single round is no outage: a heartbeat may be late.
+/// A shorter absence is not an outage, since a heartbeat may be one round late.
 const OUTAGE_ROUNDS_MIN: u64 = 2;
-/// The search for all outages reads so many figures of single members at most.
+/// The most per-member counters that one search for outages reads, which bounds its time.
 const FIGURES_MAX: usize = 40_000;
 
-/// `hypernode.days/1`.
+/// Each member's uptime by day, and its recent outages (`hypernode.days/1`).
 #[derive(Debug, Serialize)]
 pub(crate) struct DaysDocument {
     /// When each day begins, the oldest first.
@@ -35,11 +35,11 @@ pub(crate) struct DaysDocument {
 #[derive(Debug, Serialize)]
 struct MemberDays {
     name: String,
-    /// For each day the part of the known time in which it was there; null where none is known.
+    /// For each day, the fraction of the known time in which the member was online, or null.
     present: Vec<Option<f32>>,
-    /// The same for all these days, as far as the record of outages covers them.
+    /// The fraction of all 30 days in which the member was online, as far as outages are recorded.
     present_month: Option<f32>,
-    /// The newest first.
+    /// The member's outages, newest first.
     outages: Vec<Outage>,
     median_latency_ms: Option<u16>,
 }
@@ -47,26 +47,26 @@ struct MemberDays {
 #[derive(Debug, Serialize)]
 struct Outage {
     from: Timestamp,
-    /// The present time while it lasts.
+    /// When the outage ended, or the current time if it is ongoing.
     to: Timestamp,
     cause: Cause,
     is_ongoing: bool,
-    /// Whether somebody saw both its ends.
+    /// Whether both the start and the end of the outage were observed.
     is_exact: bool,
-    /// False if only one other member says so.
+    /// False if only one other member reports the outage.
     confirmed: bool,
 }
 
 /// The counters of one member at the seal of a round.
 #[derive(Debug, Clone, Copy)]
-struct Reading {
+struct Counters {
     round: Round,
     rounds: u64,
     heard: u64,
 }
 
 impl DaysDocument {
-    /// Up to today.
+    /// Reads the 30 days that end with today.
     pub(crate) fn read(
         db: &dyn Reader,
         (node, network): (&Node, &Network),
@@ -96,12 +96,12 @@ impl DaysDocument {
             let recorded = |from, to| history.tally(from, to).per_mille().map(fraction);
             let present = days.iter().zip(&by_day).map(|(day, figures)| {
                 match day.plus(DAY_MS) <= known_since {
-                    true => of(figures).and_then(|it| part(it.rounds, it.of_rounds)),
+                    true => of(figures).and_then(|it| heard_fraction(it.rounds, it.of_rounds)),
                     false => recorded(*day, day.plus(DAY_MS)),
                 }
             });
             let newer = history.outages().into_iter().rev().map(|it| Outage::new(it, now.wall));
-            let older = sealed_outages(db, (network, state), &member.address, (days[0], lookups));
+            let older = sealed_outages(db, network, state, &member.address, days[0], lookups);
             let outages = newer.chain(older.filter(|it| it.to <= known_since));
             MemberDays {
                 name: label(member.name, &address),
@@ -131,16 +131,18 @@ impl Outage {
 /// The outages since a time that the sealed figures show, the newest first. They begin and end with whole rounds.
 fn sealed_outages(
     db: &dyn Reader,
-    (network, state): (&Network, &SealedState),
+    network: &Network,
+    state: &SealedState,
     member: &Address,
-    (since, lookups): (Timestamp, usize),
+    since: Timestamp,
+    lookups: usize,
 ) -> impl Iterator<Item = Outage> {
     // A new member cannot be heard at once.
     let joined = state.figures.of(member).map_or(state.round, |it| it.since).next();
-    let read = |round: Round| reading(db, member, round);
+    let read = |round: Round| read_counters(db, member, round);
     let ends = read(network.clock.first_round_from(since).max(joined)).zip(read(state.round));
     let start = |round: Round| network.clock.start_of(round.next(), Slot(0));
-    let gaps = ends.map(|ends| gaps(ends, lookups, read)).unwrap_or_default();
+    let gaps = ends.map(|ends| find_gaps(ends, lookups, read)).unwrap_or_default();
     gaps.into_iter().map(move |(before, last)| Outage {
         from: start(before),
         to: start(last),
@@ -151,26 +153,27 @@ fn sealed_outages(
     })
 }
 
-/// Rounded down to thousandths, so that only a whole day is 1.
-fn part(heard: u64, all: u64) -> Option<f32> {
+/// `heard / all`, rounded down to thousandths so that only a day without a gap gives 1.
+fn heard_fraction(heard: u64, all: u64) -> Option<f32> {
     u16::try_from((heard * 1000).checked_div(all)?).ok().map(fraction)
 }
 
-fn reading(db: &dyn Reader, member: &Address, round: Round) -> Option<Reading> {
+fn read_counters(db: &dyn Reader, member: &Address, round: Round) -> Option<Counters> {
     let (round, figures) = tables::figures_from(db, round)?;
-    Some(Reading { round, rounds: figures.rounds, heard: figures.of(member)?.rounds })
+    Some(Counters { round, rounds: figures.rounds, heard: figures.of(member)?.rounds })
 }
 
-/// The times between two readings in which a member was never heard, the newest first: the round before each, and its last.
-/// Counters only grow, so a time without a missed round needs no closer look, and neither does one without a heard round.
-fn gaps(
-    ends: (Reading, Reading),
+/// Bisects between two readings for periods in which a member was never heard. Returns the round
+/// before each and its last round, newest first. Counters only grow, so an interval in which the
+/// member was always or never heard need not be split.
+fn find_gaps(
+    ends: (Counters, Counters),
     mut lookups: usize,
-    read: impl Fn(Round) -> Option<Reading>,
+    read: impl Fn(Round) -> Option<Counters>,
 ) -> Vec<(Round, Round)> {
     let is_outage =
-        |(first, last): &(Reading, Reading)| last.rounds - first.rounds >= OUTAGE_ROUNDS_MIN;
-    let (mut found, mut open): (Vec<(Reading, Reading)>, _) = (Vec::new(), vec![ends]);
+        |(first, last): &(Counters, Counters)| last.rounds - first.rounds >= OUTAGE_ROUNDS_MIN;
+    let (mut found, mut open): (Vec<(Counters, Counters)>, _) = (Vec::new(), vec![ends]);
     while let Some((first, last)) = open.pop().filter(|_| found.len() <= OUTAGES_MAX) {
         let heard = last.heard.saturating_sub(first.heard);
         if heard >= last.rounds.saturating_sub(first.rounds) {
@@ -209,11 +212,12 @@ mod tests {
             away.iter().map(|(before, last)| round.clamp(*before, *last) - before).sum::<u64>()
         };
         let read = |round: Round| {
-            Some(Reading { round, rounds: round.0, heard: round.0 - missed(round.0) })
+            Some(Counters { round, rounds: round.0, heard: round.0 - missed(round.0) })
         };
         let ends = read(Round(0)).zip(read(Round(40_000))).unwrap();
-        let found =
-            |lookups| gaps(ends, lookups, read).iter().map(|(a, b)| (a.0, b.0)).collect::<Vec<_>>();
+        let found = |lookups| {
+            find_gaps(ends, lookups, read).iter().map(|(a, b)| (a.0, b.0)).collect::<Vec<_>>()
+        };
         assert_eq!(found(80), [away[3], away[2], away[0]]);
         assert_eq!(found(20), [away[3]], "the newest come first");
     }

@@ -14,10 +14,10 @@ use hypernode_core::types::tx::TxKey;
 use hypernode_core::types::tx::{Body, Tx};
 use serde::{Deserialize, Serialize};
 
-use super::names::in_block;
+use super::names::address_and_name_at;
 use super::search::Searched;
 
-/// `hypernode.record/1`.
+/// A record, with its sender and its position in the chain (`hypernode.record/1`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordDocument {
     pub sender: PublicKey,
@@ -27,24 +27,24 @@ pub struct RecordDocument {
     pub number: u64,
     pub topic: String,
     pub content: String,
-    /// Of the message that holds it; null while it waits for a block.
+    /// The id of the message that holds the record; null while it waits for a block.
     pub id: Option<TxId>,
-    /// Of the block that holds it; null while it waits for one.
+    /// The height of the block that holds the record; null while it waits for one.
     pub height: Option<Height>,
-    /// When that block was forged, in Unix milliseconds.
+    /// When the record's block was forged, in Unix milliseconds.
     pub timestamp: Option<Timestamp>,
-    /// Whether a seal covers it: then it stays for good.
+    /// Whether a seal covers the record, which makes it final.
     pub sealed: bool,
 }
 
-/// `hypernode.records/1`.
+/// The result of a search for records (`hypernode.records/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub struct RecordsDocument {
-    /// In the order in which the chain has them.
+    /// The matching records, in chain order.
     pub records: Vec<RecordDocument>,
     #[serde(flatten)]
     pub searched: Searched,
-    /// From where to ask again for somebody who takes only sealed records: the first height that was not read, or is not sealed yet.
+    /// Where a client that follows sealed records continues: the first unread or unsealed height.
     pub follow_from: Height,
     /// What to give as `before` to read older blocks; null if none of them has a record.
     #[serde(default)]
@@ -54,13 +54,13 @@ pub struct RecordsDocument {
 /// `hypernode.written/1`: the answer to a list of new records.
 #[derive(Debug, Serialize)]
 pub(crate) struct WrittenDocument {
-    /// In the order of the list.
+    /// The numbers that the records were given, in the order of the request.
     pub numbers: Vec<u64>,
-    /// Whether a seal covers all of them.
+    /// Whether a seal covers all the new records.
     pub sealed: bool,
 }
 
-/// `hypernode.proof/1`.
+/// The proof that a record is sealed (`hypernode.proof/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ProofDocument {
     /// The text of a proof, as `hypernode verify` reads it.
@@ -87,7 +87,7 @@ impl RecordDocument {
             let point = Point { height, hash: tables::main_hash(db, height)? };
             let is_it = |sender: &PublicKey, it: &Record| *sender == key && it.number == number;
             let messages = tables::body(db, &point)?;
-            of_block(db, names, (&point, node.sealed_height()), messages, is_it).pop()
+            records_in_block(db, names, &point, node.sealed_height(), messages, is_it).pop()
         });
         in_chain.or_else(|| {
             let (topic, content) = node.ordered_record(number)?.clone();
@@ -95,7 +95,7 @@ impl RecordDocument {
         })
     }
 
-    /// The first of these whose number this node has used for another text.
+    /// The first number in `list` that this node has already used for a different record.
     pub(crate) fn first_taken(db: &dyn Reader, node: &Node, list: &[NewRecord]) -> Option<u64> {
         // Numbers ascend, so each block is read once.
         let mut block: (Option<Height>, Vec<Tx>) = (None, Vec::new());
@@ -138,11 +138,12 @@ impl RecordDocument {
     }
 }
 
-/// Those records of a block that are wanted.
-pub(super) fn of_block(
+/// Describes the records among a block's `messages` that pass `is_wanted`.
+pub(super) fn records_in_block(
     db: &dyn Reader,
     names: Names<'_>,
-    (point, sealed): (&Point, Height),
+    point: &Point,
+    sealed: Height,
     messages: Vec<Tx>,
     is_wanted: impl Fn(&PublicKey, &Record) -> bool,
 ) -> Vec<RecordDocument> {
@@ -161,7 +162,9 @@ pub(super) fn of_block(
             height: Some(point.height),
             timestamp,
             sealed: point.height <= sealed,
-            sender_name: block.as_ref().and_then(|it| in_block(db, names, it, &tx.sender).1),
+            sender_name: block
+                .as_ref()
+                .and_then(|it| address_and_name_at(db, names, it, &tx.sender).1),
             ..RecordDocument::new(names, tx.sender, record)
         })
     };

@@ -12,14 +12,14 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::record::Record;
 use serde::{Deserialize, Serialize};
 
-use super::record::{RecordDocument, RecordsDocument, of_block};
+use super::record::{RecordDocument, RecordsDocument, records_in_block};
 use super::round::tip;
-use super::search::{self, Allowance, Searched};
+use super::search::{self, ScanBudget, Searched};
 
-/// So many topics that were left out are named at most.
-const HIDDEN_MAX: usize = 16;
+/// The most hidden topics that an answer lists.
+const HIDDEN_TOPICS_MAX: usize = 16;
 
-/// One question for records.
+/// A search for the records that match one filter.
 pub(crate) struct RecordSearch<'a> {
     db: &'a dyn Reader,
     node: &'a Node,
@@ -29,12 +29,12 @@ pub(crate) struct RecordSearch<'a> {
     hidden: Option<RefCell<BTreeSet<String>>>,
 }
 
-/// How much of what is found is wanted.
+/// The limit and offset of one page of results.
 #[derive(Debug, Clone, Copy, Default)]
 pub(crate) struct Part {
-    /// So many records at most.
+    /// The most records to return.
     pub count: Option<usize>,
-    /// So many records of the first block were in the last answer.
+    /// How many records of the first block to skip, because the previous page had them.
     pub skip: usize,
 }
 
@@ -43,7 +43,7 @@ pub(crate) struct Part {
 pub(crate) struct RecordsPage {
     #[serde(flatten)]
     pub document: RecordsDocument,
-    /// What to give as `skip`, beside `next` or `older`.
+    /// What to pass as `skip`, together with `next` or `older`, to get the following page.
     #[serde(default)]
     pub skip: usize,
     /// Only there with `programs=0`: topics of programs whose records this node has, and leaves out.
@@ -82,7 +82,9 @@ impl<'a> RecordSearch<'a> {
     pub(crate) fn without_programs(mut self) -> RecordSearch<'a> {
         let mut hidden = BTreeSet::new();
         if let Some(mut topics) = indexed_topics(self.db) {
-            hidden.extend(topics.iter().filter(|it| is_of_programs(it)).take(HIDDEN_MAX).cloned());
+            hidden.extend(
+                topics.iter().filter(|it| is_of_programs(it)).take(HIDDEN_TOPICS_MAX).cloned(),
+            );
             topics.retain(|topic| !is_of_programs(topic));
             self.selection = self.node.record_index().select_among(self.db, self.filter, &topics);
         }
@@ -91,73 +93,68 @@ impl<'a> RecordSearch<'a> {
 
     /// The oldest records from a height on.
     pub(crate) fn upwards(&self, from: Option<Height>, part: Part) -> RecordsPage {
-        let (tip, from) = (tip(self.db), from.unwrap_or_else(|| self.usual_start()).max(Height(1)));
+        let tip = tip(self.db);
+        let from = from.unwrap_or_else(|| self.default_start()).max(Height(1));
         let (mut records, mut to) = (Vec::new(), Height(from.0 - 1));
-        let (mut allowance, mut skip) = (Allowance::new(part.count.is_some()), 0);
+        let (mut budget, mut skip) = (ScanBudget::new(part.count.is_some()), 0);
         let count = part.count.unwrap_or(usize::MAX);
-        while to < tip && allowance.is_left() && records.len() < count {
+        while to < tip && budget.has_remaining() && records.len() < count {
             to = self.next_block(to.next()).min(tip);
-            let found = self.block(&mut allowance, to);
-            let given = if to == from { part.skip.min(found.len()) } else { 0 };
-            let room = count - records.len();
-            if found.len() - given > room {
-                (to, skip) = (Height(to.0 - 1), given + room);
+            let found = self.read_block(&mut budget, to);
+            let skipped = if to == from { part.skip.min(found.len()) } else { 0 };
+            let remaining = count - records.len();
+            if found.len() - skipped > remaining {
+                (to, skip) = (Height(to.0 - 1), skipped + remaining);
             }
-            records.extend(found.into_iter().skip(given).take(room));
+            records.extend(found.into_iter().skip(skipped).take(remaining));
         }
-        self.page(
-            records,
-            Searched { from, to, next: Some(to.next()).filter(|_| to < tip), pruned_below: None },
-            skip,
-        )
+        let next = Some(to.next()).filter(|_| to < tip);
+        self.page(records, Searched { from, to, next, pruned_below: None }, skip)
     }
 
     /// The newest records from `lowest` on and below `limit`, in the order of the chain.
     pub(crate) fn downwards(&self, (lowest, limit): (Height, Height), part: Part) -> RecordsPage {
         let limit = limit.clamp(Height(1), tip(self.db).next());
         let (mut records, mut from, lowest) = (Vec::new(), limit, lowest.max(Height(1)));
-        let (mut allowance, mut skip) = (Allowance::new(part.count.is_some()), 0);
+        let (mut budget, mut skip) = (ScanBudget::new(part.count.is_some()), 0);
         let count = part.count.unwrap_or(usize::MAX);
-        while from > lowest && allowance.is_left() && records.len() < count {
+        while from > lowest && budget.has_remaining() && records.len() < count {
             from = self.selection.below(self.db, from).unwrap_or(lowest).max(lowest);
-            let found = self.block(&mut allowance, from);
-            let given = if from.next() == limit { part.skip.min(found.len()) } else { 0 };
-            let room = count - records.len();
-            if found.len() - given > room {
-                (from, skip) = (from.next(), given + room);
+            let found = self.read_block(&mut budget, from);
+            let skipped = if from.next() == limit { part.skip.min(found.len()) } else { 0 };
+            let remaining = count - records.len();
+            if found.len() - skipped > remaining {
+                (from, skip) = (from.next(), skipped + remaining);
             }
-            records.extend(found.into_iter().rev().skip(given).take(room));
+            records.extend(found.into_iter().rev().skip(skipped).take(remaining));
         }
         records.reverse();
-        let mut page = self.page(
-            records,
-            Searched { from, to: Height(limit.0 - 1), next: None, pruned_below: None },
-            skip,
-        );
+        let searched = Searched { from, to: Height(limit.0 - 1), next: None, pruned_below: None };
+        let mut page = self.page(records, searched, skip);
         // Unsealed records may be older than the ones that were wanted.
         page.document.follow_from = page.document.follow_from.min(self.node.sealed_height().next());
         page.document.older = page.document.older.filter(|older| *older > lowest);
         page
     }
 
-    /// The lowest height from this one on that is worth reading.
+    /// The lowest height from `from` on at which the index allows a matching record.
     pub(crate) fn next_block(&self, from: Height) -> Height {
         self.selection.at_or_above(self.db, from)
     }
 
-    /// All wanted records of a block.
+    /// All matching records of the block at `height`.
     pub(crate) fn all_of(&self, height: Height) -> Vec<RecordDocument> {
-        self.block(&mut Allowance::default(), height)
+        self.read_block(&mut ScanBudget::default(), height)
     }
 
-    fn block(&self, allowance: &mut Allowance, height: Height) -> Vec<RecordDocument> {
-        let Some((point, messages)) = allowance.read(self.db, height) else { return Vec::new() };
+    fn read_block(&self, budget: &mut ScanBudget, height: Height) -> Vec<RecordDocument> {
+        let Some((point, messages)) = budget.read(self.db, height) else { return Vec::new() };
         let is_wanted = |sender: &PublicKey, record: &Record| {
             self.filter.matches(sender, &record.topic) && !self.hide(&record.topic)
         };
-        let place = (&point, self.node.sealed_height());
-        let mut records = of_block(self.db, self.node.names(), place, messages, is_wanted);
-        // In a block messages stand in the order of their ids. Those of one sender are read in that of their numbers.
+        let (names, sealed) = (self.node.names(), self.node.sealed_height());
+        let mut records = records_in_block(self.db, names, &point, sealed, messages, is_wanted);
+        // A block orders messages by id, but readers expect each sender's records by number.
         records.sort_by_key(|record| (record.sender, record.number));
         records
     }
@@ -167,14 +164,14 @@ impl<'a> RecordSearch<'a> {
         let Some(hidden) = self.hidden.as_ref().filter(|_| is_of_programs(topic)) else {
             return false;
         };
-        if hidden.borrow().len() < HIDDEN_MAX {
+        if hidden.borrow().len() < HIDDEN_TOPICS_MAX {
             hidden.borrow_mut().insert(topic.to_owned());
         }
         true
     }
 
-    /// Far enough back for the last blocks and for the newest records.
-    fn usual_start(&self) -> Height {
+    /// The default start of a search, which covers both the recent blocks and the newest records.
+    fn default_start(&self) -> Height {
         let part = Part { count: Some(RecordsDocument::NEWEST), skip: 0 };
         let newest = self.downwards((Height(1), Height(u64::MAX)), part).document.records;
         let recent = search::recent(tip(self.db));

@@ -15,15 +15,15 @@ use hypernode_core::types::network::{Network, TestKind};
 use hypernode_core::types::point::Point;
 use serde::{Deserialize, Serialize};
 
-/// `hypernode.round/1`.
+/// The schedule of a round, and the blocks of its slots (`hypernode.round/1`).
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RoundDocument {
     pub round: Round,
     pub starts_at: Timestamp,
-    /// Of its last forging slot, after which it is sealed.
+    /// The end of the round's last forging slot, after which the round is sealed.
     pub forged_until: Timestamp,
     pub ends_at: Timestamp,
-    /// The seal that jurors and tests are drawn from, as far as the chain goes; null when its state is not kept any more.
+    /// The index of the seal from which jurors and tests are drawn; null if its state is pruned.
     pub drawn_from: Option<u64>,
     /// Whether a round seal has closed it, so that it gets no more blocks.
     pub sealed: bool,
@@ -39,17 +39,16 @@ pub struct SlotDocument {
     pub slot: Slot,
     pub starts_at: Timestamp,
     pub state: SlotState,
-    /// Null when the draw is not known, or nobody is registered.
+    /// The address of the member drawn to forge; null if the draw is unknown or has no members.
     pub juror: Option<String>,
     pub juror_name: Option<Name>,
-    /// Whether it is ours.
+    /// Whether this node is the slot's juror.
     pub own: bool,
     pub height: Option<Height>,
     pub hash: Option<BlockHash>,
-    /// Of its block; null where the block is not here.
+    /// The number of messages in the slot's block; null if this node does not have the block.
     pub messages: Option<u32>,
-    /// Why we missed it; null for slots of others. Of a missed slot that this node has no record of, it is
-    /// `not_running`.
+    /// Why this node missed its own slot: `not_running` if it has no record. Null for other slots.
     #[serde(with = "miss_name")]
     pub why: Option<MissReason>,
     pub tests: Vec<TestDocument>,
@@ -59,15 +58,15 @@ pub struct SlotDocument {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum SlotState {
-    /// The best chain has its block.
+    /// The best chain has a block in this slot.
     Forged,
-    /// It is over without one, whether one was needed or not.
+    /// The slot has ended without a block, whether one was needed or not.
     Missed,
     Now,
     ToCome,
 }
 
-/// One HN tests another.
+/// A test of one member by another, which is planned for a slot.
 #[derive(Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TestDocument {
     pub tester: String,
@@ -86,15 +85,15 @@ pub(crate) struct JudgedRound {
     pub sealed: bool,
     pub blocks: u32,
     pub missed: u32,
-    /// Whether each of its forging slots needs a block; null if that is not known any more.
+    /// Whether the round is a beat, in which each forging slot needs a block; null if unknown.
     pub beat: Option<bool>,
-    /// Whether it has blocks, and all of them are final. Quick seals see to that before the round is over.
+    /// Whether the round has blocks and all are final, which quick seals achieve before it ends.
     #[serde(default, rename = "final")]
     pub is_final: bool,
-    /// When the vote on its seal begins.
+    /// When the vote on the round's seal begins.
     pub voting_starts_at: Option<Timestamp>,
     pub slots: Vec<JudgedSlot>,
-    /// With a pace these have jurors too, who forge only for records.
+    /// The slots after the forging slots. With a pace they have jurors, who forge only for records.
     #[serde(default)]
     pub seal_slots: Vec<JudgedSlot>,
 }
@@ -105,7 +104,7 @@ pub(crate) struct JudgedSlot {
     #[serde(flatten)]
     pub facts: SlotDocument,
     pub outcome: Option<SlotOutcome>,
-    /// Blocks of this slot after its first one, at the next heights.
+    /// How many blocks the slot has after its first one.
     #[serde(default)]
     pub further_blocks: u32,
 }
@@ -119,20 +118,20 @@ pub(crate) enum SlotOutcome {
     Missed,
     /// There was nothing to forge.
     Idle,
-    /// It has no block, and this node did not see whether one was needed.
+    /// The slot has no block, and this node did not see whether one was needed.
     Unknown,
     Now,
     ToCome,
 }
 
 /// A block of the best chain.
-struct Held {
+struct ChainBlock {
     point: Point,
     stored: StoredHeader,
 }
 
 /// What the slots of one round are judged by.
-struct Judge<'a> {
+struct SlotContext<'a> {
     db: &'a dyn Reader,
     node: &'a Node,
     network: &'a Network,
@@ -140,11 +139,11 @@ struct Judge<'a> {
     round: Round,
     plan: Option<&'a Plan>,
     is_beat: Option<bool>,
-    blocks: &'a [Held],
+    blocks: &'a [ChainBlock],
 }
 
 impl RoundDocument {
-    /// A round at a time of our clock, by a node and its database.
+    /// Describes a round as this node sees it at the time `now`.
     pub fn at(
         db: &dyn Reader,
         (node, network): (&Node, &Network),
@@ -170,7 +169,7 @@ impl RoundDocument {
 }
 
 impl JudgedRound {
-    /// A round at a time of our clock, by a node and its database.
+    /// Describes a round at the time `now`, and decides which empty slots were missed.
     pub(crate) fn at(
         db: &dyn Reader,
         (node, network): (&Node, &Network),
@@ -178,14 +177,14 @@ impl JudgedRound {
         round: Round,
     ) -> JudgedRound {
         let clock = &network.clock;
-        let first = first_of(db, round);
-        let before = first.0.checked_sub(1).and_then(|height| held(db, Height(height)));
+        let first = first_height_in_round(db, round);
+        let before = first.0.checked_sub(1).and_then(|height| chain_block(db, Height(height)));
         let seal = before.as_ref().map(|it| it.stored.header.header.seal);
         let seal = seal.unwrap_or_else(|| Anchor::genesis(network).seal);
         let plan = node.plan(&seal, round);
         let heights = (first.0..).map(Height);
-        let blocks = heights.map_while(|height| held(db, height));
-        let blocks: Vec<Held> =
+        let blocks = heights.map_while(|height| chain_block(db, height));
+        let blocks: Vec<ChainBlock> =
             blocks.take_while(|it| it.stored.header.header.round == round).collect();
         // A block in a forging slot adds weight in a beat, and only then.
         let by_weight = || {
@@ -195,7 +194,7 @@ impl JudgedRound {
             Some(block.stored.weight > weight.or((first == Height(1)).then_some(0))?)
         };
         let is_beat = node.is_beat(&seal, round).or_else(by_weight);
-        let judge = Judge {
+        let context = SlotContext {
             db,
             node,
             network,
@@ -205,7 +204,7 @@ impl JudgedRound {
             is_beat,
             blocks: &blocks,
         };
-        let judged = |slots: Range<u32>| slots.map(|slot| judge.slot(Slot(slot)));
+        let judged = |slots: Range<u32>| slots.map(|slot| context.slot(Slot(slot)));
         let slots: Vec<JudgedSlot> = judged(0..clock.slots).collect();
         let seal_slots = judged(clock.slots..clock.slots + clock.seal_slots);
         let seal_slots: Vec<JudgedSlot> =
@@ -220,8 +219,8 @@ impl JudgedRound {
             ends_at: clock.start_of(round.next(), Slot(0)),
             drawn_from: plan.as_ref().map(|_| seal.index),
             sealed: newest.is_some_and(|seal| seal.checkpoint().closes(round)),
-            blocks: count(blocks.len()),
-            missed: count(missed.count()),
+            blocks: saturating_u32(blocks.len()),
+            missed: saturating_u32(missed.count()),
             beat: is_beat,
             is_final: blocks.last().is_some_and(|it| it.point.height <= node.sealed_height()),
             voting_starts_at: Some(node.voting_starts_at(round)),
@@ -230,7 +229,7 @@ impl JudgedRound {
         }
     }
 
-    /// Whether it has no block, and none was needed so far.
+    /// Whether the round has no block, and has needed none so far.
     pub(crate) fn is_idle(&self) -> bool {
         self.beat == Some(false) && self.blocks == 0 && self.missed == 0
     }
@@ -242,7 +241,7 @@ impl JudgedRound {
 }
 
 impl JudgedSlot {
-    /// What became of it, also if a node of 0.2.0 has answered.
+    /// The slot's outcome. For the answer of a 0.2.0 node, it is derived from the slot's state.
     pub(crate) fn outcome(&self) -> SlotOutcome {
         self.outcome.unwrap_or(match self.facts.state {
             SlotState::Forged => SlotOutcome::Forged,
@@ -253,16 +252,16 @@ impl JudgedSlot {
     }
 }
 
-impl Judge<'_> {
+impl SlotContext<'_> {
     fn slot(&self, slot: Slot) -> JudgedSlot {
-        let Judge { db, node, network, now, round, plan, .. } = *self;
+        let SlotContext { db, node, network, now, round, plan, .. } = *self;
         let clock = &network.clock;
         let mut blocks = self.blocks.iter().filter(|it| it.stored.header.header.slot == slot);
         let block = blocks.next();
         let forger = block.map(|it| network.address_of(&it.stored.header.header.forger));
         let duty = db.get(Table::Duties, &tables::duty_key(round, slot));
         let duty = duty.and_then(|bytes| tables::parse(&bytes));
-        // When the draw is gone, our record is what is left of it.
+        // If the draw is pruned, our duty record still shows that the slot was ours.
         let ours = (plan.is_none() && duty.is_some()).then(|| node.address());
         let juror = plan.and_then(|plan| plan.juror(slot)).copied().or(forger).or(ours);
         let own = juror == Some(node.address());
@@ -295,14 +294,17 @@ impl Judge<'_> {
             own,
             height: block.map(|it| it.point.height),
             hash: block.map(|it| it.point.hash),
-            messages: block.and_then(|it| tables::body(db, &it.point)).map(|it| count(it.len())),
+            messages: block
+                .and_then(|it| tables::body(db, &it.point))
+                .map(|it| saturating_u32(it.len())),
             why,
             tests: tests.collect(),
         };
-        JudgedSlot { facts, outcome: Some(outcome), further_blocks: count(blocks.count()) }
+        JudgedSlot { facts, outcome: Some(outcome), further_blocks: saturating_u32(blocks.count()) }
     }
 
-    /// Of a slot that is over. `was_our_duty`: this node has a record of it, which it writes only if it had to forge.
+    /// Classifies a slot that ended without a block. `was_our_duty` means that we had to forge in
+    /// it.
     fn outcome_without_block(&self, slot: Slot, was_our_duty: bool) -> SlotOutcome {
         let is_of_beat = self.is_beat == Some(true) && self.network.clock.is_forging(slot);
         match self.node.was_block_needed(self.round, slot) {
@@ -314,24 +316,24 @@ impl Judge<'_> {
     }
 }
 
-fn count(number: usize) -> u32 {
+fn saturating_u32(number: usize) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)
 }
 
-fn held(db: &dyn Reader, height: Height) -> Option<Held> {
+fn chain_block(db: &dyn Reader, height: Height) -> Option<ChainBlock> {
     let MainRecord { hash, .. } = tables::main_record(db, height)?;
     let point = Point { height, hash };
-    tables::header(db, &point).map(|stored| Held { point, stored })
+    tables::header(db, &point).map(|stored| ChainBlock { point, stored })
 }
 
 /// The height of the first block of a round or a later one on the best chain, which may be yet to come.
-fn first_of(db: &dyn Reader, round: Round) -> Height {
+fn first_height_in_round(db: &dyn Reader, round: Round) -> Height {
     let (mut low, mut high) = (1, tip(db).0 + 1);
     while low < high {
         let middle = low + (high - low) / 2;
-        // What was forgotten is old.
+        // A missing header was pruned, so it counts as earlier than the round.
         let is_before =
-            held(db, Height(middle)).is_none_or(|it| it.stored.header.header.round < round);
+            chain_block(db, Height(middle)).is_none_or(|it| it.stored.header.header.round < round);
         match is_before {
             true => low = middle + 1,
             false => high = middle,

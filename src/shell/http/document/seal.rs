@@ -17,12 +17,12 @@ use hypernode_core::types::name::Name;
 use hypernode_core::types::seal::Seal;
 use serde::{Deserialize, Serialize};
 
-/// `hypernode.seal/1`. At most 4,096 voters of two instances, 1.5 MiB.
+/// A seal with its voters and the next ones (`hypernode.seal/1`): 1.5 MiB with 4,096 voters.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SealDocument {
     /// Seal 0 is genesis.
     pub index: u64,
-    /// H("checkpoint", …), by which blocks name it.
+    /// The hash of the seal's checkpoint, by which blocks refer to it.
     pub id: Hash,
     pub round: Round,
     pub height: Height,
@@ -38,31 +38,30 @@ pub struct SealDocument {
     /// The time for which the voters of a quick seal vouch, in Unix milliseconds; null if there is none.
     #[serde(default)]
     pub time: Option<Timestamp>,
-    /// Whether the network file lists it: then it counts without a certificate.
+    /// Whether the network file lists this seal, which makes it valid without a certificate.
     pub listed: bool,
-    /// Null for genesis, and for a listed one whose certificate nobody had.
+    /// Null for genesis, and for a seal that the network file lists without a certificate.
     pub certificate: Option<CertificateDocument>,
-    /// Whether it brings another registry, or other voters, than the seal before.
+    /// Whether the registry of members differs from that of the previous seal.
     pub registry_changed: bool,
     pub voters_changed: bool,
-    /// Who voted on it, by address; nobody on genesis.
+    /// The voters of this seal, ordered by address. Genesis has none.
     pub voters: Vec<VoterDocument>,
-    /// Who votes on the next one.
+    /// The voters of the next seal.
     pub next_voters: Vec<VoterDocument>,
 }
 
-/// How many agreed.
+/// How much of the voters' weight has signed a seal, and in which view.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct CertificateDocument {
     pub view: u32,
-    /// Weight of those who signed, and of all.
     pub signed_weight: u64,
     pub total_weight: u64,
-    /// The one in percent of the other, rounded down.
+    /// `signed_weight` in percent of `total_weight`, rounded down.
     pub percent: u64,
 }
 
-/// A voter.
+/// A voter of a seal, and whether it has signed.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct VoterDocument {
     pub address: String,
@@ -74,10 +73,10 @@ pub struct VoterDocument {
 }
 
 impl SealDocument {
-    /// The seal of an index; nothing above the newest.
+    /// Reads the seal with this index, or returns `None` if the node does not have it.
     pub fn at(db: &dyn Reader, names: Names<'_>, index: u64) -> Option<SealDocument> {
         if index == 0 {
-            return Some(SealDocument::of_genesis(names));
+            return Some(SealDocument::for_genesis(names));
         }
         let network = names.network;
         let Seal { certificate: quorum, registry, voters } = tables::seal(db, index)?.seal;
@@ -95,17 +94,14 @@ impl SealDocument {
             let signed = is_certified.then(|| signed.contains(&at));
             VoterDocument::new(voter, signed, names)
         });
+        let next_voters = certificates::voters_after(db, network, index)?;
         Some(SealDocument {
             certificate,
             listed: network.listed(index).is_some(),
             registry_changed: registry.is_some(),
             voters_changed: voters.is_some(),
             voters: voted.collect(),
-            ..SealDocument::bare(
-                &checkpoint,
-                &certificates::voters_after(db, network, index)?,
-                names,
-            )
+            ..SealDocument::from_checkpoint(&checkpoint, &next_voters, names)
         })
     }
 
@@ -115,14 +111,15 @@ impl SealDocument {
         last.map_or(0, |stored| stored.checkpoint().index)
     }
 
-    fn of_genesis(names: Names<'_>) -> SealDocument {
+    fn for_genesis(names: Names<'_>) -> SealDocument {
         let state = Anchor::genesis(names.network).state;
         let point = genesis(names.network);
-        SealDocument::bare(&state.checkpoint(0, point.height, point.hash), &state.voters, names)
+        let checkpoint = state.checkpoint(0, point.height, point.hash);
+        SealDocument::from_checkpoint(&checkpoint, &state.voters, names)
     }
 
-    /// What a checkpoint says of itself, and whom it names.
-    fn bare(checkpoint: &Checkpoint, next: &[Voter], names: Names<'_>) -> SealDocument {
+    /// Fills in what the checkpoint and the next voters determine, and leaves the rest empty.
+    fn from_checkpoint(checkpoint: &Checkpoint, next: &[Voter], names: Names<'_>) -> SealDocument {
         let Checkpoint { index, round, height, block, history, .. } = *checkpoint;
         let Checkpoint { state, registry, signers, voters, .. } = *checkpoint;
         SealDocument {
@@ -187,7 +184,7 @@ mod tests {
         let fewer = founders.voters()[1..].to_vec();
         let first = checkpoint(&genesis.checkpoint, &fewer);
         let second = checkpoint(&first, &fewer);
-        // Nobody verifies what is stored already.
+        // Stored signatures are not verified again, so any bytes will do.
         let signatures = [0, 1, 2].map(|position| (position, Signature([7; 64])));
         let certificates = [Quorum::new(first, 0, &signatures), Quorum::new(second, 0, &[])];
         for (certificate, voters) in certificates.into_iter().zip([Some(fewer), None]) {

@@ -1,5 +1,5 @@
-//! What the best chain says of an address, and where it holds a message, as JSON. There is no index for either: blocks are
-//! read one after another, a bounded number for each question, which says where the next one goes on.
+//! Searches the best chain for an address's activity, or for a message. Neither has an index, so
+//! each request scans a bounded number of blocks, and its answer says where to continue.
 
 use hypernode_core::contract::pruned::{self, Floor};
 use hypernode_core::contract::tables::{self, Reader, Table};
@@ -17,37 +17,38 @@ use serde::{Deserialize, Serialize};
 use super::TxDocument;
 use super::round::tip;
 
-/// Blocks read for one question, and bytes of messages after which no further block is read. In JSON they can be six times as long.
+/// How many blocks one request scans. It stops earlier after `BYTES_MAX` of messages, which can be
+/// six times as long in JSON.
 const BLOCKS_MAX: u64 = 256;
 const BYTES_MAX: usize = 256 * 1024;
-/// Blocks looked back where no height is given.
-const BLOCKS_BACK: u64 = 1_000;
+/// How many of the newest blocks a search covers if no start height is given.
+const DEFAULT_LOOKBACK_BLOCKS: u64 = 1_000;
 
-/// Which blocks were read.
+/// The range of blocks that a search has scanned.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Searched {
     pub from: Height,
-    /// The last one read.
+    /// The height of the last block that was scanned.
     pub to: Height,
-    /// Where to go on; null when all up to the tip were read.
+    /// The height at which to continue; null if the search has reached the tip.
     pub next: Option<Height>,
     /// Only there if pruned blocks were left out: below this height the node has just those with records.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub pruned_below: Option<Height>,
 }
 
-/// `hypernode.account/1`.
+/// The registration, blocks and messages of one address (`hypernode.account/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub struct AccountDocument {
     pub address: String,
     pub name: Option<Name>,
-    /// In the registry of the newest seal; null when it is not.
+    /// The address's entry in the registry of the newest seal; null if it has none.
     pub registered: Option<RegisteredDocument>,
-    /// Whether it draws slots, by the same seal.
+    /// Whether the address takes part in the draw of slots, as of the newest seal.
     pub active: bool,
     /// Whether it votes on the next seal. A voter that has left the registry votes until others can go on without it.
     pub votes: bool,
-    /// Whether it draws none in the present round, for it signed twice.
+    /// Whether the address gets no slots in the current round, as a penalty for signing twice.
     pub penalised: bool,
     pub blocks: Vec<ForgedDocument>,
     pub messages: Vec<SentDocument>,
@@ -60,13 +61,13 @@ pub struct AccountDocument {
 pub struct RegisteredDocument {
     pub endpoint: String,
     pub weight: u8,
-    /// Addresses on the PoW ledger; for founders all zeros.
+    /// The owner's address on the PoW ledger; all zeros for a founder.
     pub owner: String,
     pub reward: String,
     pub since: u64,
 }
 
-/// A block by its forger.
+/// A block that the searched address has forged.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct ForgedDocument {
     pub height: Height,
@@ -78,24 +79,24 @@ pub struct ForgedDocument {
 /// A message, and the block that holds it.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct SentDocument {
-    /// Null while it waits for a block.
+    /// The height of the message's block; null while it waits for one.
     pub height: Option<Height>,
     #[serde(flatten)]
     pub message: TxDocument,
 }
 
-/// `hypernode.message/1`.
+/// The result of a search for a message by its id (`hypernode.message/1`).
 #[derive(Debug, Serialize, Deserialize)]
 pub struct FoundDocument {
     pub id: TxId,
-    /// Null when none of these blocks holds it, nor the mempool.
+    /// The message; null if it is neither in the scanned blocks nor in the mempool.
     pub found: Option<SentDocument>,
     #[serde(flatten)]
     pub searched: Searched,
 }
 
 impl AccountDocument {
-    /// What the blocks from a height on say of an address, and the newest sealed state.
+    /// Collects an address's blocks and messages from a height on, and its sealed registration.
     pub fn search(
         db: &dyn Reader,
         network: &Network,
@@ -142,7 +143,7 @@ impl AccountDocument {
 }
 
 impl FoundDocument {
-    /// A message in the blocks from a height on, unless the mempool has it.
+    /// Searches the blocks from a height on for a message. `waiting` is its copy in the mempool.
     pub fn search(
         db: &dyn Reader,
         names: Names<'_>,
@@ -171,26 +172,26 @@ impl SentDocument {
     }
 }
 
-/// Reads blocks for one question, as many as it may.
+/// Counts the blocks and bytes that one request has scanned, to bound its work.
 #[derive(Default)]
-pub(super) struct Allowance {
+pub(super) struct ScanBudget {
     blocks: u64,
     bytes: usize,
-    /// Whether the question says how many records it wants, which bounds the answer.
-    is_counted: bool,
+    /// Whether the request limits its number of records. It may then scan eight times as much.
+    has_count_limit: bool,
 }
 
-impl Allowance {
-    pub(super) fn new(is_counted: bool) -> Allowance {
-        Allowance { is_counted, ..Allowance::default() }
+impl ScanBudget {
+    pub(super) fn new(has_count_limit: bool) -> ScanBudget {
+        ScanBudget { has_count_limit, ..ScanBudget::default() }
     }
 
-    pub(super) fn is_left(&self) -> bool {
-        let times: u8 = if self.is_counted { 8 } else { 1 };
+    pub(super) fn has_remaining(&self) -> bool {
+        let times: u8 = if self.has_count_limit { 8 } else { 1 };
         self.blocks <= BLOCKS_MAX * u64::from(times) && self.bytes < BYTES_MAX * usize::from(times)
     }
 
-    /// The messages of a block of the best chain. A body that was forgotten has none to show.
+    /// Reads and counts a block of the best chain. A pruned body gives no messages.
     pub(super) fn read(&mut self, db: &dyn Reader, height: Height) -> Option<(Point, Vec<Tx>)> {
         self.blocks += 1;
         let point = Point { height, hash: tables::main_hash(db, height)? };
@@ -202,21 +203,21 @@ impl Allowance {
 
 /// Where a search begins if no height is given.
 pub(super) fn recent(tip: Height) -> Height {
-    Height(tip.0.saturating_sub(BLOCKS_BACK - 1))
+    Height(tip.0.saturating_sub(DEFAULT_LOOKBACK_BLOCKS - 1))
 }
 
-/// Reads blocks of the best chain upwards, until `wants` has enough.
+/// Scans the best chain upwards, until `visit` returns false or the budget is used up.
 pub(super) fn read(
     db: &dyn Reader,
     from: Option<Height>,
-    mut wants: impl FnMut(Point, Vec<Tx>) -> bool,
+    mut visit: impl FnMut(Point, Vec<Tx>) -> bool,
 ) -> Searched {
     let (tip, from) = (tip(db), from.unwrap_or_else(|| recent(tip(db))).max(Height(1)));
-    let (mut to, mut allowance) = (Height(from.0 - 1), Allowance::default());
+    let (mut to, mut budget) = (Height(from.0 - 1), ScanBudget::default());
     let pruned_below = Some(Floor::of(db)).filter(|it| it.is_above(from)).map(|it| it.height);
-    while to < tip && allowance.is_left() {
+    while to < tip && budget.has_remaining() {
         to = pruned::block_from(db, to.next()).map_or(tip, |block| block.height);
-        if allowance.read(db, to).is_some_and(|(point, list)| !wants(point, list)) {
+        if budget.read(db, to).is_some_and(|(point, list)| !visit(point, list)) {
             return Searched { from, to, next: None, pruned_below };
         }
     }

@@ -1,9 +1,9 @@
-//! How the key spaces beside a node are, as JSON.
+//! The status of the key spaces that run beside a node, as JSON.
 
 use hypernode_runner::Phase;
 use serde::{Deserialize, Serialize};
 
-/// `hypernode.spaces/1`. A status has this list, too.
+/// The status of all key spaces (`hypernode.spaces/1`). The node's status includes this list.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(crate) struct SpacesDocument {
     #[serde(default)]
@@ -15,25 +15,34 @@ pub(crate) struct SpacesDocument {
 pub(crate) struct SpaceDocument {
     pub topic: String,
     pub phase: Phase,
-    /// Why it has stopped, or what it waits for.
+    /// Why the key space has stopped, or what it is waiting for.
     pub reason: Option<String>,
-    /// Of the last record that it has run.
+    /// The block height of the last record that the key space has run.
     pub height: u64,
     pub bytes: u64,
-    /// Null until it has compared its state since its start.
+    /// The latest comparison of state roots; null if there was none since the program started.
     pub root: Option<RootDocument>,
     /// The height at which its state has last differed from the others', and was replaced.
     pub recovered_at: Option<u64>,
-    /// The height of the newest snapshot that enough members hold, and that below which this node has let calls go.
+    /// The height of the newest snapshot that enough members hold.
     pub snapshot: Option<u64>,
     pub calls_gone_below: u64,
 }
 
-/// The root of a state, and the members that have written the same or another.
+/// This member's state root at a height, and the members that agree and that disagree.
 #[derive(Debug, Serialize, Deserialize)]
 pub(crate) struct RootDocument {
     pub height: u64,
     pub hash: String,
     pub agree: Vec<String>,
     pub differ: Vec<String>,
+}
+
+#[cfg(test)]
+mod tests {
+    /// The runner does not depend on the core, so it has a copy of the limit.
+    #[test]
+    fn runner_and_core_have_the_same_limit_for_topics() {
+        assert_eq!(hypernode_runner::TOPIC_BYTES_MAX, hypernode_core::types::record::TOPIC_MAX);
+    }
 }

@@ -1,4 +1,4 @@
-//! What a client wants this node to vote for, and why nobody can.
+//! Parses and validates a client's request that this node vote for a decision.
 
 use std::fmt;
 
@@ -18,12 +18,12 @@ use serde::{Deserialize, Serialize};
 #[serde(deny_unknown_fields)]
 pub struct VoteOrder {
     pub decision: WantedDecision,
-    /// False takes the vote back.
+    /// True casts the vote, and false withdraws it.
     #[serde(rename = "for", default = "yes")]
     pub is_for: bool,
 }
 
-/// A decision in the words of people. `member` is a name or an address.
+/// A decision as a client names it. `member` is a name or an address.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case", deny_unknown_fields)]
 pub enum WantedDecision {
@@ -56,14 +56,14 @@ pub enum WantedDecision {
     },
 }
 
-/// Why nobody can be for a decision.
+/// Why a requested vote is refused.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum VoteError {
     /// This is neither name nor address of a member.
     NoMember(String),
     /// Another member has the new name.
     NameTaken(Name),
-    /// The registry is like that already.
+    /// The decision would change nothing.
     IsSo,
     /// Nobody who can decide would be left.
     LastVoter,
@@ -75,7 +75,7 @@ pub enum VoteError {
     LeftBehind(String),
     /// The parameter is one of rules 2, which do not hold yet.
     NeedsRules2,
-    /// The network has switched.
+    /// The network already has the newest rules.
     HasRules2,
 }
 
@@ -83,7 +83,7 @@ fn yes() -> bool {
     true
 }
 
-/// The one of these whom somebody means by a name or an address.
+/// Finds the member whose name or address is `who`.
 pub(crate) fn called<'a>(
     mut among: impl Iterator<Item = &'a Registered>,
     who: &str,
@@ -92,7 +92,7 @@ pub(crate) fn called<'a>(
 }
 
 impl VoteOrder {
-    /// The decision meant, if a member can be for it.
+    /// Resolves the names in the request, and checks that the decision can be voted for.
     pub fn decision(&self, state: &SealedState, network: &Network) -> Result<Decision, VoteError> {
         let find = |who: &String| {
             called(state.registry.iter(), who).ok_or_else(|| VoteError::NoMember(who.clone()))
@@ -114,9 +114,9 @@ impl VoteOrder {
                 Decision::Admit { member: address, name: *name, weight }
             }
             WantedDecision::Parameter { name, value } => {
-                Decision::Set(setting((name, *value), state, network)?)
+                Decision::Set(parse_setting(name, *value, state, network)?)
             }
-            // It is a wish of the operator, from which the node makes its votes.
+            // An upgrade is no single decision: the node stores the request and votes by itself.
             WantedDecision::Upgrade { .. } => return Err(VoteError::NeedsRules2),
         };
         match self.is_for {
@@ -129,9 +129,10 @@ impl VoteOrder {
     }
 }
 
-/// A parameter by its name. A seal takes any value for those of rules 2, so their bounds are checked here.
-fn setting(
-    (name, value): (&str, u64),
+/// Resolves a parameter's name. Seals accept any value for those of rules 2, so we check it here.
+fn parse_setting(
+    name: &str,
+    value: u64,
     state: &SealedState,
     network: &Network,
 ) -> Result<Setting, VoteError> {
@@ -168,7 +169,7 @@ fn why_impossible(decision: &Decision, state: &SealedState, network: &Network) -
 }
 
 impl VoteError {
-    /// Its name in JSON.
+    /// The error's machine-readable code in the API.
     pub fn code(&self) -> &'static str {
         match self {
             VoteError::NoMember(_) => "no_member",

@@ -1,4 +1,4 @@
-//! Who is away, and what there is to write to the owners of members.
+//! Which members are offline, and which alerts must be sent to their owners.
 
 use hypernode_core::node::Node;
 use hypernode_core::rules::names::Names;
@@ -9,44 +9,44 @@ use hypernode_core::types::name::title;
 use hypernode_core::types::watch::{Notice, Occasion, SendingReport, WatchCall};
 use serde::{Deserialize, Serialize};
 
-/// `hypernode.watch/1`.
+/// The members that are offline, and the alerts to send (`hypernode.watch/1`).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WatchDocument {
-    /// Where the owner of this node wants to be told; null if the configuration does not say it.
+    /// Where this node's owner wants to get alerts; null if none is configured.
     pub contact: Option<Contact>,
-    /// The members that tell the owner when this node is away, by name or address. The first one that can writes.
+    /// The members that alert our owner when this node is offline. The first that can do so does.
     pub watchers: Vec<String>,
-    /// Until when nobody writes to the owner; null if somebody would now.
+    /// Until when alerts to this node's owner are muted; null if they are not.
     pub muted_until: Option<Timestamp>,
-    /// Since when this node reaches at most half of the others; null while it reaches more. As long as this lasts, it calls nobody away.
+    /// Since when this node reaches at most half of the others, and so reports nobody as offline.
     pub cut_off: Option<Timestamp>,
     pub away: Vec<AwayDocument>,
-    /// Members that this node has found to be there since it started, by name or address. Of the others it does not know yet.
+    /// The members that this node knows to be online, by name or address.
     pub there: Vec<String>,
-    /// The last test message that a member has written to the owner; null if there was none.
+    /// The last test alert that a member has sent to this node's owner, if any.
     pub last_test: Option<TestDocument>,
-    /// What the program that asks is to write now.
+    /// The alerts that the calling program must send now.
     pub notices: Vec<NoticeDocument>,
 }
 
 /// A member that is away.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AwayDocument {
-    /// Its name, or its address if it has none.
+    /// The member's name, or its address if it has none.
     pub member: String,
     pub since: Timestamp,
-    /// Whether it was switched off. Otherwise it has vanished: it may have lost its power or its line.
+    /// Whether the member shut down cleanly. Otherwise it may have lost power or its connection.
     pub switched_off: bool,
 }
 
-/// A test message that was written.
+/// Who has sent a test alert, and when.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TestDocument {
     pub by: String,
     pub at: Timestamp,
 }
 
-/// A message to write to the owner of a member.
+/// An alert to send to the owner of a member.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NoticeDocument {
     pub member: String,
@@ -55,29 +55,29 @@ pub struct NoticeDocument {
     pub event: Occasion,
     pub at: Timestamp,
     pub switched_off: bool,
-    /// Whether it is for the owner of this node. Only then may the contact lead into a private network.
+    /// Whether the alert is for our own owner. Only then may the contact be in a private network.
     #[serde(default)]
     pub own: bool,
 }
 
-/// What a program that watches sends to this node.
+/// The request with which the program that sends alerts polls its node.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct WatchOrder {
-    /// Whether it can write to owners. It asks again within three minutes, or the node no longer counts on it.
+    /// Whether the program can send alerts. The node relies on that for three minutes.
     pub can_tell: bool,
-    /// What it has written since it last asked.
+    /// The alerts that the program has sent since its last request.
     pub sent: Vec<SentNotice>,
-    /// Until when nobody is to write to the owner of this node.
+    /// Mutes alerts to this node's owner until this time.
     pub mute_until: Option<Timestamp>,
     /// Whether the owner wants to see a test message.
     pub test: bool,
-    /// What it can send. A program that does not say it is taken to send everything.
+    /// Which kinds of alert the program can send. If this is absent, the node assumes all.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub sending: Option<SendingReport>,
 }
 
-/// A notice that was written.
+/// Identifies an alert that has been sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct SentNotice {
     pub public_key: PublicKey,
@@ -85,7 +85,7 @@ pub struct SentNotice {
 }
 
 impl WatchOrder {
-    /// The same for the core.
+    /// Converts the request into the core's type.
     pub fn call(self) -> WatchCall {
         WatchCall {
             can_tell: self.can_tell,
@@ -97,7 +97,7 @@ impl WatchOrder {
 }
 
 impl WatchDocument {
-    /// What a node knows, and these notices.
+    /// Describes the node's view of who is offline, together with the alerts to send.
     pub fn new(node: &Node, now: Timestamp, notices: &[Notice]) -> WatchDocument {
         let names = node.names();
         let (presence, watchers) = (node.presence(), node.watchers());
@@ -105,23 +105,23 @@ impl WatchDocument {
         let away = node.sealed_state().heard.iter().filter_map(|heard| {
             let away = presence.away(&heard.public_key)?;
             Some(AwayDocument {
-                member: called(names, &heard.public_key),
+                member: display_name(names, &heard.public_key),
                 since: away.since,
                 switched_off: away.is_leaving,
             })
         });
         let heard = node.sealed_state().heard.iter().map(|heard| &heard.public_key);
-        let there = heard.filter(|key| presence.is_there(key)).map(|key| called(names, key));
+        let there = heard.filter(|key| presence.is_there(key)).map(|key| display_name(names, key));
         WatchDocument {
             contact: watchers.contact().cloned(),
-            watchers: own.watchers.iter().map(|key| called(names, key)).collect(),
+            watchers: own.watchers.iter().map(|key| display_name(names, key)).collect(),
             muted_until: Some(own.muted_until).filter(|until| *until > now),
             cut_off: presence.cut_off(),
             away: away.collect(),
             there: there.collect(),
             last_test: watchers
                 .last_test()
-                .map(|told| TestDocument { by: called(names, &told.by), at: told.at }),
+                .map(|told| TestDocument { by: display_name(names, &told.by), at: told.at }),
             notices: notices.iter().map(|notice| NoticeDocument::new(notice, node)).collect(),
         }
     }
@@ -130,7 +130,7 @@ impl WatchDocument {
 impl NoticeDocument {
     fn new(notice: &Notice, node: &Node) -> NoticeDocument {
         NoticeDocument {
-            member: called(node.names(), &notice.member),
+            member: display_name(node.names(), &notice.member),
             own: notice.member == node.public_key(),
             public_key: notice.member,
             contact: notice.contact.clone(),
@@ -141,7 +141,7 @@ impl NoticeDocument {
     }
 }
 
-fn called(names: Names<'_>, key: &PublicKey) -> String {
+fn display_name(names: Names<'_>, key: &PublicKey) -> String {
     let (address, name) = names.of(key);
     title(name, &address)
 }

@@ -1,41 +1,42 @@
-//! What can be done without a running space: trying a program on a state of its own, and writing or finding single calls.
+//! What needs no running key space: testing a program, and writing or finding a single call.
 
 use std::path::Path;
 
 use smol::future::FutureExt;
 
-use crate::batch::{Batch, CALL_BYTES_MAX, Entry};
-use crate::database::{Database, Tuning};
-use crate::error::Error;
+use crate::CALL_BYTES_MAX;
+use crate::batch::{Batch, Entry};
+use crate::database::Tuning;
+use crate::error::{Error, Fault};
 use crate::log::{Delivery, Log, News};
-use crate::program::{Fault, Program};
-use crate::state::State;
+use crate::program::Program;
+use crate::state::{State, open_database};
 use crate::writer;
 
-/// Lets some work use an empty state in a directory, which needs no node. Nothing of it is stored. This is for tests.
+/// Runs `work` on an empty state in `dir`, without a node, and discards its changes. For tests.
 pub fn with_state<P: Program, T>(
     dir: &Path,
     work: impl FnOnce(&mut State<'_>) -> Result<T, Fault>,
 ) -> Result<T, Fault> {
-    let (database, _) = Database::open(dir, P::NAME, P::BYTES_MAX, Tuning::default())?;
+    let (database, _) = open_database(dir, P::NAME, P::BYTES_MAX, Tuning::default())?;
     work(&mut State::new(&database, 0)?)
 }
 
-/// Has a call sealed. Its result is known only where the space runs.
+/// Writes a call and waits for its seal. Only a running key space learns the call's result.
 pub async fn write_call(log: &impl Log, topic: &str, call: Vec<u8>) -> Result<(), Error> {
     (call.len() <= CALL_BYTES_MAX).then_some(()).ok_or(Error::TooLong)?;
     let batch = Batch::new(vec![Entry::Call(call)]);
-    writer::persist(log, topic, &batch.key(), &[batch.to_text()]).await
+    writer::write_with_retries(log, topic, &batch.idempotency_key(), &[batch.to_text()]).await
 }
 
-/// What `find` makes of the first sealed call of a topic of which it makes something.
+/// Applies `find` to the sealed calls of a topic in order, and returns the first `Some`.
 pub async fn find_call<T>(
     log: &impl Log,
     topic: &str,
     find: impl Fn(&[u8]) -> Option<T>,
 ) -> Result<Option<T>, Error> {
     let (sender, found) = smol::channel::bounded(1);
-    let take = async |delivery: Delivery| match delivery {
+    let deliver = async |delivery: Delivery| match delivery {
         Delivery::Switch(_) | Delivery::Block { .. } => {}
         Delivery::News(News::Through(_)) => _ = sender.try_send(None),
         Delivery::News(News::Record(record)) => {
@@ -47,6 +48,6 @@ pub async fn find_call<T>(
         }
     };
     async { Ok(found.recv().await.ok().flatten()) }
-        .or(async { Err(log.follow_chain(topic, None, take).await) })
+        .or(async { Err(log.follow_chain(topic, None, deliver).await) })
         .await
 }

@@ -9,20 +9,20 @@ use serde_json::{Value, json};
 
 use crate::blocks::Block;
 
-/// Bytes, as JSON-RPC has them.
+/// Encodes bytes as a hex string that begins with `0x`.
 pub fn hex(bytes: impl AsRef<[u8]>) -> Value {
     alloy_primitives::hex::encode_prefixed(bytes).into()
 }
 
-/// A number, as JSON-RPC has it.
+/// Encodes a number as a JSON-RPC quantity: hex with `0x`, without leading zeros.
 pub fn quantity(number: impl LowerHex) -> Value {
     format!("{number:#x}").into()
 }
 
-/// A block with its whole transaction, or with the hash of that.
-pub fn block(block: &Block, is_whole: bool) -> Value {
+/// Renders a block, with its full transaction if `is_full`, and otherwise with only its hash.
+pub fn block(block: &Block, is_full: bool) -> Value {
     let header = block.header();
-    let shown = |tx: TxEnvelope| if is_whole { transaction(block) } else { hex(tx.tx_hash()) };
+    let shown = |tx: TxEnvelope| if is_full { transaction(block) } else { hex(tx.tx_hash()) };
     json!({
         "number": quantity(block.number), "hash": hex(block.hash), "parentHash": hex(block.parent),
         "timestamp": quantity(block.time), "stateRoot": hex(block.state_root),
@@ -78,15 +78,15 @@ pub fn receipt(block: &Block) -> Value {
     })
 }
 
-/// Those logs of a block that are wanted.
+/// Renders the logs of a block that pass `is_wanted`.
 pub fn logs(block: &Block, is_wanted: impl Fn(&Log) -> bool) -> Vec<Value> {
     let mut hash = None;
-    let shown = |(place, log): (usize, &Log)| {
+    let shown = |(index, log): (usize, &Log)| {
         json!({
             "address": hex(log.address), "topics": log.topics().iter().map(hex).collect::<Value>(), "data": hex(&log.data.data),
             "blockHash": hex(block.hash), "blockNumber": quantity(block.number), "blockTimestamp": quantity(block.time),
             "transactionHash": hex(hash.get_or_insert_with(|| keccak256(&block.bytes))), "transactionIndex": "0x0",
-            "logIndex": quantity(place), "removed": false,
+            "logIndex": quantity(index), "removed": false,
         })
     };
     block.logs.iter().enumerate().filter(|(_, log)| is_wanted(log)).map(shown).collect()
