@@ -153,7 +153,7 @@ async fn drive_with(
     driver.engine.borrow_mut().set_keep(keep);
     port.map_or(Ok(()), |port| driver.open_port(port))?;
     driver.service.ready();
-    store.into_iter().for_each(|store| driver.api.run_store(store));
+    store.into_iter().for_each(|(command, is_needed)| driver.api.run_store(command, is_needed));
     let why = driver.turn_until_stopped().await;
     match &why {
         Ok(what) => log::info!("stopping: {what}"),
@@ -245,8 +245,8 @@ impl Driver {
             refused: tcp.refused(),
             submissions: sender,
         };
-        let home = (Some(options.data_dir.as_path()), tasks.clone());
-        let api = Api::start_in(executor, (socket, &options.api_socket), view, home);
+        let data_dir = Some(options.data_dir.as_path());
+        let api = Api::start_in(executor, socket, &options.api_socket, view, data_dir, &tasks);
         let ledger = options.ledger.filter(|_| network.source == Source::Ledger);
         let ledger = ledger.inspect(|path| log::info!("the PoW ledger is {}", path.display()));
         let ledger = ledger.map(|path| Watch::new(&path, &options.data_dir, network.clock.slot_ms));

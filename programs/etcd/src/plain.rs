@@ -7,38 +7,36 @@ mod records;
 use std::cell::RefCell;
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Limited};
 use hyper::body::Incoming;
 use hyper::http::request::Parts as Head;
 use hyper::{Method, Response, StatusCode};
+use hypernode_http::{read_body, timeout};
 use hypernode_kv::messages::{Found, Query, TxnRequest};
 use hypernode_kv::{Json, Refusal};
 use hypernode_runner::{Error, ranges};
 use prost::Message;
-use serde_json::{Value, json};
-use smol::Timer;
-use smol::future::FutureExt;
+use serde_json::json;
 
 use crate::backend::Share;
 use crate::service::{Access, Client, Right, Service, in_time, require_write};
 use crate::wire::{Codec, Parts, REQUEST_BYTES_MAX, Responses, invalid};
 use options::Options;
 
-/// A request for changes is answered after this time, also without any.
-const QUIET: Duration = Duration::from_secs(8);
-/// Codes of refusals that only these routes tell apart. gRPC has none from 17 on.
+/// A request for changes is answered after this time, even if there are none.
+const LONG_POLL_TIMEOUT: Duration = Duration::from_secs(8);
+/// The first of three refusal codes that only the plain routes use. gRPC's own codes end at 16.
 const BAD_QUERY: u8 = 17;
 const BAD_TOKEN: u8 = 18;
 pub(crate) const FOREIGN_ORIGIN: u8 = 19;
 const JSON: &str = "application/json";
 const BYTES: &str = "application/octet-stream";
 
-/// Whether a request to one of these routes may change something.
+/// Whether a request to a route below `/v1/kv` may change the store.
 pub fn is_write(method: &Method, path: &str) -> bool {
     *method == Method::POST && path != "/v1/kv/query"
 }
 
-/// The response, and the task that sends its body.
+/// Handles a request. Returns the response, and the task that sends its body.
 pub(crate) async fn answer(
     service: &Service,
     head: &Head,
@@ -46,16 +44,17 @@ pub(crate) async fn answer(
     body: Incoming,
 ) -> Result<(Response<Parts>, impl Future + use<>), Refusal> {
     let (out, parts) = Responses::new(Codec::Json);
-    let (kind, body) = answer_body(service, head, (client, &out.share), body).await?;
+    let (kind, body) = answer_body(service, head, client, &out.share, body).await?;
     let response = parts.of_length(StatusCode::OK, kind, body.len());
     Ok((response, async move { out.data(body).await }))
 }
 
-/// The media type and the body of the answer.
+/// Checks access and runs the route. Returns the media type and the body of the answer.
 async fn answer_body(
     service: &Service,
     head: &Head,
-    (client, share): (Client<'_>, &RefCell<Share>),
+    client: Client<'_>,
+    share: &RefCell<Share>,
     body: Incoming,
 ) -> Result<(&'static str, Vec<u8>), Refusal> {
     let (right, path) = (service.right(client, share), head.uri.path());
@@ -68,13 +67,10 @@ async fn answer_body(
     if is_write(&head.method, path) {
         require_write(right)?;
     }
-    let body = Limited::new(body, REQUEST_BYTES_MAX)
-        .collect()
-        .await
-        .map_err(|_| Error::TooLong)?
-        .to_bytes();
+    let body = read_body(body, REQUEST_BYTES_MAX).await.map_err(|_| Error::TooLong)?;
     let mut query = Options::of_query(head.uri.query().unwrap_or_default())?;
     query.check_space(&service.space_name)?;
+    let fields = || Options::of_body(&body);
     let (schema, document) = match (head.method.as_str(), path) {
         ("GET", "/v1/kv") => ("keys", keys::list(service, right, query).await?),
         ("GET", "/v1/kv/changes") => ("changes", keys::changes(service, right, query).await?),
@@ -85,31 +81,37 @@ async fn answer_body(
         }
         ("POST", "/v1/kv/calls" | "/v1/kv/query") => {
             query.end()?;
-            return Ok((BYTES, for_gateway(service, right, path, &body).await?));
+            return Ok((BYTES, answer_gateway(service, right, path, &body).await?));
         }
         ("POST", "/v1/kv/txn") => {
             query.end()?;
             let mut text = Vec::new();
-            service.txn(right, txn_of(&body)?).await?.write_json(&mut text);
+            service.txn(right, parse_txn(&body)?).await?.write_json(&mut text);
             return Ok((JSON, with_schema("txn", text)));
         }
         ("POST", _) => {
             query.end()?;
-            post(service, right, path, &body).await?
+            let revision = match path {
+                "/v1/kv/put" => keys::put(service, right, fields()?).await?,
+                "/v1/kv/delete" => keys::delete(service, right, fields()?).await?,
+                "/v1/kv/records" => records::append(service, right, fields()?).await?,
+                _ => return Err(no_route("POST", path)),
+            };
+            ("revision", revision)
         }
         _ => return Err(no_route(head.method.as_str(), path)),
     };
     Ok((JSON, with_schema(schema, document.to_string().into_bytes())))
 }
 
-/// Puts the schema first in an object that is not empty.
+/// Inserts the key `schema` at the start of a JSON object, which must not be empty.
 fn with_schema(schema: &str, mut object: Vec<u8>) -> Vec<u8> {
     object.splice(1..1, format!("\"schema\":\"hypernode.{schema}/1\",").bytes());
     object.push(b'\n');
     object
 }
 
-fn txn_of(body: &[u8]) -> Result<TxnRequest, Refusal> {
+fn parse_txn(body: &[u8]) -> Result<TxnRequest, Refusal> {
     let mut options = Options::of_body(body)?;
     let (compare, success, failure) =
         (options.take("compare")?, options.take("success")?, options.take("failure")?);
@@ -121,25 +123,7 @@ fn txn_of(body: &[u8]) -> Result<TxnRequest, Refusal> {
     })
 }
 
-async fn post(
-    service: &Service,
-    right: Right<'_>,
-    path: &str,
-    body: &[u8],
-) -> Result<(&'static str, Value), Refusal> {
-    Ok(match path {
-        "/v1/kv/put" => ("revision", keys::put(service, right, Options::of_body(body)?).await?),
-        "/v1/kv/delete" => {
-            ("revision", keys::delete(service, right, Options::of_body(body)?).await?)
-        }
-        "/v1/kv/records" => {
-            ("revision", records::append(service, right, Options::of_body(body)?).await?)
-        }
-        _ => return Err(no_route("POST", path)),
-    })
-}
-
-async fn for_gateway(
+async fn answer_gateway(
     service: &Service,
     right: Right<'_>,
     path: &str,
@@ -168,22 +152,19 @@ fn no_route(method: &str, path: &str) -> Refusal {
     Refusal { code: 5, message: format!("the store has no {method} {path}") }
 }
 
-/// Reads. A wait for changes ends after a while with nothing.
+/// Runs a query. One that waits for changes returns an empty result after `LONG_POLL_TIMEOUT`.
 async fn look(service: &Service, right: Right<'_>, query: Query) -> Result<Found, Refusal> {
     if query.watches.is_empty() {
         return service.read(right.share, query).await;
     }
-    let quiet = async {
-        Timer::after(QUIET).await;
-        Ok(Default::default())
-    };
-    let (found, share) = service.space.query_with_share(query).or(quiet).await?;
+    let waited = timeout(LONG_POLL_TIMEOUT, service.space.query_with_share(query)).await;
+    let (found, share) = waited.transpose()?.unwrap_or_default();
     right.share.replace(share);
     Ok(found)
 }
 
-/// The answer that tells of an error, in the form of the node's API.
-pub(crate) fn refused(refusal: &Refusal) -> Response<Parts> {
+/// Turns a refusal into an error response in the format of the node's API.
+pub(crate) fn error_response(refusal: &Refusal) -> Response<Parts> {
     let (status, code, action) = match refusal.code {
         5 => (404, "not_found", "ask for something that is there; a gateway has only /v1/kv"),
         6 => (422, "key_used", "give each write a key of its own"),

@@ -1,4 +1,5 @@
-//! Takes connections, tells HTTP/2 from HTTP/1, and gives each request a task.
+//! The store's port and socket: detects HTTP/2 or HTTP/1, and runs each request in a task of its
+//! own.
 
 use std::convert::Infallible;
 use std::io;
@@ -11,33 +12,34 @@ use hyper::body::Incoming;
 use hyper::header::CONTENT_TYPE;
 use hyper::http::request::Parts as Head;
 use hyper::rt::Executor;
-use hyper::server::conn::{http1, http2};
+use hyper::server::conn::http2;
 use hyper::service::service_fn;
 use hyper::{Method, Request, Response};
+use hypernode_http::server::{accept_without_eviction, serve_http1};
+use hypernode_http::{Source, timeout};
 use hypernode_kv::Refusal;
 use hypernode_runner::Error;
-use hypernode_runner::access::Source;
+use smol::LocalExecutor;
 use smol::future::FutureExt;
 use smol::io::{AsyncRead, AsyncWrite};
 use smol::lock::Semaphore;
 use smol::net::unix::UnixListener;
 use smol::net::{TcpListener, TcpStream};
-use smol::{LocalExecutor, Timer};
 use smol_hyper::rt::{FuturesIo, SmolTimer};
 
 use crate::plain;
 use crate::service::{Client, Service};
 use crate::wire::{Codec, Parts, Requests, Responses};
 
-/// Further clients wait until one has gone.
+/// The most connections on one listener. Further clients wait until one is closed.
 const CONNECTIONS_MAX: usize = 512;
-/// Calls under way, watches too, on one connection and on all.
+/// The most calls in progress on one connection, including watches.
 const STREAMS_MAX: u32 = 1_024;
 const CALLS_MAX: usize = 2_048;
-/// A client has so long to begin a request, and to answer a ping.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// How long a client may take to begin its first request, and to answer a ping.
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The tasks of one server.
+/// What all connections of one server share. It also spawns the tasks of hyper's HTTP/2.
 #[derive(Clone)]
 struct Tasks {
     executor: Weak<LocalExecutor<'static>>,
@@ -45,8 +47,9 @@ struct Tasks {
     service: Rc<Service>,
 }
 
-type Ends = Option<(IpAddr, SocketAddr)>;
-type Ended = Result<(), Box<dyn std::error::Error>>;
+/// The client's IP address and our own address. `None` on the Unix socket.
+type Addresses = Option<(IpAddr, SocketAddr)>;
+type ConnectionResult = Result<(), Box<dyn std::error::Error>>;
 
 impl<F: Future + 'static> Executor<F> for Tasks {
     fn execute(&self, task: F) {
@@ -56,112 +59,100 @@ impl<F: Future + 'static> Executor<F> for Tasks {
     }
 }
 
-/// Where a server takes clients.
+/// The listeners on which a server accepts clients.
 #[derive(Default)]
 pub struct Listeners {
     pub port: Option<TcpListener>,
-    /// For our node, which passes requests on.
+    /// The socket to which our node forwards requests.
     pub socket: Option<UnixListener>,
 }
 
-/// Answers clients until the key space stops. Returns why it has.
+/// Answers clients until the key space stops, and returns why it stopped.
 pub async fn serve(listeners: Listeners, service: Service) -> Error {
     let executor = Rc::new(LocalExecutor::new());
     let (service, calls) = (Rc::new(service), Arc::new(Semaphore::new(CALLS_MAX)));
     let tasks = Tasks { executor: Rc::downgrade(&executor), calls, service };
     let port = listeners.port.map(|port| {
-        let next = async move |tasks: Tasks| Ok(converse(port.accept().await?.0, tasks));
-        executor.spawn(accept(next, tasks.clone()))
+        let next = async move || Ok(port.accept().await?.0);
+        executor.spawn(accept(next, serve_tcp, tasks.clone()))
     });
     let socket = listeners.socket.map(|socket| {
-        let next = async move |tasks: Tasks| Ok(in_http1(socket.accept().await?.0, None, tasks));
-        executor.spawn(accept(next, tasks.clone()))
+        let next = async move || Ok(socket.accept().await?.0);
+        executor.spawn(accept(next, |it, tasks| answer_http1(it, None, tasks), tasks.clone()))
     });
     let why = executor.run(tasks.service.space.run()).await;
     drop((port, socket));
     why
 }
 
-async fn accept<F: Future<Output = Ended> + 'static>(
-    next: impl AsyncFn(Tasks) -> io::Result<F>,
+async fn accept<S: 'static, F: Future<Output = ConnectionResult> + 'static>(
+    next: impl AsyncFn() -> io::Result<S>,
+    serve: fn(S, Tasks) -> F,
     tasks: Tasks,
 ) {
-    let places = Arc::new(Semaphore::new(CONNECTIONS_MAX));
-    loop {
-        let place = places.acquire_arc().await;
-        let Ok(connection) = next(tasks.clone())
-            .await
-            .inspect_err(|error| log::warn!("the store accepts no connection: {error}"))
-        else {
-            Timer::after(Duration::from_secs(1)).await;
-            continue;
-        };
-        tasks.execute(async move {
-            if let Err(error) = connection.await {
+    let serve = |stream| {
+        let tasks = tasks.clone();
+        async move {
+            if let Err(error) = serve(stream, tasks).await {
                 log::debug!("the store has lost a connection: {error}");
             }
-            drop(place);
-        });
-    }
+        }
+    };
+    let warn = |error| log::warn!("the store accepts no connection: {error}");
+    accept_without_eviction(tasks.executor.clone(), CONNECTIONS_MAX, next, serve, warn).await
 }
 
-async fn converse(stream: TcpStream, tasks: Tasks) -> Ended {
+async fn serve_tcp(stream: TcpStream, tasks: Tasks) -> ConnectionResult {
     stream.set_nodelay(true)?;
     let ends = Some((stream.peer_addr()?.ip().to_canonical(), stream.local_addr()?));
-    // HTTP/2 begins with PRI, as no method of the gateway does.
+    // HTTP/2 begins with `PRI`, and no HTTP/1 method that we serve begins with `PR`.
     let mut start = [0; 2];
-    let late = async {
-        Timer::after(PATIENCE).await;
-        Err(io::ErrorKind::TimedOut.into())
-    };
-    stream.peek(&mut start).or(late).await?;
+    timeout(CLIENT_TIMEOUT, stream.peek(&mut start)).await.ok_or("timed out")??;
     if start != *b"PR" {
-        return in_http1(stream, ends, tasks).await;
+        return answer_http1(stream, ends, tasks).await;
     }
     let mut http = http2::Builder::new(tasks.clone());
     http.timer(SmolTimer::new()).max_concurrent_streams(STREAMS_MAX);
-    http.keep_alive_interval(3 * PATIENCE).keep_alive_timeout(PATIENCE);
-    let answer = service_fn(move |request| respond(request, ends, tasks.clone()));
+    http.keep_alive_interval(3 * CLIENT_TIMEOUT).keep_alive_timeout(CLIENT_TIMEOUT);
+    let answer = service_fn(move |request| {
+        let tasks = tasks.clone();
+        async move { Ok::<_, Infallible>(respond(request, ends, tasks).await) }
+    });
     Ok(http.serve_connection(FuturesIo::new(stream), answer).await?)
 }
 
-async fn in_http1(
+async fn answer_http1(
     stream: impl AsyncRead + AsyncWrite + Unpin + 'static,
-    ends: Ends,
+    ends: Addresses,
     tasks: Tasks,
-) -> Ended {
-    let answer = service_fn(move |request| respond(request, ends, tasks.clone()));
-    let mut http = http1::Builder::new();
-    http.timer(SmolTimer::new()).header_read_timeout(3 * PATIENCE);
-    Ok(http.serve_connection(FuturesIo::new(stream), answer).await?)
+) -> ConnectionResult {
+    let respond = async |request| respond(request, ends, tasks.clone()).await;
+    Ok(serve_http1(stream, 3 * CLIENT_TIMEOUT, |it| it, respond).await?)
 }
 
-async fn respond(
-    request: Request<Incoming>,
-    ends: Ends,
-    tasks: Tasks,
-) -> Result<Response<Parts>, Infallible> {
-    let ((head, body), place) = (request.into_parts(), tasks.calls.try_acquire_arc());
+async fn respond(request: Request<Incoming>, ends: Addresses, tasks: Tasks) -> Response<Parts> {
+    let ((head, body), permit) = (request.into_parts(), tasks.calls.try_acquire_arc());
     let is_plain = head.uri.path().starts_with("/v1/");
-    let admitted = match place {
+    let admitted = match permit {
         None => Err(Refusal::of_etcd((8, "too many requests"))),
         // Loopback needs no token, and any web site could have a browser ask there.
-        Some(_) if Source::of(&head).is_foreign_site(&[]) => Err(Refusal {
+        Some(_) if Source::new(&head).is_foreign_site(&[]) => Err(Refusal {
             code: if is_plain { plain::FOREIGN_ORIGIN } else { 7 },
             message: "web sites may not use this port".to_owned(),
         }),
-        Some(place) => Ok(place),
+        Some(permit) => Ok(permit),
     };
     if is_plain {
         let answer = async {
-            let _place = admitted?;
-            let answer = plain::answer(&tasks.service, &head, client(&head, ends), body).await;
+            let _permit = admitted?;
+            let answer =
+                plain::answer(&tasks.service, &head, identify_client(&head, ends), body).await;
             answer.map(|(response, sending)| {
                 tasks.execute(sending);
                 response
             })
         };
-        return Ok(answer.await.unwrap_or_else(|refusal| plain::refused(&refusal)));
+        return answer.await.unwrap_or_else(|refusal| plain::error_response(&refusal));
     }
     let is_grpc = head
         .headers
@@ -171,34 +162,30 @@ async fn respond(
     let ((responses, parts), service) = (Responses::new(codec), Rc::clone(&tasks.service));
     tasks.execute(async move {
         let work = async {
-            let _place = admitted?;
+            let _permit = admitted?;
             if head.method != Method::POST && head.uri.path() != "/version" {
                 return Err(Refusal {
                     code: 12,
                     message: "this port takes POST, and GET /version".to_owned(),
                 });
             }
+            let requests = Requests::new(codec, body);
             service
-                .answer(
-                    head.uri.path(),
-                    client(&head, ends),
-                    Requests::new(codec, body),
-                    &responses,
-                )
+                .answer(head.uri.path(), identify_client(&head, ends), requests, &responses)
                 .await
         };
         let outcome = work.or(async { Err(responses.gone().await) }).await;
         responses.end(outcome).await;
     });
-    Ok(parts.into_response().await)
+    parts.into_response().await
 }
 
-fn client(head: &Head, ends: Ends) -> Client<'_> {
+fn identify_client(head: &Head, ends: Addresses) -> Client<'_> {
     let text = |name: &str| head.headers.get(name)?.to_str().ok();
     let token =
         text("token").or_else(|| text("authorization")).map(|it| it.trim_start_matches("Bearer "));
     // Guards trust loopback. So a client behind a proxy on this machine is shown to them without an address.
-    let is_proxied = |ip: IpAddr| ip.is_loopback() && !Source::of(head).is_local(ip);
+    let is_proxied = |ip: IpAddr| ip.is_loopback() && !Source::new(head).is_local(ip);
     let ends =
         ends.map(|(ip, own)| (if is_proxied(ip) { Ipv4Addr::UNSPECIFIED.into() } else { ip }, own));
     Client { ends, token, key: text("idempotency-key") }

@@ -1,80 +1,61 @@
 //! The HTTP port for JSON-RPC, and which web sites may use it.
 
-use std::convert::Infallible;
 use std::net::IpAddr;
+use std::rc::Rc;
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Full, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{self, HeaderValue};
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::{Method, Request, StatusCode};
+use hypernode_http::server::{FullResponse, accept_without_eviction, response, serve_http1};
+use hypernode_http::{Source, read_body, timeout};
 use hypernode_runner::Error;
-use hypernode_runner::access::Source;
-use smol::future::FutureExt;
-use smol::lock::Semaphore;
-use smol::net::TcpListener;
-use smol::{LocalExecutor, Timer};
-use smol_hyper::rt::{FuturesIo, SmolTimer};
+use smol::LocalExecutor;
+use smol::net::{TcpListener, TcpStream};
 
 use crate::rpc::Rpc;
 
-/// Further clients wait until one has gone.
+/// The most connections at once. Further clients wait until one is closed.
 const CONNECTIONS_MAX: usize = 128;
 const BODY_BYTES_MAX: usize = 1024 * 1024;
-/// A client has so long for the head of a request, and for its body.
-const PATIENCE: Duration = Duration::from_secs(20);
+/// How long a client may take to send the head of a request, and again for its body.
+const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// Answers clients until the chain stops on this member, and returns why it has. `sites` are the origins that are let in.
+/// Answers clients until the chain stops on this member, and returns why it stopped. `sites` are
+/// the web origins that may use the port.
 pub async fn serve(listener: &TcpListener, rpc: &Rpc, sites: &[String]) -> Error {
-    let places = Semaphore::new(CONNECTIONS_MAX);
     let loopback = listener.local_addr().ok().map(|it| it.ip()).filter(IpAddr::is_loopback);
-    let executor = LocalExecutor::new();
-    let accept = async {
-        loop {
-            let place = places.acquire().await;
-            let Ok((stream, _)) = listener
-                .accept()
-                .await
-                .inspect_err(|error| log::warn!("no connection is accepted: {error}"))
-            else {
-                Timer::after(Duration::from_secs(1)).await;
-                continue;
-            };
-            let connection = async move {
-                // It only costs time.
-                let _ = stream.set_nodelay(true);
-                let answer = service_fn(|request| async {
-                    Ok::<_, Infallible>(respond(request, rpc, sites, loopback).await)
-                });
-                let mut http = http1::Builder::new();
-                http.timer(SmolTimer::new()).header_read_timeout(PATIENCE);
-                // Otherwise hyper copies an answer, and it would count as sent.
-                http.writev(true);
-                if let Err(error) = http.serve_connection(FuturesIo::new(stream), answer).await {
-                    log::debug!("a connection is lost: {error}");
-                }
-                drop(place);
-            };
-            executor.spawn(connection).detach();
+    let serve = move |(stream, _): (TcpStream, _)| async move {
+        // If this fails, answers are only slower.
+        let _ = stream.set_nodelay(true);
+        let respond = async |request| respond(request, rpc, sites, loopback).await;
+        // Without `writev`, hyper copies an answer, whose memory would then count as free.
+        if let Err(error) = serve_http1(stream, READ_TIMEOUT, |it| it.writev(true), respond).await {
+            log::debug!("a connection is lost: {error}");
         }
     };
-    executor.run(rpc.space.stopped().or(accept)).await
+    let executor = Rc::new(LocalExecutor::new());
+    let next = async move || listener.accept().await;
+    let warn = |error| log::warn!("no connection is accepted: {error}");
+    let accept =
+        accept_without_eviction(Rc::downgrade(&executor), CONNECTIONS_MAX, next, serve, warn);
+    executor.spawn(accept).detach();
+    executor.run(rpc.space.stopped()).await
 }
 
-/// `loopback` is our address if we listen only there, and so are meant for this machine alone.
+/// Answers one request. `loopback` is the port's address if that is a loopback address, which means
+/// that the port is for this machine alone.
 async fn respond(
     request: Request<Incoming>,
     rpc: &Rpc,
     sites: &[String],
     loopback: Option<IpAddr>,
-) -> Response<Full<Bytes>> {
+) -> FullResponse {
     let (head, body) = request.into_parts();
-    let (source, origin) = (Source::of(&head), head.headers.get(header::ORIGIN).cloned());
+    let (source, origin) = (Source::new(&head), head.headers.get(header::ORIGIN).cloned());
     // A browser names the site in each POST, also where that site's name points at us.
     if let Some(origin) = origin.as_ref().filter(|_| source.is_foreign_site(sites)) {
-        return plain(
+        return text_response(
             StatusCode::FORBIDDEN,
             format!("the origin {origin:?} is not allowed; see --allow-origin\n"),
         );
@@ -82,14 +63,14 @@ async fn respond(
     if loopback.is_some_and(|ip| !source.is_local(ip)) && !source.is_for_one_of(sites) {
         let text = "this port is for its own machine; to serve it through a proxy, name the proxy's site with --allow-origin, \
                     and let the proxy pass on the header Host\n";
-        return plain(StatusCode::FORBIDDEN, text.to_owned());
+        return text_response(StatusCode::FORBIDDEN, text);
     }
     let mut response = match head.method {
-        Method::OPTIONS => plain(StatusCode::NO_CONTENT, String::new()),
-        Method::POST => post(body, rpc).await,
-        _ => plain(
+        Method::OPTIONS => text_response(StatusCode::NO_CONTENT, ""),
+        Method::POST => answer_post(body, rpc).await,
+        _ => text_response(
             StatusCode::METHOD_NOT_ALLOWED,
-            "this port takes Ethereum's JSON-RPC by POST, and has no WebSocket\n".to_owned(),
+            "this port takes Ethereum's JSON-RPC by POST, and has no WebSocket\n",
         ),
     };
     if let Some(origin) = origin {
@@ -102,32 +83,14 @@ async fn respond(
     response
 }
 
-async fn post(body: Incoming, rpc: &Rpc) -> Response<Full<Bytes>> {
-    let late = async {
-        Timer::after(PATIENCE).await;
-        None
+async fn answer_post(body: Incoming, rpc: &Rpc) -> FullResponse {
+    let Some(Ok(body)) = timeout(READ_TIMEOUT, read_body(body, BODY_BYTES_MAX)).await else {
+        let text = "a request has 1 MiB at most, and must come within 20 s\n";
+        return text_response(StatusCode::PAYLOAD_TOO_LARGE, text);
     };
-    let Some(body) =
-        async { Limited::new(body, BODY_BYTES_MAX).collect().await.ok() }.or(late).await
-    else {
-        return plain(
-            StatusCode::PAYLOAD_TOO_LARGE,
-            "a request has 1 MiB at most, and must come within 20 s\n".to_owned(),
-        );
-    };
-    let mut response =
-        Response::new(Full::from(Bytes::from_owner(rpc.answer(&body.to_bytes()).await)));
-    response
-        .headers_mut()
-        .insert(header::CONTENT_TYPE, HeaderValue::from_static("application/json"));
-    response
+    response(StatusCode::OK, "application/json", Bytes::from_owner(rpc.answer(&body).await))
 }
 
-fn plain(status: StatusCode, text: String) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::from(text));
-    *response.status_mut() = status;
-    response
-        .headers_mut()
-        .insert(header::CONTENT_TYPE, HeaderValue::from_static("text/plain; charset=utf-8"));
-    response
+fn text_response(status: StatusCode, text: impl Into<Bytes>) -> FullResponse {
+    response(status, "text/plain; charset=utf-8", text.into())
 }

@@ -1,4 +1,5 @@
-//! Some servers, any of which can answer. The one that has answered last is asked first.
+//! Failover between servers that can all answer the same requests. The one that answered last is
+//! asked first.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
@@ -23,9 +24,11 @@ impl Servers {
         self.list.len()
     }
 
-    /// Asks one after another, each for some time at most. Returns the place of the first that answers well, and its answer.
+    /// Asks one server after another, each for at most `time`. Returns the index and the answer of
+    /// the first that answers with 200.
     ///
-    /// The error is [`Error::Stopped`] if each of them has refused, which is not going to change by itself.
+    /// The error is [`Error::Stopped`] if all have refused the request, since retrying would not
+    /// help.
     pub async fn ask(
         &self,
         path: &str,
@@ -44,7 +47,7 @@ impl Servers {
                 }
                 Ok((status, answer)) => {
                     refusals += usize::from(status.is_client_error());
-                    reasons.push(format!("{server}: {}", reason(status, &answer)));
+                    reasons.push(format!("{server}: {}", error_message(status, &answer)));
                 }
                 Err(Error::Unavailable(why)) if !why.starts_with("http") => {
                     reasons.push(format!("{server}: {why}"))
@@ -59,14 +62,14 @@ impl Servers {
         ))
     }
 
-    /// The one after this is asked first from now on.
+    /// Makes the server after the one at this index the first to be asked.
     pub fn pass(&self, at: usize) {
         self.first.store(at + 1, Ordering::Relaxed);
     }
 }
 
-/// As a node or etcd gives it.
-fn reason(status: StatusCode, answer: &[u8]) -> String {
+/// Extracts the message from an error response of a node or of etcd.
+fn error_message(status: StatusCode, answer: &[u8]) -> String {
     let answer: Value = serde_json::from_slice(answer).unwrap_or_default();
     let message = answer["error"]["message"].as_str().or(answer["message"].as_str());
     message.map_or_else(|| status.to_string(), |it| it.chars().take(200).collect())

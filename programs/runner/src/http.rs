@@ -1,4 +1,5 @@
-//! A client of HTTP/1, on a Unix socket or over TCP, with one request for each connection.
+//! The asynchronous HTTP/1 client of programs, over a Unix socket or TCP. Each request has a
+//! connection of its own, and its answer can be read as a stream.
 
 use std::fmt::{self, Display};
 use std::fs::File;
@@ -7,12 +8,12 @@ use std::os::fd::AsRawFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Full, Limited};
+use http_body_util::Full;
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1;
 use hyper::http::request::Builder;
 use hyper::{Response, StatusCode};
-use smol::Timer;
+use hypernode_http::{read_body, timeout};
 use smol::future::FutureExt;
 use smol::io::{AsyncRead, AsyncWrite};
 use smol::net::TcpStream;
@@ -26,18 +27,18 @@ pub const ANSWER_BYTES_MAX: usize = 4 * 1024 * 1024;
 /// The socket on which a program answers, in the directory of its space.
 const SOCKET: &str = "socket";
 
-/// Where requests go.
+/// The address of an HTTP server.
 #[derive(Clone, PartialEq, Eq)]
 pub enum Server {
     Socket(PathBuf),
     /// The program that runs the space in this directory.
     Space(PathBuf),
-    /// `HOST:PORT`, and the token to show there.
+    /// A TCP port as `HOST:PORT`, and the bearer token to send to it.
     Tcp(String, Option<String>),
 }
 
 impl Server {
-    /// Sends a request, and lets `read` take the answer.
+    /// Sends a request, and passes the response to `read` while the connection is open.
     pub async fn ask<T>(
         &self,
         (request, body): (Builder, Bytes),
@@ -57,19 +58,19 @@ impl Server {
         let request = request.body(Full::new(body)).map_err(failed)?;
         let exchange = async { read(sender.send_request(request).await.map_err(failed)?).await };
         let connection = async {
-            // The exchange is told of an error, too.
+            // An error of the connection also fails the exchange, which reports it.
             let _ = connection.await;
             smol::future::pending().await
         };
         exchange.or(connection).await
     }
 
-    /// The same for an answer that is read whole.
+    /// Sends a request, and returns the status and the whole body of the response.
     pub async fn fetch(&self, request: (Builder, Bytes)) -> Result<(StatusCode, Bytes), Error> {
         self.ask(request, async |response| Ok((response.status(), whole(response).await?))).await
     }
 
-    /// Whether it takes a connection.
+    /// Whether the server accepts a connection.
     pub async fn answers(&self) -> bool {
         self.connect().await.is_ok()
     }
@@ -101,44 +102,39 @@ impl Display for Server {
     }
 }
 
-/// Without the token.
+/// Leaves out the token, which is a secret.
 impl fmt::Debug for Server {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         Display::fmt(self, f)
     }
 }
 
-/// Listens where [`Server::Space`] asks, for this user alone. The space must be open, so that no other process listens there.
+/// Listens on the socket to which [`Server::Space`] connects. The caller must have opened the
+/// space, whose lock ensures that no other process listens there.
 pub fn listen_in(dir: &Path) -> io::Result<UnixListener> {
-    // It may not be there.
+    // An earlier run may or may not have left a socket behind.
     let _ = std::fs::remove_file(dir.join(SOCKET));
     UnixListener::bind(socket_in(&File::open(dir)?))
 }
 
-/// The path of a socket has 107 bytes at most, and that of its directory may be longer.
+/// A short path to the socket in a directory. The real path could exceed the 107 bytes that a
+/// socket's address allows.
 fn socket_in(dir: &File) -> String {
     format!("/proc/self/fd/{}/{SOCKET}", dir.as_raw_fd())
 }
 
-/// The body of an answer.
+/// Reads the whole body of a response, up to [`ANSWER_BYTES_MAX`].
 pub async fn whole(response: Response<Incoming>) -> Result<Bytes, Error> {
-    Ok(Limited::new(response.into_body(), ANSWER_BYTES_MAX)
-        .collect()
-        .await
-        .map_err(failed)?
-        .to_bytes())
+    read_body(response.into_body(), ANSWER_BYTES_MAX).await.map_err(failed)
 }
 
-/// Gives up some work after a time.
+/// Runs `work`, and fails with [`Error::Unavailable`] if it takes longer than `time`.
 pub async fn within<T>(
     time: Duration,
     work: impl Future<Output = Result<T, Error>>,
 ) -> Result<T, Error> {
-    let late = async {
-        Timer::after(time).await;
-        Err(failed(format_args!("no answer within {} s", time.as_secs())))
-    };
-    work.or(late).await
+    let late = || Err(failed(format_args!("no answer within {} s", time.as_secs())));
+    timeout(time, work).await.unwrap_or_else(late)
 }
 
 pub(crate) fn failed(why: impl Display) -> Error {

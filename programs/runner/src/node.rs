@@ -18,15 +18,15 @@ use crate::error::Error;
 use crate::http::{self, Server, failed};
 use crate::log::{Delivery, Location, Log, News, Outlook, Report, Sealed, Snapshot};
 
-/// For so long a read asks again, with this pause, while the node restarts or its voters are slow.
-const READ_PATIENCE: Duration = Duration::from_secs(10);
-const READ_PAUSE: Duration = Duration::from_millis(200);
+/// How long a fresh read is retried while the node restarts or its voters are slow.
+const FRESH_READ_TIMEOUT: Duration = Duration::from_secs(10);
+const RETRY_PAUSE: Duration = Duration::from_millis(200);
 
-/// The node of this member.
+/// A client of this member's node, which serves as the [`Log`] of a program.
 #[derive(Debug, Clone)]
 pub struct Node {
     server: Server,
-    /// The id of the network in which it was found first.
+    /// The network id that the node gave in its first answer. Later answers must give the same.
     network_id: Arc<OnceLock<String>>,
 }
 
@@ -34,7 +34,7 @@ pub struct Node {
 struct Spaces {
     data_dir: Option<PathBuf>,
     network_id: String,
-    /// A node of release 0.2.0 names none, and does not know the options that came with it.
+    /// Missing from a node of release 0.2.0, which also lacks the options `chain` and `height`.
     final_height: Option<u64>,
     block: Option<String>,
 }
@@ -49,7 +49,7 @@ struct Fresh {
     height: u64,
 }
 
-/// The node's answer to a question for a fresh height.
+/// The node's answer to `GET /v1/fresh`.
 #[derive(Deserialize)]
 #[serde(untagged)]
 enum FreshAnswer {
@@ -62,7 +62,7 @@ struct Refusal {
     code: String,
     message: String,
     action: String,
-    /// In seconds.
+    /// In how many seconds to try again.
     retry_after: Option<u64>,
 }
 
@@ -81,7 +81,7 @@ struct NewRecord<'a> {
 }
 
 impl Node {
-    /// The one that answers on this socket. It need not run yet.
+    /// A client of the node with this socket. The node need not be running yet.
     pub fn at(socket: &Path) -> Node {
         Node { server: Server::Socket(socket.to_owned()), network_id: Arc::default() }
     }
@@ -93,9 +93,10 @@ impl Node {
         Ok(crate::database::directory(&data_dir, topic))
     }
 
-    /// Fails for good if a node of another network answers, as after a new start of a devnet. Its records are not for our state.
+    /// Asks for `/v1/spaces`. Fails permanently if the node is now in another network, as after a
+    /// devnet was recreated, since its records do not belong to our state.
     async fn spaces(&self) -> Result<Spaces, Error> {
-        let spaces: Spaces = self.json(get("/v1/spaces")).await?;
+        let spaces: Spaces = self.fetch_json(get("/v1/spaces")).await?;
         if *self.network_id.get_or_init(|| spaces.network_id.clone()) != spaces.network_id {
             let why = "the node is in another network now; start this program again";
             return Err(Error::Stopped(why.to_owned()));
@@ -103,12 +104,14 @@ impl Node {
         Ok(spaces)
     }
 
-    async fn bytes(&self, request: (Builder, Bytes)) -> Result<Bytes, Error> {
-        self.server.ask(request, async |response| http::whole(good(response).await?).await).await
+    async fn fetch_bytes(&self, request: (Builder, Bytes)) -> Result<Bytes, Error> {
+        self.server
+            .ask(request, async |response| http::whole(error_for_status(response).await?).await)
+            .await
     }
 
-    async fn json<T: DeserializeOwned>(&self, request: (Builder, Bytes)) -> Result<T, Error> {
-        serde_json::from_slice(&self.bytes(request).await?).map_err(failed)
+    async fn fetch_json<T: DeserializeOwned>(&self, request: (Builder, Bytes)) -> Result<T, Error> {
+        serde_json::from_slice(&self.fetch_bytes(request).await?).map_err(failed)
     }
 
     async fn stream(
@@ -116,17 +119,17 @@ impl Node {
         topic: &str,
         after: Option<&str>,
         with_chain: bool,
-        mut take: impl AsyncFnMut(Delivery),
+        mut deliver: impl AsyncFnMut(Delivery),
     ) -> Result<(), Error> {
         let with_chain = self.spaces().await?.final_height.is_some() && with_chain;
-        let own: Status = self.json(get("/v1/status")).await?;
+        let own: Status = self.fetch_json(get("/v1/status")).await?;
         let start = after.map_or(("from", "1"), |id| ("after", id));
         let query = form_urlencoded::Serializer::new(String::new())
             .extend_pairs([("topic", topic), ("progress", "1"), start])
             .extend_pairs(with_chain.then_some(("chain", "1")))
             .finish();
         let read = async |response| {
-            let mut body = good(response).await?.into_body();
+            let mut body = error_for_status(response).await?.into_body();
             let (mut unread, mut id) = (Vec::new(), String::new());
             while let Some(frame) = body.frame().await {
                 let data = frame.map_err(failed)?.into_data().unwrap_or_default();
@@ -139,7 +142,7 @@ impl Node {
                     if let Some(text) = line.strip_prefix("id: ") {
                         text.clone_into(&mut id);
                     } else if let Some(delivery) = parse_line(line, &id, &own.public_key)? {
-                        take(delivery).await;
+                        deliver(delivery).await;
                     }
                 }
                 unread.drain(..end);
@@ -155,30 +158,30 @@ impl Log for Node {
         let list: Vec<_> = texts.iter().map(|content| NewRecord { topic, content }).collect();
         // Calls that come during the wait share the next record.
         let (request, body) = post("/v1/records?wait=sealed", &list);
-        self.bytes((request.header("idempotency-key", key), body)).await.map(drop)
+        self.fetch_bytes((request.header("idempotency-key", key), body)).await.map(drop)
     }
 
     async fn follow(
         &self,
         topic: &str,
         after: Option<&str>,
-        mut take: impl AsyncFnMut(News),
+        mut deliver: impl AsyncFnMut(News),
     ) -> Error {
-        let take = async |delivery| {
+        let deliver = async |delivery| {
             if let Delivery::News(news) = delivery {
-                take(news).await;
+                deliver(news).await;
             }
         };
-        self.stream(topic, after, false, take).await.err().unwrap_or_else(has_stopped)
+        self.stream(topic, after, false, deliver).await.err().unwrap_or_else(node_stopped_error)
     }
 
     async fn follow_chain(
         &self,
         topic: &str,
         after: Option<&str>,
-        take: impl AsyncFnMut(Delivery),
+        deliver: impl AsyncFnMut(Delivery),
     ) -> Error {
-        self.stream(topic, after, true, take).await.err().unwrap_or_else(has_stopped)
+        self.stream(topic, after, true, deliver).await.err().unwrap_or_else(node_stopped_error)
     }
 
     async fn locate(&self, height: u64) -> Result<Location, Error> {
@@ -186,7 +189,7 @@ impl Log for Node {
             return Ok(Location::Unknown);
         }
         let Spaces { final_height, block, .. } =
-            self.json(get(&format!("/v1/spaces?height={height}"))).await?;
+            self.fetch_json(get(&format!("/v1/spaces?height={height}"))).await?;
         Ok(match final_height.filter(|it| *it < height) {
             Some(lower) => Location::NodeIsLower(lower),
             None => block.map_or(Location::Unknown, Location::Block),
@@ -194,13 +197,13 @@ impl Log for Node {
     }
 
     async fn fresh(&self) -> Result<u64, Error> {
-        self.json(get("/v1/fresh")).await.map(|Fresh { height }| height)
+        self.fetch_json(get("/v1/fresh")).await.map(|Fresh { height }| height)
     }
 
     async fn fresh_if_possible(&self) -> Result<Option<u64>, Error> {
         let read =
             async |response| serde_json::from_slice(&http::whole(response).await?).map_err(failed);
-        let mut patience = Timer::after(READ_PATIENCE);
+        let mut deadline = Timer::after(FRESH_READ_TIMEOUT);
         loop {
             let error = match self.server.ask(get("/v1/fresh"), read).await {
                 Ok(FreshAnswer::Known(Fresh { height })) => return Ok(Some(height)),
@@ -210,25 +213,27 @@ impl Log for Node {
                     let error = failed(format_args!("{message}; {action}"));
                     match retry_after {
                         None if code == "no_quorum" => return Ok(None),
-                        Some(seconds) if seconds > READ_PATIENCE.as_secs() => return Err(error),
+                        Some(seconds) if seconds > FRESH_READ_TIMEOUT.as_secs() => {
+                            return Err(error);
+                        }
                         None | Some(_) => error,
                     }
                 }
                 Err(error) => error,
             };
-            if poll_once(&mut patience).await.is_some() {
+            if poll_once(&mut deadline).await.is_some() {
                 return Err(error);
             }
-            Timer::after(READ_PAUSE).await;
+            Timer::after(RETRY_PAUSE).await;
         }
     }
 
     async fn report(&self, report: &Report) -> Result<Outlook, Error> {
-        self.json(post("/v1/spaces", report)).await
+        self.fetch_json(post("/v1/spaces", report)).await
     }
 
     async fn hold(&self, snapshot: &Snapshot) -> Result<(), Error> {
-        self.bytes(post("/v1/snapshots", snapshot)).await.map(drop)
+        self.fetch_bytes(post("/v1/snapshots", snapshot)).await.map(drop)
     }
 
     async fn part(
@@ -240,11 +245,12 @@ impl Log for Node {
         let Snapshot { topic, height, .. } = snapshot;
         let path =
             format!("/v1/snapshots?topic={topic}&height={height}&part={number}&source={source}");
-        self.bytes(get(&path)).await.map(Vec::from)
+        self.fetch_bytes(get(&path)).await.map(Vec::from)
     }
 }
 
-/// What a line of the stream brings. `id` is that of the event which it belongs to.
+/// Parses one line of the node's event stream. `id` is the id of the event that the line belongs
+/// to.
 fn parse_line(line: &str, id: &str, own_key: &str) -> Result<Option<Delivery>, Error> {
     let number = |text: &str| text.parse::<u64>().map_err(failed);
     Ok(if let Some(json) = line.strip_prefix("data: ") {
@@ -265,7 +271,7 @@ fn parse_line(line: &str, id: &str, own_key: &str) -> Result<Option<Delivery>, E
     })
 }
 
-fn has_stopped() -> Error {
+fn node_stopped_error() -> Error {
     failed("the node has stopped")
 }
 
@@ -277,15 +283,15 @@ fn post(path: &str, body: &impl Serialize) -> (Builder, Bytes) {
     (Request::post(path), serde_json::to_vec(body).expect("it is plain data").into())
 }
 
-/// The response, unless it tells of an error.
-async fn good(response: Response<Incoming>) -> Result<Response<Incoming>, Error> {
+/// Returns a successful response unchanged, and turns any other into an error.
+async fn error_for_status(response: Response<Incoming>) -> Result<Response<Incoming>, Error> {
     if response.status().is_success() {
         return Ok(response);
     }
     let answer: Value = serde_json::from_slice(&http::whole(response).await?).map_err(failed)?;
     Err(match answer["error"]["code"].as_str() {
         Some("pruned") => Error::Gone,
-        // Our topics are right under rules 2.
+        // The topics of programs are valid under rules 2, so the network must have rules 1.
         Some("bad_topic") => failed("the network has no rules 2 yet; see `hypernode status`"),
         Some(_) | None => {
             failed(answer["error"]["message"].as_str().unwrap_or("it gives no reason"))

@@ -21,19 +21,18 @@ use crate::shell::http::api::SOCKET_PATH_MAX;
 use crate::shell::http::client::{self, Answer, ClientError, Remote};
 use crate::shell::http::document::{HeadersDocument, StatusDocument};
 
-/// Of HTTP.
 const BAD_REQUEST: u16 = 400;
 const DENIED: [u16; 2] = [401, 403];
 /// The environment variable with the token for `--api http://…`.
 pub(crate) const TOKEN: &str = "HYPERNODE_TOKEN";
 
-/// The interface of one node.
+/// A command's client for the API of one node.
 #[derive(Debug)]
 pub struct Api {
-    /// Or the address of the port, for messages.
+    /// The path of the node's socket. For a remote node it holds the URL, which only messages use.
     socket: PathBuf,
     remote: Option<Remote>,
-    /// For a whole request.
+    /// The time limit of a whole request.
     time: Duration,
 }
 
@@ -57,12 +56,10 @@ impl Api {
             (api.and_then(Path::to_str).filter(|it| it.contains("://")), config)
         {
             let remote = remote("--api", url, variable(TOKEN))?;
-            return Ok(Api {
-                socket: format!("http://{}", remote.host).into(),
-                remote: Some(remote),
-                time: client::TIME,
-            });
+            let socket = format!("http://{}", remote.host).into();
+            return Ok(Api { socket, remote: Some(remote), time: client::TIME });
         }
+        let local = |socket| Api { socket, remote: None, time: client::TIME };
         match (api, config) {
             (Some(_), Some(_)) => Err(Failure::usage("--api and --config exclude each other")),
             (Some(socket), None) if socket.as_os_str().len() > SOCKET_PATH_MAX => {
@@ -73,18 +70,12 @@ impl Api {
                 Err(Failure::usage(message)
                     .action("name it by a shorter path, such as a relative one"))
             }
-            (Some(socket), None) => {
-                Ok(Api { socket: socket.to_owned(), remote: None, time: client::TIME })
-            }
-            (None, config) => Ok(Api {
-                socket: Layers::read(config)?.api_socket()?,
-                remote: None,
-                time: client::TIME,
-            }),
+            (Some(socket), None) => Ok(local(socket.to_owned())),
+            (None, config) => Ok(local(Layers::read(config)?.api_socket()?)),
         }
     }
 
-    /// The JSON text of an answer, without a line end.
+    /// Sends a GET, and returns the JSON text of the answer without a line end.
     pub fn text(&self, path: &str) -> Result<String, Failure> {
         self.ask(path, None, None)
     }
@@ -94,7 +85,8 @@ impl Api {
         self.post_once(path, None, body)
     }
 
-    /// The same. If a key is given, the node does it once, however often it is asked.
+    /// Like [`Api::post`], with an idempotency key: the node carries out requests with the same key
+    /// only once.
     pub fn post_once<T: Serialize>(
         &self,
         path: &str,
@@ -104,7 +96,7 @@ impl Api {
         self.ask(path, key, Some(&serde_json::to_vec(body).expect("plain data")))
     }
 
-    /// The same node, which gets so long for each request.
+    /// Sets the time limit of each request.
     pub(crate) fn waiting(self, time: Duration) -> Api {
         Api { time, ..self }
     }
@@ -114,15 +106,15 @@ impl Api {
             Some(remote) => remote.ask(path, key, body, self.time),
             None => client::ask(&self.socket, path, key, body, self.time),
         };
-        text_of(answer.map_err(|error| self.unreachable(&error))?)
+        answer_text(answer.map_err(|error| self.unreachable(&error))?)
     }
 
-    /// An answer as a value.
+    /// Sends a GET, and parses the answer.
     pub fn value<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
         parse(&self.text(path)?)
     }
 
-    /// The status of the node; why there is none when its storage failed.
+    /// The status of the node. Fails with the node's reasons if its storage has failed.
     pub fn status(&self) -> Result<Status, Failure> {
         let StatusDocument { status, verdict, .. } = self.value("/v1/status")?;
         status.ok_or_else(|| {
@@ -222,7 +214,7 @@ impl Api {
     }
 }
 
-/// A variable of the environment.
+/// The value of an environment variable, unless it is unset or blank.
 #[allow(
     clippy::disallowed_methods,
     reason = "a secret must not stand on a command line, where all users see it"
@@ -231,7 +223,8 @@ pub(crate) fn variable(name: &str) -> Option<String> {
     std::env::var(name).ok().filter(|it| !it.trim().is_empty())
 }
 
-/// The port at the URL that an option gives. A link that `hypernode page` has printed ends with a token of its own.
+/// Parses the URL of a node's port, given with `option`. A token at its end, as in the links of
+/// `hypernode page`, overrides `token`.
 pub(crate) fn remote(option: &str, url: &str, token: Option<String>) -> Result<Remote, Failure> {
     let (address, linked) =
         url.split_once("#token=").map_or((url, None), |(it, token)| (it, Some(token)));
@@ -258,15 +251,15 @@ pub(crate) fn remote(option: &str, url: &str, token: Option<String>) -> Result<R
     Ok(Remote { host, token })
 }
 
-fn text_of(answer: Answer) -> Result<String, Failure> {
+fn answer_text(answer: Answer) -> Result<String, Failure> {
     if answer.status >= 300 {
-        return Err(refused(&answer));
+        return Err(failure_from_answer(&answer));
     }
     let text = String::from_utf8(answer.body).map_err(|_| malformed())?;
     Ok(text.trim_end().to_owned())
 }
 
-/// A value from the text of an answer.
+/// Parses the JSON text of a node's answer.
 pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Failure> {
     serde_json::from_str(text).map_err(|error| malformed().because(&error))
 }
@@ -276,13 +269,13 @@ fn malformed() -> Failure {
         .action("use the same version for commands and node")
 }
 
-fn refused(answer: &Answer) -> Failure {
+fn failure_from_answer(answer: &Answer) -> Failure {
     match serde_json::from_slice(&answer.body) {
         Ok(Refusal { error: Reason { code, message, action } }) => {
             let exit = match code.as_str() {
                 "storage_failed" => Exit::Storage,
                 "fetching_records" | "rules_1" | "unavailable" => Exit::Later,
-                // The arguments went into the request.
+                // The request was built from the user's arguments, so they are at fault.
                 _ if answer.status == BAD_REQUEST => Exit::Usage,
                 _ if DENIED.contains(&answer.status) => Exit::Permission,
                 _ => Exit::Failed,

@@ -45,7 +45,7 @@ pub struct Gateway {
 }
 
 impl Gateway {
-    /// Runs it until it cannot go on or is killed. Neither loses a write that it has taken.
+    /// Runs the gateway until it fails or is killed. Neither loses a write that it has accepted.
     pub fn run(self) -> Outcome {
         let at = value::etcd(&self.listen).ok().flatten();
         let at =
@@ -111,7 +111,7 @@ impl Gateway {
     }
 }
 
-/// The servers of a list, each with its token of another list.
+/// Parses a list of URLs, and gives each the token at the same position in `tokens`.
 fn servers(option: &str, urls: &str, tokens: Option<&str>) -> Result<Vec<Server>, Failure> {
     let items = |list: &str| {
         list.split([',', ' ', '\n'])

@@ -1,34 +1,42 @@
-//! The API: HTTP/1.1 on a Unix socket, and on a TCP port if the owner wants one. For commands, programs and the page.
+//! The node's API for commands, programs and the page: HTTP/1.1 on a Unix socket, and on a TCP port
+//! if the owner wants one.
 //!
-//! Reads go straight to the core's values and the database; what changes something is an event for the driver. One
-//! request for each connection. Connections, the bytes of requests and of unread answers, and time are bounded.
+//! Reads go straight to the core's values and the database, while a change becomes an event for the
+//! driver. Each connection carries one request. The number of connections, their time, and the
+//! bytes of requests and of unread answers are bounded.
+//!
+//! Read `route.rs` first, which lists all routes. `exchange.rs` takes a request from its connection
+//! through `access.rs` to its handler.
 
-use std::cell::Cell;
+use std::cell::{Cell, RefCell};
 use std::io;
 use std::net::IpAddr;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::rc::{Rc, Weak};
+use std::rc::Rc;
 
 use async_net::TcpListener;
 use async_net::unix::UnixListener;
-use hypernode_core::contract::event::PeerId;
+use hypernode_core::contract::event::{Answer, PeerId, Request};
 use hypernode_core::types::clock::Monotonic;
 use hypernode_core::types::hash::hash;
 use hypernode_core::types::message::Message;
+use hypernode_http::server::{Connection, Connections};
 use rustix::net::sockopt;
-use smol::future::yield_now;
+use smol::channel::Sender;
 use smol::io::{AsyncRead, AsyncWrite};
 use smol::lock::OnceCell;
 use smol::{LocalExecutor, Task};
 
+use crate::shell::engine::Engine;
+use crate::shell::host::clock::SystemClock;
 use crate::shell::host::tasks::{Job, Tasks};
+use crate::shell::net::connection_limits::Refused;
 use crate::shell::net::tcp;
 
 mod access;
 mod answer;
-mod connections;
-mod context;
+mod chain;
 mod error;
 mod exchange;
 mod figures;
@@ -36,12 +44,11 @@ mod history;
 mod invitations;
 mod members;
 mod metrics;
-mod outages;
 mod overview;
 mod past;
 mod port;
-mod query;
 mod records;
+mod request;
 mod route;
 mod service;
 mod socket;
@@ -50,14 +57,11 @@ mod store;
 mod stream;
 mod tokens;
 mod troubles;
-mod watch;
 mod writing;
 
-use access::Door;
-use connections::{CONNECTIONS_MAX, Connections, UNREAD_BYTES_MAX};
-pub use context::{ApiContext, Submission};
+use access::Listener;
 pub use error::ApiError;
-use exchange::{BODY_BYTES_MAX, HEAD_BYTES_MAX, Place};
+use exchange::{BODY_BYTES_MAX, HEAD_BYTES_MAX};
 pub(crate) use history::HistoryDocument;
 pub(crate) use port::{HttpPort, PORT as HTTP_PORT};
 use service::Service;
@@ -65,34 +69,56 @@ pub use socket::{SOCKET_PATH_MAX, SocketError, bind};
 pub(crate) use store::DEFAULT_SPACE;
 pub(crate) use tokens::{NewToken, TokenOrder, TokensDocument};
 
-/// The memory that the API may take, in bytes. For socket and port each: a request on each connection, and the answers that clients
-/// have not read yet. Long bodies, each as bytes, text and records. And the streams.
+/// The most memory that the API may use, in bytes. The socket and the port each hold a request for
+/// every connection, and the answers that clients have not read yet. A long body is held three
+/// times: as bytes, as text and as records.
 pub const MEMORY_BYTES: usize = 2
     * (CONNECTIONS_MAX * (HEAD_BYTES_MAX + BODY_BYTES_MAX) + UNREAD_BYTES_MAX)
     + 3 * service::LONG_BODIES_MAX * exchange::LONG_BODY_BYTES_MAX
     + stream::MEMORY_BYTES
     + store::MEMORY_BYTES;
-/// Between two looks whether the socket is still there.
-const LOOK_EVERY_MS: u64 = 2_000;
-/// What the kernel holds for a client of the port that does not read.
+/// The most connections of one listener, not counting long-lived ones. An answer takes
+/// milliseconds, so a connection that is evicted is one whose client does not send or read.
+const CONNECTIONS_MAX: usize = 32;
+/// The most bytes in all answers of one listener that clients have not read yet.
+const UNREAD_BYTES_MAX: usize = super::client::ANSWER_BYTES_MAX;
+/// How often the API checks its socket file, the key spaces and the archive.
+const CHECK_INTERVAL_MS: u64 = 2_000;
+/// The size of the kernel's send buffer for each client of the port.
 const SEND_BUFFER_BYTES: usize = 64 * 1024;
 
-/// The running API. Dropping it ends it and takes its socket away.
+/// A client's request to the core, with the channel for the answer. If the driver drops it without
+/// an answer, the storage has failed.
+pub struct Submission {
+    pub request: Request,
+    pub answer: Sender<Answer>,
+}
+
+/// The API's access to its node: the state that it reads, and the channel for requests to the core.
+#[derive(Clone)]
+pub struct ApiContext {
+    pub engine: Rc<RefCell<Engine>>,
+    pub clock: Rc<SystemClock>,
+    pub refused: Refused,
+    pub submissions: Sender<Submission>,
+}
+
+/// The running API. Dropping this value stops the API and deletes its socket.
 pub struct Api {
     path: PathBuf,
     executor: Rc<LocalExecutor<'static>>,
     service: Rc<Service>,
-    socket: Listening,
-    port: Listening,
+    socket: ListenerTasks,
+    port: ListenerTasks,
     /// Runs the key-value store.
     store: Option<Task<()>>,
-    /// When it looked whether its socket is still there, and whether it was.
-    looked: Monotonic,
-    is_there: bool,
+    /// When the API last checked that its socket file exists.
+    last_check: Monotonic,
+    socket_exists: bool,
 }
 
 #[derive(Default)]
-struct Listening {
+struct ListenerTasks {
     accepting: Option<Task<()>>,
     connections: Connections,
 }
@@ -105,42 +131,46 @@ impl Api {
         path: &Path,
         context: ApiContext,
     ) -> Api {
-        Api::start_in(executor, (listener, path), context, (None, Tasks::default()))
+        Api::start_in(executor, listener, path, context, None, &Tasks::default())
     }
 
-    /// The same for a node with a supervisor, and a data directory for its tokens and its history.
+    /// Like [`Api::start`], with a data directory for tokens and history, and a supervisor that
+    /// restarts the API's tasks.
     pub(crate) fn start_in(
         executor: &Rc<LocalExecutor<'static>>,
-        (listener, path): (UnixListener, &Path),
+        listener: UnixListener,
+        path: &Path,
         context: ApiContext,
-        (data_dir, tasks): (Option<&Path>, Tasks),
+        data_dir: Option<&Path>,
+        tasks: &Tasks,
     ) -> Api {
         let mut service = Service::new(context.clone(), data_dir);
-        service.tasks = tasks;
+        service.tasks = tasks.clone();
         let mut api = Api {
             path: path.to_owned(),
             executor: Rc::clone(executor),
-            looked: context.clock.now().mono,
+            last_check: context.clock.now().mono,
             service: Rc::new(service),
-            socket: Listening::default(),
-            port: Listening::default(),
+            socket: ListenerTasks::default(),
+            port: ListenerTasks::default(),
             store: None,
-            is_there: true,
+            socket_exists: true,
         };
-        api.answer_on(listener);
+        api.serve_socket(listener);
         api
     }
 
-    fn answer_on(&mut self, listener: UnixListener) {
+    fn serve_socket(&mut self, listener: UnixListener) {
         let next = async move || {
             let (stream, _) = listener.accept().await?;
             let user = sockopt::socket_peercred(&stream).map_or(0, |it| it.uid.as_raw());
-            Ok(((stream, user), Door::Socket))
+            Ok(((stream, Listener::Socket), user))
         };
         self.socket.accepting = Some(self.accept(Job::Api, &self.socket.connections, next));
     }
 
-    /// Answers on a TCP port, too. Without a listener it tries to get one.
+    /// Starts to answer on a TCP port, too. If `bound` is `None`, the port is bound in the
+    /// background, with retries.
     pub(crate) fn open_port(&mut self, port: HttpPort, bound: Option<std::net::TcpListener>) {
         let (bound, listener, port) = (Cell::new(bound), OnceCell::new(), Rc::new(port));
         self.service.port.replace(Some(Rc::clone(&port)));
@@ -153,90 +183,91 @@ impl Api {
                     .map_err(|error| io::Error::other(format!("cannot listen on {at}: {error}")))
             };
             let (stream, client) = listener.get_or_try_init(listen).await?.accept().await?;
-            // A stream sends small pieces, and a client that does not read shall not cost the kernel megabytes.
+            // A stream sends small pieces, and a client that does not read must not cost the kernel
+            // megabytes.
             let _ = stream.set_nodelay(true);
             let _ = sockopt::set_socket_send_buffer_size(&stream, SEND_BUFFER_BYTES);
-            let is_welcome =
+            let is_client_allowed =
                 stream.local_addr().is_ok_and(|own| port.serves(client.ip(), own.ip()));
-            Ok(((stream, user_of(client.ip())), Door::Port { port: Rc::clone(&port), is_welcome }))
+            let via = Listener::Port { port: Rc::clone(&port), is_client_allowed };
+            Ok(((stream, via), client_id(client.ip())))
         };
         self.port.accepting = Some(self.accept(Job::Page, &self.port.connections, next));
     }
 
-    /// Runs the key-value store with this command: at once, or from when it is needed.
-    pub(crate) fn run_store(&mut self, (command, is_needed): (Command, bool)) {
+    /// Runs the key-value store with this command: at once if `is_needed`, otherwise from its first
+    /// use.
+    pub(crate) fn run_store(&mut self, command: Command, is_needed: bool) {
         let service = Rc::clone(&self.service);
         if is_needed {
-            service.store.need();
+            service.start_store();
         }
         self.store = Some(self.executor.spawn(async move { store::run(&service, command).await }));
     }
 
-    fn accept<S>(
+    fn accept<S: AsyncRead + AsyncWrite + Unpin + 'static>(
         &self,
         job: Job,
         connections: &Connections,
-        next: impl AsyncFn() -> io::Result<((S, u32), Door)> + 'static,
-    ) -> Task<()>
-    where
-        S: AsyncRead + AsyncWrite + Unpin + 'static,
-    {
-        let executor: Weak<LocalExecutor<'static>> = Rc::downgrade(&self.executor);
+        next: impl AsyncFn() -> io::Result<((S, Listener), u32)> + 'static,
+    ) -> Task<()> {
+        let executor = Rc::downgrade(&self.executor);
         let (service, connections) = (Rc::clone(&self.service), connections.clone());
-        self.service.tasks.spawn(&self.executor, job, async move || {
-            loop {
-                let (client, door) = match next().await {
-                    Ok(accepted) => accepted,
-                    Err(error) => return error.to_string(),
+        let serve = move |(stream, listener), connection: Rc<Connection>| {
+            let service = Rc::clone(&service);
+            async move {
+                // A short answer always fits, into the memory that was set aside for its request.
+                let may_send = |bytes| {
+                    let max = if bytes <= BODY_BYTES_MAX { usize::MAX } else { UNREAD_BYTES_MAX };
+                    connection.reserve_answer(bytes, max)
                 };
-                connections.make_place(&service).await;
-                if let Some(executor) = executor.upgrade() {
-                    connections.serve(&executor, &service, client, door);
-                }
-                yield_now().await;
+                exchange::run(stream, &service, &listener, &connection, may_send).await;
             }
+        };
+        self.service.tasks.spawn(&self.executor, job, async move || {
+            let Err(error) = connections.accept(&executor, CONNECTIONS_MAX, &next, &serve).await;
+            error.to_string()
         })
     }
 
-    /// Notes a message between this node and a peer, for the page's picture.
+    /// Records a message between this node and a peer, for the page's picture of the traffic.
     pub(crate) fn saw(&self, peer: PeerId, message: &Message, is_sent: bool) {
         if self.port.accepting.is_some() {
-            self.service.traffic.borrow_mut().note(
-                &self.service.context.clock,
-                (peer, is_sent),
-                message,
-            );
+            let clock = &self.service.context.clock;
+            self.service.traffic.borrow_mut().record(clock, peer, is_sent, message);
         }
     }
 
-    /// Makes the socket again when somebody has deleted it: nobody could ask the node any more, and all commands would say
-    /// that none is running. Called on each turn of the driver; it looks every few seconds. It also wakes who waits for a seal.
+    /// Does the API's periodic work. The driver calls this on each turn.
+    ///
+    /// It wakes the clients that wait for a seal. Every few seconds it also recreates the socket if
+    /// somebody has deleted it, since all commands would otherwise say that no node is running.
     pub fn keep(&mut self) {
         let now = self.service.context.clock.now().mono;
         self.service.tick(now);
-        if now.since(self.looked) < LOOK_EVERY_MS {
+        if now.since(self.last_check) < CHECK_INTERVAL_MS {
             return;
         }
-        self.looked = now;
-        store::look_for_calls(&self.service);
-        troubles::look(&self.service);
-        let was_there = std::mem::replace(&mut self.is_there, self.path.exists());
-        if self.is_there {
+        self.last_check = now;
+        store::start_if_used(&self.service);
+        troubles::check(&self.service);
+        let existed = std::mem::replace(&mut self.socket_exists, self.path.exists());
+        if self.socket_exists {
             return;
         }
         match bind(&self.path) {
             Ok(listener) => {
                 log::warn!("{} was deleted: the API's socket is made again", self.path.display());
-                self.answer_on(listener);
-                self.is_there = true;
+                self.serve_socket(listener);
+                self.socket_exists = true;
             }
-            // Said once.
-            Err(error) if was_there => log::error!("the API's socket was deleted: {error}"),
+            // Only the first failure is logged.
+            Err(error) if existed => log::error!("the API's socket was deleted: {error}"),
             Err(_) => {}
         }
     }
 
-    /// Ends it; when this returns, it holds nothing of what it was started with.
+    /// Stops the API. When this returns, no task holds a reference to the [`ApiContext`].
     pub async fn stop(mut self) {
         if let Some(store) = self.store.take() {
             store.cancel().await;
@@ -253,13 +284,14 @@ impl Api {
 
 impl Drop for Api {
     fn drop(&mut self) {
-        // It may be gone already.
+        // The socket may have been deleted already.
         let _ = std::fs::remove_file(&self.path);
     }
 }
 
-/// One number for all addresses that a client can easily have: in IPv6 those of its network.
-fn user_of(ip: IpAddr) -> u32 {
+/// The id under which a client's connections are counted. All addresses of an IPv6 /64 share one
+/// id, since a single client can use any of them.
+fn client_id(ip: IpAddr) -> u32 {
     match ip.to_canonical() {
         IpAddr::V4(ip) => ip.to_bits(),
         IpAddr::V6(ip) => u32::from_be_bytes(
@@ -268,13 +300,14 @@ fn user_of(ip: IpAddr) -> u32 {
     }
 }
 
-/// Answers the one request of a client, and ends its stream. `may_send` is asked whether there is room for an answer of so many bytes.
+/// Answers one request on a stream, with the owner's rights, and closes the stream. `may_send` is
+/// asked whether there is memory for an answer of the given length.
 pub async fn serve<S>(stream: S, context: &ApiContext, may_send: impl Fn(usize) -> bool)
 where
     S: AsyncRead + AsyncWrite + Unpin,
 {
     let service = Service::new(context.clone(), None);
-    exchange::run(stream, &service, (&Door::Socket, &Place::default()), may_send).await;
+    exchange::run(stream, &service, &Listener::Socket, &Connection::default(), may_send).await;
 }
 
 #[cfg(test)]

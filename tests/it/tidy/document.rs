@@ -55,9 +55,10 @@ pub fn dependencies(files: &[Source]) -> Vec<String> {
 pub const DEPENDENCIES: &str = "docs/internals/dependencies.md";
 
 /// What the packages depend on stands in these.
-const MANIFESTS: [&str; 8] = [
+const MANIFESTS: [&str; 9] = [
     "core/Cargo.toml",
     "sim/Cargo.toml",
+    "programs/http/Cargo.toml",
     "programs/runner/Cargo.toml",
     "programs/kv/Cargo.toml",
     "programs/etcd/Cargo.toml",

@@ -9,34 +9,35 @@ use serde_json::Value;
 use crate::cli::failure::Failure;
 use crate::cli::input::api::{self, Api, TOKEN};
 
-/// A write may wait for the slot of a dead member. The store gives up before we do.
-const TIME: Duration = Duration::from_secs(45);
+/// The time limit of a request. It exceeds the store's own, since a write may have to wait out the
+/// slot of a dead member.
+const TIMEOUT: Duration = Duration::from_secs(45);
 
-/// One key space.
+/// A client for one key space of the store.
 pub struct Client {
     api: Api,
     space: Option<String>,
 }
 
 impl Client {
-    /// By the options that all these commands have.
+    /// Makes a client from the options `--api`, `--config` and `--space`.
     pub fn new(
         api: Option<&Path>,
         config: Option<&Path>,
         space: Option<String>,
     ) -> Result<Client, Failure> {
-        Ok(Client { api: Api::choose(api, config)?.waiting(TIME), space })
+        Ok(Client { api: Api::choose(api, config)?.waiting(TIMEOUT), space })
     }
 
-    /// A GET with those options that have a value.
+    /// Sends a GET whose query has those options that have a value.
     pub fn get(&self, route: &str, options: &[(&str, Option<String>)]) -> Result<Value, Failure> {
-        self.api.value(&self.path(route, options)).map_err(about_token)
+        self.api.value(&self.path(route, options)).map_err(add_token_advice)
     }
 
-    /// A POST, and its answer without the schema.
+    /// Sends a POST, and returns the answer without its key `schema`.
     pub fn post(&self, route: &str, body: &Value) -> Result<Value, Failure> {
         let mut answer: Value =
-            api::parse(&self.api.post(&self.path(route, &[]), body).map_err(about_token)?)?;
+            api::parse(&self.api.post(&self.path(route, &[]), body).map_err(add_token_advice)?)?;
         answer.as_object_mut().and_then(|fields| fields.remove("schema"));
         Ok(answer)
     }
@@ -52,7 +53,7 @@ impl Client {
     }
 }
 
-fn about_token(failure: Failure) -> Failure {
+fn add_token_advice(failure: Failure) -> Failure {
     match failure.is("no_token") || failure.is("bad_token") {
         true => failure.action(format!(
             "set {TOKEN} to a token of that node (`hypernode token new`), or to that of the gateway"
@@ -61,7 +62,7 @@ fn about_token(failure: Failure) -> Failure {
     }
 }
 
-/// The bytes that an answer has under a name, or in base64.
+/// The bytes in the field `name` of an answer, or else decoded from `name_base64`.
 pub fn bytes_of(object: &Value, name: &str) -> Vec<u8> {
     let coded = || Base64::decode_to_vec(object[format!("{name}_base64")].as_str()?, None).ok();
     object[name].as_str().map(Vec::from).or_else(coded).unwrap_or_default()

@@ -41,7 +41,8 @@ pub struct Serve {
 }
 
 impl Serve {
-    /// Runs it until its space stops or it is killed. Neither loses anything: the calls are in the chain.
+    /// Runs the key space until it stops or the process is killed. Neither loses anything: the
+    /// calls are in the chain.
     pub fn run(self) -> Outcome {
         let at =
             value::etcd(&self.listen).map_err(|why| Failure::usage(format!("--listen: {why}")))?;
@@ -110,7 +111,7 @@ async fn asked_to_stop() -> Outcome {
     Ok(Exit::Done)
 }
 
-/// Takes the name of a key space.
+/// Validates the name of a key space.
 pub fn space_name(text: &str) -> Result<String, String> {
     hypernode_runner::topic(Store::NAME, text).map(|_| text.to_owned())
 }
@@ -133,7 +134,7 @@ fn access(tokens: &Tokens, client: IpAddr, token: Option<&str>) -> Access {
     }
 }
 
-/// The number by which etcd's clients know a name.
+/// Hashes a name into a numeric id, as etcd has for clusters and members.
 pub fn id(text: &str) -> u64 {
     u64::from_be_bytes(
         *hash("etcd", &[text.as_bytes()]).0.first_chunk().expect("a hash has 32 bytes"),

@@ -2,29 +2,28 @@
 
 use std::rc::Rc;
 
-use hyper::header::AUTHORIZATION;
+use hyper::StatusCode;
 use hyper::http::request::Parts;
-use hyper::{Method, StatusCode};
 use hypernode_core::contract::snapshot;
 use hypernode_core::types::cold_key;
 use hypernode_core::types::hash::Hash;
-use hypernode_runner::access::{Source, speaks_for_member};
+use hypernode_http::Source;
+use hypernode_runner::access::speaks_for_member;
 use serde::Serialize;
 
 use super::error::ApiError;
 use super::port::HttpPort;
 use super::service::Service;
-use super::store;
 use crate::shell::disk::tokens::Tokens;
 use crate::shell::http::document::NewRecord;
 
-/// Where a client has come in.
-pub enum Door {
+/// The listener on which a client has connected.
+pub enum Listener {
     Socket,
     Port {
         port: Rc<HttpPort>,
-        /// Whether its address is one that the port answers.
-        is_welcome: bool,
+        /// Whether the port answers clients with this IP address.
+        is_client_allowed: bool,
     },
 }
 
@@ -32,35 +31,42 @@ pub enum Door {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Access {
-    /// Health, names and rounds.
+    /// The client has no valid token, and may see only health, names and rounds.
     None,
     Read,
-    /// Also records and the store. The page offers such a client no buttons.
+    /// The client may read, and write records and keys of the store. The page offers it no buttons.
     #[serde(rename = "read")]
     WriteData,
-    /// Also all that is done in the member's name, such as votes and invitations.
+    /// The client may write data, and act in the member's name, as by voting and inviting.
     Write,
-    /// Also tokens: whoever has one must not be able to outlive its revocation.
+    /// The client is on the socket, and may also manage tokens. No token allows that, since its
+    /// holder could create another before it is revoked.
     #[serde(rename = "write")]
     Owner,
 }
 
-/// A client that may have its answer.
+/// A client whose request has passed the access checks.
 #[derive(Debug, Clone, Copy)]
 pub struct Client {
     pub access: Access,
-    /// The digest of its token.
+    /// The digest of the token that the client has sent.
     pub token: Option<Hash>,
 }
 
-impl Door {
-    /// The client of a request, if it may ask that.
-    pub fn admit(&self, service: &Service, request: &Parts) -> Result<Client, ApiError> {
-        let Door::Port { port, is_welcome } = self else {
+impl Listener {
+    /// Checks the address, `Host`, `Origin` and token of a request that requires the access
+    /// `needed`.
+    pub fn admit(
+        &self,
+        service: &Service,
+        request: &Parts,
+        needed: Access,
+    ) -> Result<Client, ApiError> {
+        let Listener::Port { port, is_client_allowed } = self else {
             return Ok(Client { access: Access::Owner, token: None });
         };
-        let source = Source::of(request);
-        if !is_welcome {
+        let source = Source::new(request);
+        if !is_client_allowed {
             return Err(foreign_client());
         }
         if !source.has_own_host(&port.names) {
@@ -76,13 +82,10 @@ impl Door {
             ));
         }
         let path = request.uri.path();
-        let secret =
-            request.headers.get(AUTHORIZATION).and_then(|it| it.to_str().ok()?.split_once(' '));
-        let secret = secret.filter(|(scheme, _)| scheme.eq_ignore_ascii_case("bearer"));
-        let token = secret.map(|(_, secret)| Tokens::digest(secret));
-        let access = token.map_or(Ok(Access::None), |token| access_of(service, token));
-        let needed = needed(&request.method, path);
-        // The page learns from its overview that it is logged out. Nothing else that is open looks at a token.
+        let token = source.bearer_token().map(Tokens::digest);
+        let access = token.map_or(Ok(Access::None), |token| token_access(service, token));
+        // Public routes ignore a wrong token, except `/overview`, from which the page learns that
+        // it is logged out.
         let is_open = needed == Access::None && (token.is_none() || path != "/overview");
         let access = if is_open { access.unwrap_or(Access::None) } else { access? };
         // A proxy in the home network would let the whole world in. Its name in `http_names` says that the owner wants that.
@@ -108,7 +111,8 @@ impl Door {
 }
 
 impl Access {
-    /// Refuses a record that the other members would take for this member's word, unless the client may give that.
+    /// Refuses a record that other members would act on as this member's own statement, unless the
+    /// client may make such statements.
     pub fn check_record(
         self,
         NewRecord { topic, content, .. }: &NewRecord,
@@ -125,7 +129,7 @@ impl Access {
 }
 
 /// What a token allows at present.
-pub fn access_of(service: &Service, token: Hash) -> Result<Access, ApiError> {
+pub fn token_access(service: &Service, token: Hash) -> Result<Access, ApiError> {
     let found = service.tokens()?.find(token).map_err(|_| {
         ApiError::storage("the node cannot read its tokens", "`hypernode token list` says why")
     })?;
@@ -135,24 +139,6 @@ pub fn access_of(service: &Service, token: Hash) -> Result<Access, ApiError> {
         Some(token) if token.write_data => Access::WriteData,
         Some(_) => Access::Read,
     })
-}
-
-fn needed(method: &Method, path: &str) -> Access {
-    let is_query = store::has(path) && !hypernode_etcd::is_write(method, path);
-    let is_read = is_query || matches!(*method, Method::GET | Method::HEAD);
-    if path.starts_with("/v1/tokens") || path == "/v1/snapshots" || path == "/v1/spaces" && !is_read
-    {
-        Access::Owner
-    } else if !path.starts_with("/v1") {
-        Access::None
-    // This one signs an invitation.
-    } else if is_read && !path.starts_with("/v1/invitations/") {
-        Access::Read
-    } else if path == "/v1/records" || store::has(path) {
-        Access::WriteData
-    } else {
-        Access::Write
-    }
 }
 
 fn data_only() -> ApiError {

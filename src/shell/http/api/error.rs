@@ -1,4 +1,4 @@
-//! Errors of the API: a status, a code that stays, a sentence, and what to do.
+//! Errors of the API. Each has an HTTP status, a stable code, a message, and advice on what to do.
 
 use hyper::StatusCode;
 use hypernode_core::contract::event::WriteRefusal;
@@ -9,18 +9,20 @@ use hypernode_core::types::record::{
 };
 use serde_json::json;
 
+use crate::shell::disk::store::StoreError;
+use crate::shell::engine::Failure;
 use crate::shell::http::document::{NewRecord, VoteError};
 
-/// Why a request is not done.
+/// Why the API has refused a request, or failed to carry it out.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ApiError {
     pub status: StatusCode,
     pub code: &'static str,
     pub message: String,
     pub action: String,
-    /// The method that the path is for, when the request has another.
+    /// The methods that the path accepts, if the request has used another.
     pub allowed: Option<&'static str>,
-    /// In how many seconds the same request may be taken.
+    /// In how many seconds the client should try again.
     pub retry_after: Option<u64>,
 }
 
@@ -35,12 +37,29 @@ impl ApiError {
         ApiError { status, code, message, action, allowed: None, retry_after: None }
     }
 
-    /// The request is wrong.
+    pub(super) fn with_action(self, action: &str) -> ApiError {
+        ApiError { action: action.to_owned(), ..self }
+    }
+
+    /// A 400 error: the request is malformed.
     pub(super) fn bad(code: &'static str, message: impl Into<String>) -> ApiError {
         ApiError::new(StatusCode::BAD_REQUEST, code, message, "correct the request")
     }
 
-    /// The request is understood, and cannot be done as things are.
+    pub(super) fn bad_query(message: impl Into<String>) -> ApiError {
+        ApiError::bad("bad_query", message)
+    }
+
+    /// A 503 error: the same request may succeed later.
+    pub(super) fn unavailable(
+        code: &'static str,
+        why: impl Into<String>,
+        action: &str,
+    ) -> ApiError {
+        ApiError::new(StatusCode::SERVICE_UNAVAILABLE, code, why, action)
+    }
+
+    /// A 422 error: the request is well-formed, but cannot be carried out in the present state.
     pub(super) fn unprocessable(
         code: &'static str,
         message: impl Into<String>,
@@ -50,15 +69,11 @@ impl ApiError {
     }
 
     pub(super) fn not_found(message: impl Into<String>) -> ApiError {
-        ApiError::new(
-            StatusCode::NOT_FOUND,
-            "not_found",
-            message,
-            "ask for something that is there",
-        )
+        let action = "ask for something that is there";
+        ApiError::new(StatusCode::NOT_FOUND, "not_found", message, action)
     }
 
-    pub(super) fn method(allowed: &'static str) -> ApiError {
+    pub(super) fn method_not_allowed(allowed: &'static str) -> ApiError {
         let message = format!("this is for {allowed} only");
         let action = format!("use {allowed}");
         let status = StatusCode::METHOD_NOT_ALLOWED;
@@ -66,32 +81,30 @@ impl ApiError {
         ApiError { allowed: Some(allowed), ..error }
     }
 
-    /// The core is not there to ask.
-    pub(super) fn storage(cause: impl Into<String>, action: impl Into<String>) -> ApiError {
-        ApiError::new(StatusCode::SERVICE_UNAVAILABLE, "storage_failed", cause, action)
+    /// A 503 error: the node's storage has failed.
+    pub(super) fn storage(cause: impl Into<String>, action: &str) -> ApiError {
+        ApiError::unavailable("storage_failed", cause, action)
     }
 
-    /// The rules refuse a message.
+    /// The error for a submitted message that the rules refuse.
     pub(super) fn refused(why: Refusal) -> ApiError {
         let action = match why {
             Refusal::PoolFull | Refusal::TooEarly => "try again later",
             Refusal::InChain => "nothing: it has done its work",
             _ => "correct the message and sign it again",
         };
-        ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, why.code(), why.to_string(), action)
+        ApiError::unprocessable(why.code(), why.to_string(), action)
     }
 
-    /// This node can invite nobody.
     pub(super) fn cannot_invite() -> ApiError {
-        ApiError::new(
-            StatusCode::UNPROCESSABLE_ENTITY,
+        ApiError::unprocessable(
             "cannot_invite",
             "only members can invite: this node is not admitted yet, or its network takes its members from a PoW ledger",
             "a new member waits for two rounds; see `hypernode members`",
         )
     }
 
-    /// Nobody can vote for this.
+    /// The error for a vote on a decision that is not possible.
     pub(super) fn bad_vote(why: &VoteError) -> ApiError {
         let action = match why {
             VoteError::NoMember(_) => "see who there is with `hypernode members`",
@@ -107,11 +120,10 @@ impl ApiError {
             VoteError::LeftBehind(_) => "wait until they are updated and run, or give --force",
             VoteError::NeedsRules2 => "see `hypernode members upgrade --help`",
         };
-        let status = StatusCode::UNPROCESSABLE_ENTITY;
-        ApiError::new(status, why.code(), why.to_string(), action)
+        ApiError::unprocessable(why.code(), why.to_string(), action)
     }
 
-    /// This node cannot vote like that.
+    /// The error for a vote that the core refuses to cast.
     pub(super) fn refused_vote(why: Refusal) -> ApiError {
         let (message, action) = match why {
             Refusal::Unregistered => {
@@ -125,10 +137,10 @@ impl ApiError {
             ),
             _ => (why.to_string(), "try again later"),
         };
-        ApiError::new(StatusCode::UNPROCESSABLE_ENTITY, why.code(), message, action)
+        ApiError::unprocessable(why.code(), message, action)
     }
 
-    /// Whether something can be a record under the rules that hold.
+    /// Checks a record's length and topic against the rules in force.
     pub(super) fn check_record(new: &NewRecord, has_rules_2: bool) -> Result<(), ApiError> {
         if new.content.is_empty() {
             return Err(ApiError::unprocessable(
@@ -162,52 +174,49 @@ impl ApiError {
         Ok(())
     }
 
-    /// This node writes nothing at present, or not this.
+    /// The error for a record that the core refuses to write.
     ///
     /// `next_round` is in how many seconds the next round begins.
     pub(super) fn refused_record(why: WriteRefusal, next_round: u64) -> ApiError {
-        let (status, code, message, action) = match why {
-            WriteRefusal::Invalid => (
-                StatusCode::UNPROCESSABLE_ENTITY,
+        match why {
+            WriteRefusal::Invalid => ApiError::unprocessable(
                 "bad_record",
-                "this is no record".to_owned(),
+                "this is no record",
                 "give a text of 1 to 1024 bytes",
             ),
-            WriteRefusal::NoMember => (
-                StatusCode::UNPROCESSABLE_ENTITY,
+            WriteRefusal::NoMember => ApiError::unprocessable(
                 "not_a_member",
-                "this node is no member, so it cannot write".to_owned(),
+                "this node is no member, so it cannot write",
                 "ask a member to admit it",
             ),
-            WriteRefusal::NotReady => (
-                StatusCode::SERVICE_UNAVAILABLE,
+            WriteRefusal::NotReady => ApiError::unavailable(
                 "not_ready",
-                "this node signs nothing at present, or its chain is old".to_owned(),
+                "this node signs nothing at present, or its chain is old",
                 "see `hypernode status`, and try again",
             ),
-            WriteRefusal::Share => (
-                StatusCode::TOO_MANY_REQUESTS,
-                "quota",
-                format!(
+            WriteRefusal::Share => {
+                let message = format!(
                     "this node has as many texts waiting as it may; there is room again when some of them are sealed, in about {next_round} s"
-                ),
-                "try again then",
-            ),
-            WriteRefusal::KeyUsed => (
-                StatusCode::UNPROCESSABLE_ENTITY,
+                );
+                let error = ApiError::new(
+                    StatusCode::TOO_MANY_REQUESTS,
+                    "quota",
+                    message,
+                    "try again then",
+                );
+                ApiError { retry_after: Some(next_round), ..error }
+            }
+            WriteRefusal::KeyUsed => ApiError::unprocessable(
                 "key_used",
-                "another text was written with this idempotency key".to_owned(),
+                "another text was written with this idempotency key",
                 "take a new key for each text",
             ),
-            WriteRefusal::Gap { next } => (
-                StatusCode::UNPROCESSABLE_ENTITY,
+            WriteRefusal::Gap { next } => ApiError::unprocessable(
                 "gap",
                 format!("the next record of this node has the number {next}"),
                 "write that one first",
             ),
-        };
-        let retry_after = (code == "quota").then_some(next_round);
-        ApiError { retry_after, ..ApiError::new(status, code, message, action) }
+        }
     }
 
     pub(super) fn to_json(&self) -> Vec<u8> {
@@ -217,5 +226,17 @@ impl ApiError {
         }
         let error = json!({ "error": error });
         format!("{error}\n").into_bytes()
+    }
+}
+
+impl From<&Failure> for ApiError {
+    fn from(failure: &Failure) -> ApiError {
+        ApiError::storage(failure.cause.clone(), failure.action)
+    }
+}
+
+impl From<StoreError> for ApiError {
+    fn from(error: StoreError) -> ApiError {
+        ApiError::storage(error.to_string(), error.action())
     }
 }

@@ -1,42 +1,41 @@
-//! One request and its answer, in HTTP.
+//! One connection of the API: reads its request, checks access, calls the route's handler, and
+//! writes the answer, all within the connection's deadline.
 
-use std::cell::{Cell, OnceCell};
-use std::convert::Infallible;
-use std::rc::Rc;
+use std::cell::Cell;
+use std::io::ErrorKind;
 use std::time::Duration;
 
-use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::{Body, Bytes, Incoming};
-use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
-use hyper::http::request::Parts;
-use hyper::server::conn::http1;
-use hyper::service::service_fn;
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::header::{ALLOW, HeaderValue, RETRY_AFTER, WWW_AUTHENTICATE};
+use hyper::{Method, Request, StatusCode};
 use hypernode_core::types::clock::Monotonic;
+use hypernode_http::server::{self, Connection, FullResponse};
 use smol::Timer;
 use smol::future::FutureExt;
 use smol::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
-use smol_hyper::rt::{FuturesIo, SmolTimer};
+use smol::lock::{Semaphore, SemaphoreGuard};
 
-use super::access::{Access, Client, Door};
-use super::answer::Answered;
+use super::access::Listener;
+use super::answer::ApiResult;
 use super::error::ApiError;
+use super::request::{ApiRequest, Query};
+use super::route::{self, Handler, JSON};
 use super::service::Service;
 use super::stream::{self, RecordStream};
-use super::{history, metrics, overview, query, route, spaces, store, tokens, troubles, writing};
+use super::{store, writing};
 use crate::shell::http::page;
 
-/// Bytes of a request before its body.
+/// The longest head of a request.
 pub const HEAD_BYTES_MAX: usize = 16 * 1024;
-/// Bytes of a body: a message has at most 4,096, twice that in hex.
+/// The longest body of most routes. A message has at most 4,096 bytes, and twice that in hex.
 pub const BODY_BYTES_MAX: usize = 16 * 1024;
-/// Bytes of a body with records. The longest text takes 360 KiB in JSON if every byte is escaped.
+/// The longest body with records. One text can take 360 KiB in JSON if every byte is escaped.
 pub const LONG_BODY_BYTES_MAX: usize = 512 * 1024;
-/// From accepting a connection to closing it, unless it waits for seals.
-const CONNECTION_MS: u64 = 10_000;
-const JSON: &str = "application/json";
-/// In every answer. Nothing may be stored, framed, taken for another type, or loaded by another site; the page loads only its own files.
-const HEADERS: [(&str, &str); 5] = [
+/// How long a connection may stay open, unless it waits for seals or for the store.
+const TIMEOUT_MS: u64 = 10_000;
+/// The headers of every answer. Browsers must not cache or frame it, guess its type, or let another
+/// site load it. The page loads only its own files.
+const SECURITY_HEADERS: [(&str, &str); 5] = [
     (
         "content-security-policy",
         "default-src 'self'; img-src 'self' data:; base-uri 'none'; form-action 'none'; frame-ancestors 'none'",
@@ -47,285 +46,217 @@ const HEADERS: [(&str, &str); 5] = [
     ("referrer-policy", "same-origin"),
 ];
 
-/// What a connection holds.
-#[derive(Default)]
-pub struct Place {
-    /// The length of its answer, once there is one. We hold it until the client has read it all.
-    pub answer_bytes: Cell<usize>,
-    /// Whether it is we who keep it waiting.
-    pub is_queued: Cell<bool>,
-    /// When it is closed.
-    pub deadline: Cell<Monotonic>,
-    /// Its place among those that wait for seals.
-    pub long: OnceCell<Rc<()>>,
+/// The handling of the one request on a connection.
+struct Exchange<'a> {
+    service: &'a Service,
+    listener: &'a Listener,
+    connection: &'a Connection,
+    /// When the connection is closed, whether or not it has been answered.
+    deadline: Cell<Monotonic>,
 }
 
 enum Reply {
+    /// The status, the media type and the complete body.
     Whole(StatusCode, &'static str, Bytes),
     Stream(RecordStream),
 }
 
-impl Place {
-    /// Whether it waits for seals.
-    pub fn is_long(&self) -> bool {
-        self.long.get().is_some()
-    }
-
-    fn make_long(&self, service: &Service) -> Result<(), ApiError> {
-        let long = service.take_long_place()?;
-        self.long.get_or_init(|| long);
-        Ok(())
-    }
-
-    fn keep_for(&self, service: &Service, ms: u64) {
-        self.deadline.set(service.context.clock.now().mono.plus(ms));
-    }
-}
-
-/// Answers the one request of a client, and ends its stream. `may_send` is asked whether there is room for an answer of so many bytes.
-pub async fn run<S>(
-    mut stream: S,
+/// Answers one request on a stream, and closes it. `may_send` is asked whether there is memory for
+/// an answer of the given length.
+pub async fn run(
+    mut stream: impl AsyncRead + AsyncWrite + Unpin,
     service: &Service,
-    (door, place): (&Door, &Place),
+    listener: &Listener,
+    connection: &Connection,
     may_send: impl Fn(usize) -> bool,
-) where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    place.keep_for(service, CONNECTION_MS);
+) {
+    let exchange = Exchange { service, listener, connection, deadline: Cell::default() };
+    exchange.close_after(TIMEOUT_MS);
     let serving = async {
-        // In a box, so that its memory is free while a stream runs.
-        if let Some(records) =
-            Box::pin(converse(&mut stream, service, (door, place), may_send)).await
-        {
-            send_events(stream, service, place, records).await;
+        // The future is boxed, so that its memory is free while a stream runs.
+        if let Some(records) = Box::pin(exchange.serve(&mut stream, may_send)).await {
+            exchange.send_events(stream, records).await;
         }
     };
-    let late = async {
-        while let left @ 1.. = place.deadline.get().since(service.context.clock.now().mono) {
-            Timer::after(Duration::from_millis(left.min(CONNECTION_MS))).await;
+    let expired = async {
+        while let left @ 1.. = exchange.deadline.get().since(service.context.clock.now().mono) {
+            Timer::after(Duration::from_millis(left.min(TIMEOUT_MS))).await;
         }
     };
-    serving.or(late).await;
+    serving.or(expired).await;
 }
 
-/// Lets hyper read the request and answer it. If it is for a stream of records, nothing is answered yet.
-async fn converse<S>(
-    stream: S,
-    service: &Service,
-    client: (&Door, &Place),
-    may_send: impl Fn(usize) -> bool,
-) -> Option<RecordStream>
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    let (hand_over, handed) = smol::channel::bounded(1);
-    let answering = service_fn(|request| async {
-        Ok::<_, Infallible>(match answer(service, client, request).await {
-            Ok(Reply::Whole(_, _, bytes)) if !may_send(bytes.len()) => refusal(&busy()),
-            Ok(Reply::Whole(status, kind, bytes)) => response(status, kind, bytes),
+impl Exchange<'_> {
+    fn close_after(&self, ms: u64) {
+        self.deadline.set(self.service.context.clock.now().mono.plus(ms));
+    }
+
+    /// Reads the request and answers it. If it asks for a stream of records, this returns the
+    /// stream, and writes nothing.
+    async fn serve(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin,
+        may_send: impl Fn(usize) -> bool,
+    ) -> Option<RecordStream> {
+        let (hand_over, handed) = smol::channel::bounded(1);
+        let respond = async |request| match self.dispatch(request).await {
+            Ok(Reply::Whole(_, _, bytes)) if !may_send(bytes.len()) => error_response(&busy()),
+            Ok(Reply::Whole(status, media_type, bytes)) => response(status, media_type, bytes),
             Ok(Reply::Stream(records)) => {
                 hand_over.try_send(records).unwrap_or_default();
                 smol::future::pending().await
             }
-            Err(error) => refusal(&error),
-        })
-    });
-    let connection = http1::Builder::new()
-        .timer(SmolTimer::new())
-        .header_read_timeout(Duration::from_millis(CONNECTION_MS))
-        .max_buf_size(HEAD_BYTES_MAX)
-        .keep_alive(false)
-        .serve_connection(FuturesIo::new(stream), answering);
-    let answered = async {
-        if let Err(error) = connection.await {
-            log::debug!("the API lost a connection: {error}");
-        }
-        None
-    };
-    answered.or(async { handed.recv().await.ok() }).await
-}
-
-async fn answer(
-    service: &Service,
-    (door, place): (&Door, &Place),
-    request: Request<Incoming>,
-) -> Result<Reply, ApiError> {
-    let (request, incoming) = request.into_parts();
-    let client = door.admit(service, &request)?;
-    let (path, query) = (request.uri.path(), request.uri.query().unwrap_or(""));
-    let header = |name: &str| request.headers.get(name).map(HeaderValue::as_bytes);
-    let allowed = route::method(path).or_else(|| page::file(path).map(|_| "GET"));
-    let allowed = allowed.ok_or_else(|| ApiError::not_found("there is nothing of this name"))?;
-    let is_allowed = allowed.contains(if request.method == Method::HEAD {
-        "GET"
-    } else {
-        request.method.as_str()
-    });
-    match request.method {
-        Method::GET | Method::HEAD | Method::POST if is_allowed && store::has(path) => {
-            ask_store(service, place, &request, incoming).await
-        }
-        Method::GET | Method::HEAD if path == "/v1/fresh" => {
-            query::no_query(query)?;
-            place.is_queued.set(true);
-            spaces::fresh(&service.context).await.map(json)
-        }
-        Method::GET | Method::HEAD if path == "/v1/snapshots" => {
-            place.make_long(service)?;
-            Ok(Reply::Whole(
-                StatusCode::OK,
-                "application/octet-stream",
-                spaces::part(&service.context, query).await?.into(),
-            ))
-        }
-        Method::POST if path == "/v1/records" => {
-            write(service, (client, place), (query, header("idempotency-key")), incoming)
-                .await
-                .map(json)
-        }
-        Method::POST if is_allowed => {
-            let bytes = body(incoming, BODY_BYTES_MAX).await?;
-            query::no_query(query)?;
-            match path {
-                "/v1/tokens" => tokens::change(service, &bytes).map(json),
-                "/v1/spaces" => {
-                    let answer = spaces::report(service, &bytes);
-                    troubles::watch_spaces(service);
-                    answer.map(json)
-                }
-                "/v1/snapshots" => spaces::hold(service, &bytes).await.map(json),
-                _ => route::post(&service.context, path, &bytes).await.map(json),
+            Err(error) => error_response(&error),
+        };
+        let answered = async {
+            let serving = server::serve_http1(
+                stream,
+                Duration::from_millis(TIMEOUT_MS),
+                |http| http.max_buf_size(HEAD_BYTES_MAX).keep_alive(false),
+                respond,
+            );
+            if let Err(error) = serving.await {
+                log::debug!("the API lost a connection: {error}");
             }
-        }
-        Method::GET if path == "/v1/stream" => {
-            let records = RecordStream::open(service, client, query, header("last-event-id"))?;
-            place.make_long(service).map(|()| Reply::Stream(records))
-        }
+            None
+        };
+        answered.or(async { handed.recv().await.ok() }).await
+    }
+
+    /// Finds the route of a request, checks access, and runs the handler.
+    async fn dispatch(&self, request: Request<Incoming>) -> Result<Reply, ApiError> {
+        let Exchange { service, connection, .. } = *self;
+        let (head, incoming) = request.into_parts();
+        let (needed, route) = route::find(&head.method, head.uri.path());
+        let client = self.listener.admit(service, &head, needed)?;
+        let route = route?;
+        let header = |name: &str| head.headers.get(name).map(HeaderValue::as_bytes);
+        let request = |body| -> Result<ApiRequest<'_>, ApiError> {
+            let query = Query::parse(head.uri.query().unwrap_or(""), &route.numbers, route.texts)?;
+            let path_parameter = head.uri.path().rsplit('/').next().unwrap_or("");
+            let context = &service.context;
+            Ok(ApiRequest { service, context, connection, client, path_parameter, query, body })
+        };
         // hyper leaves the body out of the answer to a HEAD.
-        Method::GET | Method::HEAD if is_allowed => match door {
-            Door::Socket => get(service, client, path, query),
-            Door::Port { .. } => {
-                place.is_queued.set(true);
-                let reply = service.in_turn(|| get(service, client, path, query)).await;
-                place.is_queued.set(false);
-                reply
+        let (status, body) = match (route.handler, head.method == Method::POST) {
+            (Handler::Sync(handle), false) => {
+                self.throttle(|| handle(&request(Bytes::new())?)).await?
             }
-        },
-        _ => Err(ApiError::method(allowed)),
+            (Handler::Sync(handle), true) => {
+                handle(&request(read_body(incoming, BODY_BYTES_MAX).await?)?)?
+            }
+            (Handler::Async(handle), false) => handle(&request(Bytes::new())?).await?,
+            (Handler::Async(handle), true) => {
+                handle(&request(read_body(incoming, BODY_BYTES_MAX).await?)?).await?
+            }
+            (Handler::WriteRecords, _) => {
+                self.write_records(incoming, request, header("idempotency-key")).await?
+            }
+            (Handler::Stream, _) if head.method == Method::HEAD => {
+                self.throttle(|| RecordStream::open(&request(Bytes::new())?, None)).await?;
+                (StatusCode::OK, Vec::new())
+            }
+            (Handler::Stream, _) => {
+                let records = RecordStream::open(&request(Bytes::new())?, header("last-event-id"))?;
+                return service.mark_long_lived(connection).map(|()| Reply::Stream(records));
+            }
+            (Handler::Store, _) => {
+                service.mark_long_lived(connection)?;
+                let _permit = permit_if_long(&incoming, &service.store_bodies).await;
+                let body = read_body(incoming, store::BODY_BYTES_MAX).await?;
+                self.close_after(store::TIMEOUT_MS);
+                let (status, media_type, answer) = store::forward(service, &head, body).await?;
+                return Ok(Reply::Whole(status, media_type, answer));
+            }
+            (Handler::PageFile, _) => {
+                let file = self.throttle(|| page::file(head.uri.path())).await;
+                let (media_type, text) = file.expect("the route matches only files that exist");
+                return Ok(Reply::Whole(StatusCode::OK, media_type, text.into()));
+            }
+        };
+        Ok(Reply::Whole(status, route.media_type, body.into()))
     }
-}
 
-fn get(service: &Service, client: Client, path: &str, query: &str) -> Result<Reply, ApiError> {
-    let whole = |kind, bytes: Bytes| Ok(Reply::Whole(StatusCode::OK, kind, bytes));
-    if let Some((kind, text)) = page::file(path) {
-        return whole(kind, Bytes::from_static(text.as_bytes()));
-    }
-    match path {
-        "/metrics" => {
-            return query::no_query(query)
-                .and_then(|()| whole(metrics::TYPE, metrics::text(service).into()));
+    /// Runs a read: at once for the socket, and in turn with other clients for the port.
+    async fn throttle<T>(&self, read: impl FnOnce() -> T) -> T {
+        if matches!(self.listener, Listener::Socket) {
+            return read();
         }
-        "/v1/stream" => {
-            return RecordStream::open(service, client, query, None)
-                .and_then(|_| whole(stream::TYPE, Bytes::new()));
+        self.connection.is_queued.set(true);
+        let result = self.service.throttle(read).await;
+        self.connection.is_queued.set(false);
+        result
+    }
+
+    /// Writes the records in a body, which is dropped before any wait for their seal.
+    async fn write_records<'r>(
+        &self,
+        incoming: Incoming,
+        request: impl Fn(Bytes) -> Result<ApiRequest<'r>, ApiError>,
+        key: Option<&[u8]>,
+    ) -> ApiResult {
+        let Exchange { service, connection, .. } = *self;
+        connection.is_queued.set(true);
+        let permit = permit_if_long(&incoming, &service.long_bodies).await;
+        connection.is_queued.set(false);
+        let request = request(read_body(incoming, LONG_BODY_BYTES_MAX).await?)?;
+        if !writing::wants_seal(&request.query)? {
+            return writing::write(&request, key).await?.answer(&service.context);
         }
-        "/health" if client.access == Access::None => overview::health(service, query),
-        "/v1/status" => query::no_query(query).and_then(|()| {
-            route::status(&service.context, spaces::list(service), service.tasks.reports())
-        }),
-        "/v1/spaces" => spaces::read(service, client.access == Access::Owner, query),
-        "/overview" => overview::read(service, client.access, query),
-        "/overview/days" => overview::days(service, query),
-        "/v1/history" => history::read(&service.history.borrow(), &service.context, query),
-        "/v1/tokens" => query::no_query(query).and_then(|()| tokens::list(service)),
-        _ => route::read(&service.context, path, query),
+        let wait_ms = writing::seal_wait_ms(&service.context);
+        service.mark_long_lived(connection)?;
+        self.close_after(wait_ms + TIMEOUT_MS);
+        let accepted = writing::write(&request, key).await?;
+        drop((request, permit));
+        accepted.answer_when_sealed(service, wait_ms).await
     }
-    .map(json)
-}
 
-/// Has records written. The body is dropped before the wait for their seal.
-async fn write(
-    service: &Service,
-    (client, place): (Client, &Place),
-    (query, key): (&str, Option<&[u8]>),
-    incoming: Incoming,
-) -> Answered {
-    let is_short = incoming.size_hint().upper().is_some_and(|it| it <= BODY_BYTES_MAX as u64);
-    place.is_queued.set(true);
-    let turn = if is_short { None } else { Some(service.long_bodies.acquire().await) };
-    place.is_queued.set(false);
-    let bytes = body(incoming, LONG_BODY_BYTES_MAX).await?;
-    let wait_ms = writing::wants_seal(query)?.then(|| writing::seal_wait_ms(&service.context));
-    if let Some(wait_ms) = wait_ms {
-        place.make_long(service)?;
-        place.keep_for(service, wait_ms + CONNECTION_MS);
+    /// Writes a stream of records without hyper, which would hold 40 KiB for each. The next piece
+    /// is made when the kernel has taken the last, so a slow reader costs one piece and no work.
+    async fn send_events(
+        &self,
+        stream: impl AsyncRead + AsyncWrite + Unpin,
+        mut records: RecordStream,
+    ) {
+        let (mut reader, mut writer) = smol::io::split(stream);
+        // Without `x-accel-buffering`, nginx would hold the events back.
+        let own = [
+            ("content-type", stream::MEDIA_TYPE),
+            ("connection", "close"),
+            ("x-accel-buffering", "no"),
+        ];
+        let fields: Vec<String> = SECURITY_HEADERS
+            .iter()
+            .chain(&own)
+            .map(|(name, value)| format!("{name}: {value}\r\n"))
+            .collect();
+        let mut piece = format!("HTTP/1.1 200 OK\r\n{}\r\n", fields.concat()).into_bytes();
+        drop(fields);
+        let writing = async {
+            loop {
+                self.close_after(stream::STALL_MS);
+                writer.write_all(&std::mem::take(&mut piece)).await.ok()?;
+                self.close_after(stream::STALL_MS);
+                piece = records.next(self.service).await?;
+            }
+        };
+        // The client sends nothing after its request, so any read that returns ends the stream.
+        writing.or(async { reader.read(&mut [0]).await.ok() }).await;
     }
-    let ordered =
-        writing::order(&service.context, |new| client.access.check_record(new), key, &bytes)
-            .await?;
-    drop((bytes, turn));
-    match wait_ms {
-        Some(wait_ms) => ordered.answer_when_sealed(service, wait_ms).await,
-        None => ordered.answer(&service.context),
-    }
 }
 
-/// Has the key-value store answer.
-async fn ask_store(
-    service: &Service,
-    place: &Place,
-    head: &Parts,
-    incoming: Incoming,
-) -> Result<Reply, ApiError> {
-    place.make_long(service)?;
-    let is_short = incoming.size_hint().upper().is_some_and(|it| it <= BODY_BYTES_MAX as u64);
-    let _turn = if is_short { None } else { Some(service.store.long_bodies.acquire().await) };
-    let bytes = body(incoming, store::BODY_BYTES_MAX).await?;
-    place.keep_for(service, store::ANSWER_MS);
-    let (status, kind, answer) = store::pass_on(service, head, bytes).await?;
-    Ok(Reply::Whole(status, kind, answer))
-}
-
-fn json((status, bytes): (StatusCode, Vec<u8>)) -> Reply {
-    Reply::Whole(status, JSON, bytes.into())
-}
-
-/// Writes a stream, whose body ends with the connection. hyper would hold 40 KiB for each. Here the next piece is made when the
-/// kernel has taken the one before, so a slow reader costs one piece, and no work.
-async fn send_events<S>(stream: S, service: &Service, place: &Place, mut records: RecordStream)
-where
-    S: AsyncRead + AsyncWrite + Unpin,
-{
-    let (mut reader, mut writer) = smol::io::split(stream);
-    // Without the last one, nginx would hold the events back.
-    let own =
-        [("content-type", stream::TYPE), ("connection", "close"), ("x-accel-buffering", "no")];
-    let fields: Vec<String> =
-        HEADERS.iter().chain(&own).map(|(name, value)| format!("{name}: {value}\r\n")).collect();
-    let mut piece = format!("HTTP/1.1 200 OK\r\n{}\r\n", fields.concat()).into_bytes();
-    drop(fields);
-    let writing = async {
-        loop {
-            place.keep_for(service, stream::STALL_MS);
-            writer.write_all(&std::mem::take(&mut piece)).await.ok()?;
-            place.keep_for(service, stream::STALL_MS);
-            piece = records.next(service).await?;
-        }
-    };
-    // A client has nothing more to say, so whatever comes is its end.
-    writing.or(async { reader.read(&mut [0]).await.ok() }).await;
+/// Waits for a permit, unless the body is known to be within [`BODY_BYTES_MAX`].
+async fn permit_if_long<'a>(body: &Incoming, permits: &'a Semaphore) -> Option<SemaphoreGuard<'a>> {
+    let is_short = body.size_hint().upper().is_some_and(|it| it <= BODY_BYTES_MAX as u64);
+    if is_short { None } else { Some(permits.acquire().await) }
 }
 
 fn busy() -> ApiError {
-    let (status, message) = (
-        StatusCode::SERVICE_UNAVAILABLE,
-        "your programs have too many answers that they have not read yet",
-    );
-    ApiError::new(status, "busy", message, "ask again in a moment, with fewer requests at once")
+    let message = "your programs have too many answers that they have not read yet";
+    ApiError::unavailable("busy", message, "ask again in a moment, with fewer requests at once")
 }
 
-/// The answer that tells of an error.
-pub fn refusal(error: &ApiError) -> Response<Full<Bytes>> {
+pub fn error_response(error: &ApiError) -> FullResponse {
     let mut response = response(error.status, JSON, error.to_json().into());
     let headers = response.headers_mut();
     if let Some(seconds) = error.retry_after {
@@ -341,30 +272,20 @@ pub fn refusal(error: &ApiError) -> Response<Full<Bytes>> {
     response
 }
 
-fn response(status: StatusCode, kind: &'static str, body: Bytes) -> Response<Full<Bytes>> {
-    let mut response = Response::new(Full::new(body));
-    *response.status_mut() = status;
-    let headers = response.headers_mut();
-    headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
-    for (name, value) in HEADERS {
-        headers.insert(name, HeaderValue::from_static(value));
+fn response(status: StatusCode, media_type: &'static str, body: Bytes) -> FullResponse {
+    let mut response = server::response(status, media_type, body);
+    for (name, value) in SECURITY_HEADERS {
+        response.headers_mut().insert(name, HeaderValue::from_static(value));
     }
     response
 }
 
-async fn body<B>(body: B, bytes_max: usize) -> Result<Bytes, ApiError>
-where
-    B: Body,
-    B::Error: Into<Box<dyn std::error::Error + Send + Sync>>,
-{
-    match Limited::new(body, bytes_max).collect().await {
-        Ok(whole) => Ok(whole.to_bytes()),
-        Err(error) if error.is::<LengthLimitError>() => Err(ApiError::new(
-            StatusCode::PAYLOAD_TOO_LARGE,
-            "too_large",
-            format!("the body is longer than {} KiB", bytes_max / 1024),
-            "send less",
-        )),
-        Err(_) => Err(ApiError::bad("bad_body", "the body did not arrive whole")),
-    }
+async fn read_body(body: Incoming, bytes_max: usize) -> Result<Bytes, ApiError> {
+    hypernode_http::read_body(body, bytes_max).await.map_err(|error| match error.kind() {
+        ErrorKind::FileTooLarge => {
+            let message = format!("the body is longer than {} KiB", bytes_max / 1024);
+            ApiError::new(StatusCode::PAYLOAD_TOO_LARGE, "too_large", message, "send less")
+        }
+        _ => ApiError::bad("bad_body", "the body did not arrive whole"),
+    })
 }

@@ -9,29 +9,24 @@ use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use hypernode_core::types::pow::PowAddress;
 
 use super::super::document::{FiguresDocument, PeriodDocument};
-use super::answer::{Answered, failed, ok, unreadable};
-use super::query::numbers;
-use super::{ApiContext, ApiError};
+use super::ApiError;
+use super::answer::{ApiResult, ok};
+use super::request::ApiRequest;
 
-/// The figures of some rounds: from the first sealed one to the last, if nothing else is asked for.
-pub fn read(context: &ApiContext, query: &str) -> Answered {
-    let query = numbers(query, &["from", "to", "since", "until", "left"])?;
-    let engine = context.engine.borrow();
-    let node = engine.node().map_err(failed)?;
+/// Answers with the members' figures for a range of rounds, by default all sealed rounds.
+pub fn read(request: &ApiRequest<'_>) -> ApiResult {
+    let engine = request.engine();
+    let node = engine.node()?;
     let (network, state) = (engine.network(), node.sealed_state());
-    let round = |name: &str| query.get(name).copied().map(Round);
+    let round = |name: &str| request.query.number(name).map(Round);
     for (round, time) in [("from", "since"), ("to", "until")] {
-        if query.contains_key(round) && query.contains_key(time) {
-            return Err(ApiError::bad(
-                "bad_query",
-                format!("{round} and {time} exclude each other"),
-            ));
+        if request.query.has_number(round) && request.query.has_number(time) {
+            return Err(ApiError::bad_query(format!("{round} and {time} exclude each other")));
         }
     }
     let begun = |name: &str| {
-        query
-            .get(name)
-            .map(|seconds| network.clock.first_round_from(Timestamp(seconds.saturating_mul(1000))))
+        let time = Timestamp(request.query.number(name)?.saturating_mul(1000));
+        Some(network.clock.first_round_from(time))
     };
     let from = round("from").or(begun("since"));
     let to = match (round("to"), begun("until")) {
@@ -42,7 +37,7 @@ pub fn read(context: &ApiContext, query: &str) -> Answered {
     };
     let (from, to) = (from.unwrap_or(network.first_round), to.unwrap_or(state.round));
     if from > to {
-        return Err(ApiError::bad("bad_query", "from is after to"));
+        return Err(ApiError::bad_query("from is after to"));
     }
     let not_sealed = || {
         let (first, last) = (network.first_round, state.round);
@@ -52,43 +47,38 @@ pub fn read(context: &ApiContext, query: &str) -> Answered {
             let message = format!(
                 "this node has jumped over some of rounds {from} to {to}, and has no figures of them"
             );
-            return ApiError::new(
-                StatusCode::GONE,
-                "pruned",
-                message,
-                "ask a member that ran at that time",
-            );
+            let action = "ask a member that ran at that time";
+            return ApiError::new(StatusCode::GONE, "pruned", message, action);
         }
-        if query.contains_key("until") && to > last {
+        if request.query.has_number("until") && to > last {
             let end =
                 UNIX_EPOCH + Duration::from_millis(network.clock.start_of(last.next(), Slot(0)).0);
             let message = format!(
                 "only the time before {} is sealed",
                 humantime::format_rfc3339_seconds(end)
             );
-            return ApiError {
-                action: "end the period earlier".to_owned(),
-                ..ApiError::not_found(message)
-            };
+            return ApiError::not_found(message).with_action("end the period earlier");
         }
         ApiError::not_found(format!(
             "the network has sealed rounds {first} to {last}, and not {to}"
         ))
     };
     let ledger = node.ledger().registry();
-    // Those who have left are looked for in old seals, so only on request.
-    if query.get("left").is_some_and(|left| *left > 0) {
+    // Finding former members means reading old seals, so it is done only on request.
+    if request.query.number("left").is_some_and(|left| left > 0) {
         let found = engine.read(|db| PeriodDocument::read(db, (network, ledger), (from, to)));
-        return ok("hypernode.figures/1", found.map_err(unreadable)?.ok_or_else(not_sealed)?);
+        return ok("hypernode.figures/1", found?.ok_or_else(not_sealed)?);
     }
     let found = engine.read(|db| FiguresDocument::read(db, (network, state), (from, to)));
-    let mut document = found.map_err(unreadable)?.ok_or_else(not_sealed)?;
-    document.members.iter_mut().flat_map(|it| &mut it.reward).for_each(|it| spell(ledger, it));
+    let mut document = found?.ok_or_else(not_sealed)?;
+    for reward in document.members.iter_mut().flat_map(|it| &mut it.reward) {
+        expand_pow_address(ledger, reward);
+    }
     ok("hypernode.figures/1", document)
 }
 
 /// Replaces the digest of a `Bis1` address with its text, if our ledger has that.
-pub fn spell(ledger: &Registry, shown: &mut String) {
+pub fn expand_pow_address(ledger: &Registry, shown: &mut String) {
     if let Some(address) = PowAddress::from_shown(shown) {
         *shown = ledger.text_of(&address);
     }

@@ -7,37 +7,34 @@ use hypernode_core::monitor::health::{self, Health};
 use hypernode_core::types::clock::{Monotonic, Timestamp};
 use serde::{Deserialize, Serialize};
 
-use super::answer::{Answered, ok};
-use super::context::ApiContext;
+use super::ApiContext;
 use super::error::ApiError;
-use super::query::{count, numbers};
-use crate::shell::disk::status_history::{HOUR_MS, HOURS, HistoryFile, Row};
+use crate::shell::disk::status_history::{HOUR_MS, HistoryFile, Row};
 use crate::shell::host::process;
 use crate::shell::net::byte_count;
 
-const SAMPLE_MS: u64 = 10_000;
-/// An hour of samples.
+const SAMPLE_INTERVAL_MS: u64 = 10_000;
+/// The number of samples kept in memory, which cover an hour.
 const RECENT_MAX: usize = 360;
-const HOURS_DEFAULT: u64 = 24;
 /// The upper bounds of the buckets in which the delays of seals are counted.
 pub const DELAY_BOUNDS_MS: [u64; 9] = [50, 100, 250, 500, 1_000, 2_500, 10_000, 60_000, 600_000];
 
-/// `hypernode.history/1`. Rows are the oldest first.
+/// The node's measurements over time, `hypernode.history/1`. The oldest row comes first.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct HistoryDocument {
-    /// One for each hour in which the node ran, the present one too.
+    /// A row for each hour in which the node ran, including the current hour.
     pub hours: Vec<Row>,
-    /// One for each ten seconds of the last hour, since the node started.
+    /// A row for each ten seconds of the last hour, since the node started.
     pub recent: Vec<Row>,
 }
 
-/// What has been measured.
+/// Samples the node's resource use and duties, and sums the samples up by hour.
 pub struct History {
     data_dir: Option<PathBuf>,
     /// The counters at the last sample.
     last: Counters,
     recent: VecDeque<Row>,
-    /// The present hour so far.
+    /// The sum of the current hour's samples so far.
     hour: Option<Row>,
     pub delays: SealDelays,
 }
@@ -47,12 +44,12 @@ pub struct History {
 pub struct SealDelays {
     pub count: u64,
     pub sum_ms: u64,
-    /// How many were within each of [`DELAY_BOUNDS_MS`].
+    /// How many delays were at most each bound of [`DELAY_BOUNDS_MS`]. None exceeds `count`.
     pub within: [u64; DELAY_BOUNDS_MS.len()],
     last_index: u64,
 }
 
-/// Figures that only grow.
+/// The cumulative counters at one moment. A sample is the difference between two such readings.
 #[derive(Debug, Clone, Copy, Default)]
 struct Counters {
     at: Monotonic,
@@ -65,7 +62,7 @@ struct Counters {
 }
 
 impl History {
-    /// Begins now. Without a data directory nothing is kept.
+    /// Starts measuring. Without a data directory, finished hours are not saved.
     pub fn new(context: &ApiContext, data_dir: Option<&Path>) -> History {
         let (delays, now) = (SealDelays::default(), context.clock.now());
         let duties =
@@ -95,15 +92,15 @@ impl History {
 
     /// Takes a sample, if one is due.
     pub fn tick(&mut self, context: &ApiContext, now: Monotonic) {
-        if now.since(self.last.at) >= SAMPLE_MS {
+        if now.since(self.last.at) >= SAMPLE_INTERVAL_MS {
             self.sample(context);
         }
     }
 
-    /// Keeps the present hour, at the end of the node.
+    /// Saves the current hour when the node stops.
     pub fn finish(&mut self, context: &ApiContext) {
         self.sample(context);
-        self.store();
+        self.save_hour();
     }
 
     /// Bytes of the database, and free bytes on its disk.
@@ -112,6 +109,18 @@ impl History {
         let (database, disk) =
             (dir.join("chain/data.mdb").metadata().ok()?, rustix::fs::statvfs(dir).ok()?);
         Some((database.len(), disk.f_bavail.saturating_mul(disk.f_frsize)))
+    }
+
+    /// The rows of the last `hours` hours, and the recent samples.
+    pub fn document(&self, now: Timestamp, hours: u64) -> Result<HistoryDocument, ApiError> {
+        let stored = self.file().map(|file| file.read(now, hours)).transpose();
+        let stored = stored.map_err(|error| {
+            ApiError::storage(format!("status.history: {error}"), "delete that file")
+        })?;
+        let mut hours = stored.unwrap_or_default();
+        hours.retain(|row| self.hour.is_none_or(|present| row.at < present.at));
+        hours.extend(self.hour);
+        Ok(HistoryDocument { hours, recent: self.recent.iter().copied().collect() })
     }
 
     fn sample(&mut self, context: &ApiContext) {
@@ -138,7 +147,7 @@ impl History {
 
     fn add_to_hour(&mut self, row: &Row, at: Timestamp) {
         if self.hour.is_none_or(|hour| hour.at != at) {
-            self.store();
+            self.save_hour();
             // The node may have run in this hour before.
             let stored = self.file().and_then(|file| file.read(at, 1).ok()?.pop());
             self.hour = Some(stored.unwrap_or(Row { at, ..Row::default() }));
@@ -146,7 +155,7 @@ impl History {
         self.hour.iter_mut().for_each(|hour| hour.add(row));
     }
 
-    fn store(&self) {
+    fn save_hour(&self) {
         if let Some(Err(error)) = self.file().zip(self.hour).map(|(file, hour)| file.write(&hour)) {
             log::warn!("the last hour is missing in the history of the status: {error}");
         }
@@ -173,7 +182,7 @@ impl Counters {
     fn since(&self, last: &Counters) -> Row {
         let seals = self.delays.count - last.delays.count;
         Row {
-            // So rounded that the seconds of many rows add up.
+            // Rounding each end, and not the difference, makes the seconds of many rows add up.
             seconds: self.at.0 / 1000 - last.at.0 / 1000,
             cpu_ms: self.cpu_ms.saturating_sub(last.cpu_ms),
             written_bytes: self.written.saturating_sub(last.written),
@@ -186,20 +195,4 @@ impl Counters {
             ..Row::default()
         }
     }
-}
-
-/// The rows of the last hours.
-pub fn read(history: &History, context: &ApiContext, query: &str) -> Answered {
-    let hours = count(&numbers(query, &["hours"])?, "hours", HOURS_DEFAULT, HOURS)?;
-    let stored = history.file().map(|file| file.read(context.clock.now().wall, hours)).transpose();
-    let stored = stored.map_err(|error| {
-        ApiError::storage(format!("status.history: {error}"), "delete that file")
-    })?;
-    let mut hours = stored.unwrap_or_default();
-    hours.retain(|row| history.hour.is_none_or(|present| row.at < present.at));
-    hours.extend(history.hour);
-    ok(
-        "hypernode.history/1",
-        HistoryDocument { hours, recent: history.recent.iter().copied().collect() },
-    )
 }

@@ -7,7 +7,8 @@ use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::invitation::OpenInvitation;
 use hypernode_core::types::key::PublicKey;
 
-use super::answer::{Answered, ask, failed, no_storage, ok, parse, unreadable};
+use super::answer::{ApiResult, ask, no_storage, ok};
+use super::request::ApiRequest;
 use super::{ApiContext, ApiError};
 use crate::shell::host::random;
 use crate::shell::http::document::{
@@ -15,79 +16,78 @@ use crate::shell::http::document::{
 };
 
 /// An invitation for the owner of a one-time key. The node does not remember it.
-pub fn read(context: &ApiContext, key: &str) -> Answered {
+pub fn sign_for_key(request: &ApiRequest<'_>) -> ApiResult {
     let bad = |_| ApiError::bad("bad_key", "a public key is 32 bytes in hex");
-    ok("hypernode.invitation/1", sign(context, &key.parse().map_err(bad)?)?)
+    let key = request.path_parameter.parse().map_err(bad)?;
+    ok("hypernode.invitation/1", sign(request.context, &key)?)
 }
 
-/// Does what the body says.
-pub async fn change(context: &ApiContext, body: &[u8]) -> Answered {
-    let change = parse(body, "bad_invitation")?;
+/// Makes or revokes invitations, or declines a request to join.
+pub async fn change(request: &ApiRequest<'_>) -> ApiResult {
+    let change = request.json("bad_invitation")?;
     if let InvitationChange::Make { key } = change {
-        return ok("hypernode.invitation/1", make(context, key).await?);
+        return ok("hypernode.invitation/1", sign_and_remember(request.context, key).await?);
     }
     if let InvitationChange::Line { address } = &change {
-        return line(context, address.as_deref().unwrap_or_default().trim()).await;
+        return make_line(request.context, address.as_deref().unwrap_or_default().trim()).await;
     }
-    let (wanted, ended) = ending(context, &change)?;
-    order(context, wanted).await?;
+    let (wanted, ended) = plan_revocation(request.context, &change)?;
+    submit_order(request.context, wanted).await?;
     ok("hypernode.revoked/1", ended)
 }
 
-async fn make(context: &ApiContext, key: PublicKey) -> Result<InvitationDocument, ApiError> {
+async fn sign_and_remember(
+    context: &ApiContext,
+    key: PublicKey,
+) -> Result<InvitationDocument, ApiError> {
     let document = sign(context, &key)?;
     let until_hour = document.voucher().map_or(0, |voucher| voucher.until_hour);
-    order(context, InvitationOrder::Remember(OpenInvitation { key, until_hour })).await?;
+    submit_order(context, InvitationOrder::Remember(OpenInvitation { key, until_hour })).await?;
     Ok(document)
 }
 
-/// The whole line, for clients that cannot make a key.
-async fn line(context: &ApiContext, address: &str) -> Answered {
+/// Makes a one-time key and answers with the complete invitation line, for clients that cannot make
+/// a key.
+async fn make_line(context: &ApiContext, address: &str) -> ApiResult {
     let address = (!address.is_empty()).then(|| HostPort::typed(address)).transpose();
     let address = address.map_err(|why| ApiError::bad("bad_invitation", why))?;
     let secret =
         random::bytes().map_err(|error| ApiError::storage(error.to_string(), "try again"))?;
-    let line = make(context, one_time_key(&secret).public()).await?.line(secret, address);
+    let line =
+        sign_and_remember(context, one_time_key(&secret).public()).await?.line(secret, address);
     let line = line.ok_or_else(|| {
         let message = "this node does not know where others can reach it";
-        ApiError::unprocessable(
-            "no_address",
-            message,
-            "give its address, such as 192.168.1.11:6969",
-        )
+        let action = "give its address, such as 192.168.1.11:6969";
+        ApiError::unprocessable("no_address", message, action)
     })?;
     ok("hypernode.invite/1", line)
 }
 
 fn sign(context: &ApiContext, key: &PublicKey) -> Result<InvitationDocument, ApiError> {
     let engine = context.engine.borrow();
-    let (node, id) = (engine.node().map_err(failed)?, engine.network().id());
+    let (node, id) = (engine.node()?, engine.network().id());
     InvitationDocument::new(node, id, key, context.clock.now()).ok_or_else(ApiError::cannot_invite)
 }
 
-/// What the core has to do to end invitations or a request, and what comes of it.
-fn ending(
+/// Prepares the core's order to revoke invitations or decline a request, and the answer that says
+/// what it ends.
+fn plan_revocation(
     context: &ApiContext,
     change: &InvitationChange,
 ) -> Result<(InvitationOrder, EndedInvitations), ApiError> {
     let (engine, now) = (context.engine.borrow(), context.clock.now());
-    let node = engine.node().map_err(failed)?;
+    let node = engine.node()?;
     let invitations = match *change {
         InvitationChange::Make { .. }
         | InvitationChange::Line { .. }
-        | InvitationChange::RevokeAll => {
-            engine.read(|db| node.open_invitations(db, now)).map_err(unreadable)?
-        }
+        | InvitationChange::RevokeAll => engine.read(|db| node.open_invitations(db, now))?,
         InvitationChange::Revoke { key, until_hour } => {
             let is_member =
                 |key| node.sealed_state().registered(&engine.network().address_of(&key));
             if node.applicant_of(&key).and_then(is_member).is_some() {
                 let message = "who has used this invitation is a member already";
-                return Err(ApiError::unprocessable(
-                    "used",
-                    message,
-                    "see `hypernode members drop --help`",
-                ));
+                let action = "see `hypernode members drop --help`";
+                return Err(ApiError::unprocessable("used", message, action));
             }
             vec![OpenInvitation { key, until_hour }]
         }
@@ -104,18 +104,18 @@ fn ending(
             vec![OpenInvitation { key, until_hour }]
         }
     };
-    let ended = ended(node, &invitations);
+    let ended = summarize_revocation(node, &invitations);
     Ok((InvitationOrder::Revoke(invitations), ended))
 }
 
-fn ended(node: &Node, invitations: &[OpenInvitation]) -> EndedInvitations {
+fn summarize_revocation(node: &Node, invitations: &[OpenInvitation]) -> EndedInvitations {
     let requests = node.join_requests().map(|invited| &invited.request);
     let requests =
         requests.filter(|request| invitations.iter().any(|it| it.key == request.invitation));
     EndedInvitations { revoked: invitations.len(), requests: requests.map(|it| it.name).collect() }
 }
 
-async fn order(context: &ApiContext, order: InvitationOrder) -> Result<(), ApiError> {
+async fn submit_order(context: &ApiContext, order: InvitationOrder) -> Result<(), ApiError> {
     match ask(context, Request::Invitation(Box::new(order))).await? {
         Answer::Voted(Ok(())) => Ok(()),
         Answer::Voted(Err(Refusal::PoolFull)) => Err(ApiError::unprocessable(
@@ -124,11 +124,6 @@ async fn order(context: &ApiContext, order: InvitationOrder) -> Result<(), ApiEr
             "an invitation admits nobody: decline the requests that you do not want",
         )),
         Answer::Voted(Err(_)) => Err(ApiError::cannot_invite()),
-        Answer::Submitted(_)
-        | Answer::Written(_)
-        | Answer::WrittenAll(_)
-        | Answer::Watched(_)
-        | Answer::Fresh(_)
-        | Answer::SnapshotPart(_) => Err(no_storage()),
+        _ => Err(no_storage()),
     }
 }

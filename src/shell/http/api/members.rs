@@ -1,8 +1,8 @@
-//! The part of the API that lists the members, votes, and finds the way on when voters are gone for good.
+//! The routes about members: their list and outages, watching them, votes, and recovery when voters
+//! are gone for good.
 
 use std::collections::BTreeSet;
 
-use hyper::StatusCode;
 use hypernode_core::contract::event::{Answer, Request};
 use hypernode_core::contract::status::Status;
 use hypernode_core::membership::admission::Admission;
@@ -11,15 +11,16 @@ use hypernode_core::node::SwitchStatus;
 use hypernode_core::rules::quorum::is_two_thirds;
 use hypernode_core::rules::refusal::Refusal;
 use hypernode_core::types::address::Address;
-use hypernode_core::types::clock::Now;
+use hypernode_core::types::clock::{Now, Timestamp};
 use hypernode_core::types::network::{Listed, Network};
 use serde::Serialize;
 
-use super::answer::{Answered, ask, failed, no_storage, ok, parse, unreadable};
-use super::{ApiContext, ApiError};
+use super::ApiError;
+use super::answer::{ApiResult, ask, no_storage, ok};
+use super::request::ApiRequest;
 use crate::shell::http::document::{
-    ListingDocument, MembersDocument, RecoveryOrder, VoteError, VoteOrder, WantedDecision,
-    WithReach, called,
+    ListingDocument, MembersDocument, OutagesDocument, RecoveryOrder, VoteError, VoteOrder,
+    WantedDecision, WatchDocument, WatchOrder, WithReach, called,
 };
 
 #[derive(Serialize)]
@@ -30,10 +31,10 @@ struct Members {
 }
 
 /// The members, and what they are deciding.
-pub fn list(context: &ApiContext) -> Answered {
-    let engine = context.engine.borrow();
-    let node = engine.node().map_err(failed)?;
-    let now = context.clock.now();
+pub fn list(request: &ApiRequest<'_>) -> ApiResult {
+    let engine = request.engine();
+    let node = engine.node()?;
+    let now = request.now();
     let members = MembersDocument::new(node, engine.network(), now);
     let voted = members.decisions.iter().filter(|it| it.kind == "admit");
     let voted = voted.filter_map(|it| match it.decision {
@@ -42,47 +43,84 @@ pub fn list(context: &ApiContext) -> Answered {
     });
     let keys: BTreeSet<_> = members.requests.iter().map(|it| it.public_key).chain(voted).collect();
     let admissions = node.admissions(&Vec::from_iter(keys), now);
-    ok(
-        "hypernode.members/1",
-        WithReach { document: Members { members, admissions }, reach: node.reach() },
-    )
+    let document = WithReach { document: Members { members, admissions }, reach: node.reach() };
+    ok("hypernode.members/1", document)
+}
+
+/// The outages of all members, or of the one that is asked for.
+pub fn outages(request: &ApiRequest<'_>) -> ApiResult {
+    let since = request.query.number("since");
+    let since = Timestamp::from_secs(since.unwrap_or(0));
+    let (engine, now) = (request.engine(), request.now());
+    let node = engine.node()?;
+    let state = node.sealed_state();
+    let find = |who: String| {
+        called(state.members(), &who).ok_or_else(|| {
+            ApiError::not_found("no member has this name or address")
+                .with_action("see who there is with `hypernode members`")
+        })
+    };
+    let wanted = request.query.text("member")?.map(find).transpose()?;
+    let members = state.members().filter(|it| wanted.is_none_or(|one| one.address == it.address));
+    let histories = node.outages(now, members);
+    ok("hypernode.outages/1", OutagesDocument::new(histories, state, (since, now.wall)))
+}
+
+/// Answers with the members that are away, for `hypernode watch`.
+pub fn absences(request: &ApiRequest<'_>) -> ApiResult {
+    let engine = request.engine();
+    let node = engine.node()?;
+    ok("hypernode.watch/1", WatchDocument::new(node, request.now().wall, &[]))
+}
+
+/// Takes a watcher's report, and answers with the members that are away and the notices that it
+/// must send.
+pub async fn poll_notices(request: &ApiRequest<'_>) -> ApiResult {
+    let mut order: WatchOrder = request.json("bad_watch")?;
+    if let Some(report) = order.sending.take() {
+        ask(request.context, Request::Sending(Box::new(report))).await?;
+    }
+    let Answer::Watched(notices) =
+        ask(request.context, Request::Watch(Box::new(order.call()))).await?
+    else {
+        return Err(no_storage());
+    };
+    let engine = request.engine();
+    let node = engine.node()?;
+    ok("hypernode.watch/1", WatchDocument::new(node, request.now().wall, &notices))
 }
 
 /// Votes for a decision, or takes the vote back.
-pub async fn vote(context: &ApiContext, body: &[u8]) -> Answered {
-    let order: VoteOrder = parse(body, "bad_vote")?;
-    let request = {
-        let (engine, is_for) = (context.engine.borrow(), order.is_for);
-        let node = engine.node().map_err(failed)?;
-        let request = match order.decision {
+pub async fn vote(request: &ApiRequest<'_>) -> ApiResult {
+    let order: VoteOrder = request.json("bad_vote")?;
+    let vote = {
+        let (engine, is_for) = (request.engine(), order.is_for);
+        let node = engine.node()?;
+        let vote = match order.decision {
             WantedDecision::Upgrade { force } => {
-                let status = node.status(context.clock.now());
+                let status = node.status(request.now());
                 status
                     .rules
                     .as_ref()
                     .ok_or_else(|| ApiError::refused_vote(Refusal::Unregistered))?;
-                check_upgrade(&status, node.switch_status(context.clock.now()), is_for && !force)
+                check_upgrade(&status, node.switch_status(request.now()), is_for && !force)
                     .map(|()| Request::Upgrade { is_for })
             }
             _ => order
                 .decision(node.sealed_state(), engine.network())
                 .map(|decision| Request::Vote { decision, is_for }),
         };
-        request.map_err(|why| ApiError::bad_vote(&why))?
+        vote.map_err(|why| ApiError::bad_vote(&why))?
     };
-    match ask(context, request).await? {
-        Answer::Voted(Ok(())) => list(context),
+    match ask(request.context, vote).await? {
+        Answer::Voted(Ok(())) => list(request),
         Answer::Voted(Err(why)) | Answer::Submitted(Err(why)) => Err(ApiError::refused_vote(why)),
-        Answer::Submitted(Ok(_))
-        | Answer::Written(_)
-        | Answer::WrittenAll(_)
-        | Answer::Watched(_)
-        | Answer::Fresh(_)
-        | Answer::SnapshotPart(_) => Err(no_storage()),
+        _ => Err(no_storage()),
     }
 }
 
-/// Whether there is a switch to vote on. `needs_all` refuses while a member would be left behind.
+/// Checks that there is an upgrade to vote on. With `needs_all`, it also fails while a member would
+/// be left behind.
 fn check_upgrade(
     status: &Status,
     switch: Option<SwitchStatus>,
@@ -98,14 +136,14 @@ fn check_upgrade(
 }
 
 /// The checkpoint with which the network goes on without some members. It does not count until the network file lists it.
-pub async fn recover(context: &ApiContext, body: &[u8]) -> Answered {
-    let RecoveryOrder { gone } = parse(body, "bad_recovery")?;
+pub async fn recover(request: &ApiRequest<'_>) -> ApiResult {
+    let RecoveryOrder { gone } = request.json("bad_recovery")?;
     let is_alone = {
-        let (engine, now) = (context.engine.borrow(), context.clock.now());
-        let node = engine.node().map_err(failed)?;
+        let (engine, now) = (request.engine(), request.now());
+        let node = engine.node()?;
         let gone = find_gone(node, &gone, now)?;
         let is_alone = check_survivors(node, engine.network(), &gone, now)? == 1;
-        let listed = engine.read(|db| node.listing_without(&gone, now, db)).map_err(unreadable)?;
+        let listed = engine.read(|db| node.listing_without(&gone, now, db))?;
         let status = node.status(now);
         // The last member may hold a header whose messages went with their forger.
         let has_all = |round| {
@@ -117,20 +155,17 @@ pub async fn recover(context: &ApiContext, body: &[u8]) -> Answered {
         }
         is_alone
     };
-    ask(context, Request::Heartbeat).await?;
+    ask(request.context, Request::Heartbeat).await?;
     if is_alone {
-        ask(context, Request::ForgeAlone).await?;
+        ask(request.context, Request::ForgeAlone).await?;
     }
     let message = "this node does not have a whole round of blocks after the last seal yet";
-    Err(ApiError::new(
-        StatusCode::SERVICE_UNAVAILABLE,
-        "not_ready",
-        message,
-        "ask again in a round; `hypernode status` says whether it forges",
-    ))
+    let action = "ask again in a round; `hypernode status` says whether it forges";
+    Err(ApiError::unavailable("not_ready", message, action))
 }
 
-/// The addresses of these members, if they can be gone.
+/// Looks up the addresses of the members that are said to be gone. Fails if one of them is
+/// connected.
 fn find_gone(node: &Node, names: &[String], now: Now) -> Result<Vec<Address>, ApiError> {
     let find = |who: &String| {
         let member = called(node.sealed_state().members(), who);
@@ -138,11 +173,8 @@ fn find_gone(node: &Node, names: &[String], now: Now) -> Result<Vec<Address>, Ap
             member.ok_or_else(|| ApiError::bad_vote(&VoteError::NoMember(who.clone())))?.address;
         if is_connected(node, &address, now) {
             let message = format!("{who} is not gone: its node is running");
-            return Err(ApiError::unprocessable(
-                "not_gone",
-                message,
-                "name only members that will never come back",
-            ));
+            let action = "name only members that will never come back";
+            return Err(ApiError::unprocessable("not_gone", message, action));
         }
         Ok(address)
     };
@@ -174,11 +206,8 @@ fn check_survivors(
             ));
         }
         let action = "if seals are missing all the same, `hypernode status` says who else is silent; to remove a member, see `hypernode members drop --help`";
-        return Err(ApiError::unprocessable(
-            "not_needed",
-            "the other voters have enough weight to seal without them, if they all run".to_owned(),
-            action,
-        ));
+        let message = "the other voters have enough weight to seal without them, if they all run";
+        return Err(ApiError::unprocessable("not_needed", message, action));
     }
     let staying: Vec<_> = state
         .heard
@@ -203,11 +232,8 @@ fn check_survivors(
     if !is_two_thirds(here, all) {
         let message =
             format!("too few of those who stay are running; missing: {}", missing.join(", "));
-        return Err(ApiError::unprocessable(
-            "too_few",
-            message,
-            "wait until they run, or name them too if they are gone for good",
-        ));
+        let action = "wait until they run, or name them too if they are gone for good";
+        return Err(ApiError::unprocessable("too_few", message, action));
     }
     Ok(staying.len())
 }

@@ -1,15 +1,25 @@
-//! The routes that need no token and tell of members: health, and what the page shows to everybody.
+//! The routes about the node itself: its health, status and peers, and the overview that the page
+//! shows. Clients without a token get no addresses or paths.
 
+use hypernode_core::membership::admission::Admission;
 use hypernode_core::monitor::health::Verdict;
+use hypernode_core::node::SwitchStatus;
 use serde::Serialize;
 
 use super::access::Access;
-use super::answer::{Answered, failed, ok, status_code, unreadable};
+use super::answer::{ApiResult, ok, status_code};
 use super::error::ApiError;
-use super::query::{no_query, numbers};
+use super::request::ApiRequest;
 use super::service::Service;
+use super::spaces;
+use crate::shell::disk::status_history::HOURS;
 use crate::shell::host::tasks::TaskReport;
-use crate::shell::http::document::{DaysDocument, OverviewDocument, health_of, without_places};
+use crate::shell::http::document::{
+    AwayDocument, DaysDocument, HaltDocument, OverviewDocument, PeersDocument, SpacesDocument,
+    StatusDocument, WatchDocument, WithReach, health_of, without_places,
+};
+
+const HISTORY_HOURS_DEFAULT: u64 = 24;
 
 #[derive(Serialize)]
 struct Overview {
@@ -19,63 +29,106 @@ struct Overview {
     verdict: Verdict,
     #[serde(flatten)]
     known: OverviewDocument,
-    /// Those that are down, or were.
+    /// The background tasks that are down, or have been restarted.
     tasks: Vec<TaskReport>,
-    /// Of the newest traffic.
+    /// The id of the newest entry of the traffic, which the page sends back as `after`.
     last_id: u64,
 }
 
-/// `/health` for a client without a token.
-pub fn health(service: &Service, query: &str) -> Answered {
-    no_query(query)?;
-    let verdict = judge(service, Access::None);
+pub fn health(request: &ApiRequest<'_>) -> ApiResult {
+    let verdict = visible_health(request.service, request.client.access);
     let status = status_code(verdict.health);
     ok("hypernode.health/1", verdict).map(|(_, json)| (status, json))
 }
 
-/// All that the page shows each second.
-pub fn read(service: &Service, access: Access, query: &str) -> Answered {
-    let after = numbers(query, &["after"])?.get("after").copied();
+/// Answers with everything that the page refreshes each second.
+pub fn overview(request: &ApiRequest<'_>) -> ApiResult {
+    let access = request.client.access;
+    let after = request.query.number("after");
     let (engine, now, traffic) =
-        (service.context.engine.borrow(), service.context.clock.now(), service.traffic.borrow());
+        (request.engine(), request.now(), request.service.traffic.borrow());
     let network = engine.network();
     let read = |node| {
         engine.read(|db| OverviewDocument::new(db, (node, network), now, &traffic.after(after)))
     };
-    let known =
-        engine.node().ok().map(read).transpose().map_err(|error| hidden(unreadable(error)))?;
+    let known = engine.node().ok().map(read).transpose().map_err(hide_cause)?;
     let known = known.unwrap_or_else(|| OverviewDocument::bare(network, now));
-    let (version, verdict) = (env!("CARGO_PKG_VERSION"), judge(service, access));
-    let mut tasks = service.tasks.reports();
+    let (version, verdict) = (env!("CARGO_PKG_VERSION"), visible_health(request.service, access));
+    let mut tasks = request.service.tasks.reports();
     tasks.retain(|it| it.sentence().is_some());
     for cause in
         tasks.iter_mut().filter_map(|it| it.down.as_mut()).filter(|_| access == Access::None)
     {
-        // It may name a path.
+        // The cause may name a path, which a client without a token must not see.
         "`hypernode status` says why".clone_into(cause);
     }
-    ok(
-        "hypernode.overview/1",
-        Overview { version, access, verdict, known, tasks, last_id: traffic.last_id() },
-    )
+    let document = Overview { version, access, verdict, known, tasks, last_id: traffic.last_id() };
+    ok("hypernode.overview/1", document)
 }
 
 /// The members' last 30 days.
-pub fn days(service: &Service, query: &str) -> Answered {
-    no_query(query)?;
-    let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
-    let node = engine.node().map_err(|failure| hidden(failed(failure)))?;
+pub fn days(request: &ApiRequest<'_>) -> ApiResult {
+    let (engine, now) = (request.engine(), request.now());
+    let node = engine.node().map_err(hide_cause)?;
     let days = engine.read(|db| DaysDocument::read(db, (node, engine.network()), now));
-    ok("hypernode.days/1", days.map_err(|error| hidden(unreadable(error)))?)
+    ok("hypernode.days/1", days.map_err(hide_cause)?)
 }
 
-fn judge(service: &Service, access: Access) -> Verdict {
+pub fn status(request: &ApiRequest<'_>) -> ApiResult {
+    #[derive(Serialize)]
+    struct Status {
+        #[serde(flatten)]
+        node: StatusDocument,
+        admission: Option<Admission>,
+        switch: Option<SwitchStatus>,
+        #[serde(flatten)]
+        spaces: SpacesDocument,
+        tasks: Vec<TaskReport>,
+        away: Vec<AwayDocument>,
+    }
+    let (spaces, tasks) = (spaces::list(request.service), request.service.tasks.reports());
+    let (engine, now) = (request.engine(), request.now());
+    let status = engine.status(now);
+    let verdict = health_of(&engine, &status);
+    let admission = engine.node().ok().and_then(|node| node.own_admission());
+    let away = engine.node().map_or(Vec::new(), |it| WatchDocument::new(it, now.wall, &[]).away);
+    let node = StatusDocument::new(status, &request.context.refused.counts(), now.mono.0);
+    let node = StatusDocument { verdict, ..node };
+    let switch = engine.node().ok().and_then(|node| node.switch_status(now));
+    ok("hypernode.status/1", Status { node, admission, switch, spaces, tasks, away })
+}
+
+pub fn halt(request: &ApiRequest<'_>) -> ApiResult {
+    let engine = request.engine();
+    let node = engine.node()?;
+    ok("hypernode.halt/1", HaltDocument::new(node.halted()))
+}
+
+pub fn peers(request: &ApiRequest<'_>) -> ApiResult {
+    let engine = request.engine();
+    let node = engine.node()?;
+    let now = request.now();
+    let mut ended = node.ended(now);
+    ended.extend(request.context.refused.ended(engine.network()));
+    ended.sort_by_key(|end| end.ended_ms);
+    let (peers, banned) = (node.peers(now), node.banned(now));
+    let document = PeersDocument { peers, ended, banned, unreached: node.unreached() };
+    ok("hypernode.peers/1", WithReach { document, reach: node.reach() })
+}
+
+pub fn history(request: &ApiRequest<'_>) -> ApiResult {
+    let hours = request.query.count("hours", HISTORY_HOURS_DEFAULT, HOURS)?;
+    let document = request.service.history.borrow().document(request.now().wall, hours)?;
+    ok("hypernode.history/1", document)
+}
+
+fn visible_health(service: &Service, access: Access) -> Verdict {
     let engine = service.context.engine.borrow();
     let verdict = health_of(&engine, &engine.status(service.context.clock.now()));
     if access == Access::None { without_places(verdict) } else { verdict }
 }
 
-/// The cause may name a path.
-fn hidden(error: ApiError) -> ApiError {
-    ApiError { message: "the node cannot read its database".to_owned(), ..error }
+/// Replaces the message of a storage error, which may name a path.
+fn hide_cause(error: impl Into<ApiError>) -> ApiError {
+    ApiError { message: "the node cannot read its database".to_owned(), ..error.into() }
 }

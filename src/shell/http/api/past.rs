@@ -1,4 +1,4 @@
-//! The answers for what is pruned, or has not been fetched yet.
+//! The errors for blocks and records that are pruned, or have not been fetched yet.
 
 use std::ops::Range;
 
@@ -8,11 +8,10 @@ use hypernode_core::contract::status::Fetching;
 use hypernode_core::contract::tables::{self, Reader};
 use hypernode_core::types::clock::{Height, Round};
 
-use super::answer::{failed, unreadable};
 use super::error::ApiError;
 use crate::shell::engine::Engine;
 
-/// So many members that have a block are named.
+/// The most members that an error names as still having a pruned block.
 const HOLDERS_MAX: usize = 3;
 
 /// Fails if one of these blocks is pruned.
@@ -21,33 +20,32 @@ pub fn require_blocks(engine: &Engine, heights: Range<u64>) -> Result<(), ApiErr
         let below = heights.start.max(1)..heights.end.min(Floor::of(db).height.0);
         below.map(Height).find(|height| tables::main_hash(db, *height).is_none())
     };
-    match engine.read(missing).map_err(unreadable)? {
-        Some(height) => Err(gone(engine, &format!("block {height}"), height)),
+    match engine.read(missing)? {
+        Some(height) => Err(pruned_error(engine, &format!("block {height}"), height)),
         None => Ok(()),
     }
 }
 
 /// Fails if blocks of this round may be pruned.
 pub fn require_round(engine: &Engine, round: Round) -> Result<(), ApiError> {
-    match engine.read(|db| pruned::is_round_below(db, round)).map_err(unreadable)? {
-        true => Err(gone(engine, &format!("round {round}"), Height(1))),
+    match engine.read(|db| pruned::is_round_below(db, round))? {
+        true => Err(pruned_error(engine, &format!("round {round}"), Height(1))),
         false => Ok(()),
     }
 }
 
 /// Fails if records from this height on are still being fetched.
 pub fn require_records(engine: &Engine, from: Height) -> Result<(), ApiError> {
-    let missing = engine.read(pruned::missing_records).map_err(unreadable)?;
+    let missing = engine.read(pruned::missing_records)?;
     let Some((until, Fetching { have, all })) = missing.filter(|(until, _)| from <= *until) else {
         return Ok(());
     };
-    let error = ApiError::new(
-        StatusCode::SERVICE_UNAVAILABLE,
+    let error = ApiError::unavailable(
         "fetching_records",
         format!(
             "the records up to block {until} are still being fetched: {have} of {all} are here"
         ),
-        format!(
+        &format!(
             "try again when `hypernode status` no longer says so, or read from block {} on",
             until.next()
         ),
@@ -55,12 +53,13 @@ pub fn require_records(engine: &Engine, from: Height) -> Result<(), ApiError> {
     Err(ApiError { retry_after: Some(5), ..error })
 }
 
-/// Says that something is pruned, and who has all blocks from a height on.
-pub fn gone(engine: &Engine, what: &str, height: Height) -> ApiError {
+/// The error which says that `what` is pruned. It names members that have all blocks from `height`
+/// on.
+pub fn pruned_error(engine: &Engine, what: &str, height: Height) -> ApiError {
     let (node, floor) = match (engine.node(), engine.read(Floor::of)) {
         (Ok(node), Ok(floor)) => (node, floor),
-        (Err(failure), _) => return failed(failure),
-        (_, Err(error)) => return unreadable(error),
+        (Err(failure), _) => return failure.into(),
+        (_, Err(error)) => return error.into(),
     };
     let Floor { height: first, seal, .. } = floor;
     let message = format!(

@@ -4,25 +4,25 @@ use std::net::IpAddr;
 
 use hypernode_core::types::endpoint::Endpoint;
 
-/// The port where only an address is configured.
+/// The default port, used if the configuration gives only an address.
 pub const PORT: u16 = 8080;
 
-/// What the owner has configured.
+/// The configuration of the API's TCP port.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HttpPort {
     pub at: Endpoint,
     /// Whether only clients in the home network are answered.
     pub is_home_only: bool,
-    /// Further names under which it is asked, in small letters.
+    /// Further host names that requests may use (`http_names`), in lower case.
     pub names: Vec<String>,
 }
 
 impl HttpPort {
-    /// Whether a client is answered that has connected to our address `own`.
+    /// Whether the port answers this client, which has connected to our address `own`.
     pub fn serves(&self, client: IpAddr, own: IpAddr) -> bool {
         let is_home = match (client.to_canonical(), own) {
             (IpAddr::V4(ip), _) => ip.is_loopback() || ip.is_private() || ip.is_link_local(),
-            // At home, IPv6 addresses are public ones of the same network.
+            // Devices in a home network have public IPv6 addresses in the same /64.
             (IpAddr::V6(ip), own) => {
                 let is_neighbour =
                     matches!(own, IpAddr::V6(own) if own.segments()[..4] == ip.segments()[..4]);

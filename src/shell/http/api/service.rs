@@ -1,44 +1,41 @@
 //! What all connections of the API share.
 
 use std::cell::{Cell, RefCell};
-use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 use std::rc::Rc;
 use std::time::Duration;
 
-use hyper::StatusCode;
 use hypernode_core::node::Node;
 use hypernode_core::types::clock::{Height, Monotonic};
-use hypernode_runner::Report;
+use hypernode_http::server::Connection;
 use smol::Timer;
 use smol::channel::{Receiver, Sender};
-use smol::lock::Mutex;
-use smol::lock::Semaphore;
+use smol::lock::{Mutex, Semaphore};
 
-use super::context::ApiContext;
+use super::ApiContext;
 use super::error::ApiError;
 use super::history::History;
 use super::port::HttpPort;
 use crate::shell::disk::tokens::Tokens;
 use crate::shell::host::tasks::Tasks;
 use block_cache::BlockCache;
-use space_watch::SpaceWatch;
-use store_link::StoreLink;
+use space_watch::{Reports, SpaceWatch};
 use traffic::Traffic;
 
 pub mod block_cache;
 pub mod space_watch;
-pub mod store_link;
 mod traffic;
 
-/// Streams, and writers that wait for a seal.
-pub const LONG_MAX: usize = 256;
-/// Long bodies of writers that are read at the same time. Others wait.
+/// The most long-lived connections, such as streams and writers that wait for a seal.
+pub const LONG_LIVED_MAX: usize = 256;
+/// The most long bodies with records that are read at the same time. Further writers wait.
 pub const LONG_BODIES_MAX: usize = 4;
-/// After so many milliseconds of work for the port and for streams, they pause for as long.
-const WORK_MS: u64 = 4;
+/// The most long requests to the key-value store at the same time. Further ones wait.
+pub const STORE_BODIES_MAX: usize = 16;
+/// Once clients have caused this much work, their work pauses for as long as it took.
+const WORK_SLICE_MS: u64 = 4;
 
-/// The state of the API beside that of the node.
+/// The state that all connections of the API share.
 pub struct Service {
     pub context: ApiContext,
     pub port: RefCell<Option<Rc<HttpPort>>>,
@@ -48,23 +45,28 @@ pub struct Service {
     pub long_bodies: Semaphore,
     pub data_dir: Option<PathBuf>,
     /// The last report of each key space, and when it came.
-    pub spaces: RefCell<BTreeMap<String, (Report, Monotonic)>>,
+    pub spaces: RefCell<Reports>,
     pub space_watch: RefCell<SpaceWatch>,
-    pub store: StoreLink,
+    /// Closed when the key-value store is first needed. Nothing is ever sent.
+    pub store_start: (Sender<()>, Receiver<()>),
+    pub store_bodies: Semaphore,
+    /// Held while an answer of the store is read. They can be long, so we read one at a time.
+    pub store_reading: Mutex<()>,
     pub tasks: Tasks,
     tokens: Option<Tokens>,
-    /// Each long connection holds a copy.
-    long: Rc<()>,
+    /// Each long-lived connection holds a clone, so the reference count gives their number. It
+    /// never exceeds `LONG_LIVED_MAX` + 1.
+    long_lived: Rc<()>,
     sealed: Cell<Height>,
     round_seal: Cell<u64>,
-    /// Nothing is ever sent. The sender is dropped at each seal, which wakes all who listen.
+    /// Wakes all who wait for a seal. Nothing is ever sent: the channel is closed and replaced at
+    /// each seal.
     seal_signal: RefCell<(Sender<()>, Receiver<()>)>,
     /// Milliseconds of work since the last pause.
-    worked: Mutex<u64>,
+    worked_ms: Mutex<u64>,
 }
 
 impl Service {
-    /// For a node with this data directory.
     pub fn new(context: ApiContext, data_dir: Option<&Path>) -> Service {
         Service {
             port: RefCell::default(),
@@ -75,19 +77,22 @@ impl Service {
             data_dir: data_dir.map(Path::to_owned),
             spaces: RefCell::default(),
             space_watch: RefCell::default(),
-            store: StoreLink::default(),
+            store_start: smol::channel::bounded(1),
+            store_bodies: Semaphore::new(STORE_BODIES_MAX),
+            store_reading: Mutex::new(()),
             tasks: Tasks::default(),
             tokens: data_dir.map(Tokens::of),
-            long: Rc::new(()),
+            long_lived: Rc::new(()),
             sealed: Cell::default(),
             round_seal: Cell::default(),
             seal_signal: RefCell::new(smol::channel::bounded(1)),
-            worked: Mutex::new(0),
+            worked_ms: Mutex::new(0),
             context,
         }
     }
 
-    /// Called after each input of the node.
+    /// Signals a new seal to waiting clients, and updates the history. Called after each input of
+    /// the node.
     pub fn tick(&self, now: Monotonic) {
         let newest = |node: &Node| (node.sealed_height(), node.newest_seal().index);
         let (sealed, round_seal) = self.context.engine.borrow().node().ok().map(newest).unzip();
@@ -100,47 +105,47 @@ impl Service {
         self.history.borrow_mut().tick(&self.context, now);
     }
 
-    /// Ends at the first seal after this call.
+    /// A future that completes at the first seal after this call.
     pub fn next_seal(&self) -> impl Future<Output = ()> + use<> {
         let signal = self.seal_signal.borrow().1.clone();
         async move { signal.recv().await.unwrap_or_default() }
     }
 
     /// Does a piece of work for a client. Clients take turns and get half of the time at most, so that no number of them delays a vote.
-    pub async fn in_turn<T>(&self, work: impl FnOnce() -> T) -> T {
-        let mut worked = self.worked.lock().await;
-        if *worked >= WORK_MS {
-            Timer::after(Duration::from_millis(*worked)).await;
-            *worked = 0;
+    pub async fn throttle<T>(&self, work: impl FnOnce() -> T) -> T {
+        let mut worked_ms = self.worked_ms.lock().await;
+        if *worked_ms >= WORK_SLICE_MS {
+            Timer::after(Duration::from_millis(*worked_ms)).await;
+            *worked_ms = 0;
         }
         let begun = self.context.clock.now().mono;
         let result = work();
-        // Short pieces count as 0 or 1, and so add up rightly on average.
-        *worked += self.context.clock.now().mono.since(begun);
+        // Work of under a millisecond counts as 0 or 1, which is right on average.
+        *worked_ms += self.context.clock.now().mono.since(begun);
         result
     }
 
-    /// A place for a connection that waits for seals, for as long as the result is held.
-    pub fn take_long_place(&self) -> Result<Rc<()>, ApiError> {
-        if self.long_connections() < LONG_MAX {
-            return Ok(Rc::clone(&self.long));
+    /// Counts a connection as long-lived until it closes. Fails if there are too many of those.
+    pub fn mark_long_lived(&self, connection: &Connection) -> Result<(), ApiError> {
+        debug_assert!(self.long_lived_count() <= LONG_LIVED_MAX);
+        if self.long_lived_count() < LONG_LIVED_MAX {
+            connection.long_lived.get_or_init(|| Rc::clone(&self.long_lived));
+            return Ok(());
         }
-        let message = format!("{LONG_MAX} clients wait for seals already");
-        let error = ApiError::new(
-            StatusCode::SERVICE_UNAVAILABLE,
-            "busy",
-            message,
-            "close a stream, or try again later",
-        );
+        let message = format!("{LONG_LIVED_MAX} clients wait for seals already");
+        let error = ApiError::unavailable("busy", message, "close a stream, or try again later");
         Err(ApiError { retry_after: Some(5), ..error })
     }
 
-    /// How many such places are taken.
-    pub fn long_connections(&self) -> usize {
-        Rc::strong_count(&self.long) - 1
+    pub fn long_lived_count(&self) -> usize {
+        Rc::strong_count(&self.long_lived) - 1
     }
 
-    /// The node's tokens.
+    /// Lets the key-value store start, unless it has started already.
+    pub fn start_store(&self) {
+        self.store_start.0.close();
+    }
+
     pub fn tokens(&self) -> Result<&Tokens, ApiError> {
         self.tokens.as_ref().ok_or_else(|| ApiError::not_found("this API has no tokens"))
     }

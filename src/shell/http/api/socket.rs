@@ -15,23 +15,23 @@ use crate::shell::disk::file_permissions;
 
 /// Longest path of a Unix socket, in bytes: the kernel has 108, one of them a zero.
 pub const SOCKET_PATH_MAX: usize = 107;
-/// For the node's user and group.
+/// Only the node's user and group may use the socket.
 const SOCKET_MODE: u32 = 0o660;
-/// Connections that wait to be accepted.
+/// The most connections that may wait to be accepted.
 const BACKLOG: i32 = 256;
 
-/// Why there is no API.
+/// Why the API's socket could not be created.
 #[derive(Debug)]
 pub enum SocketError {
     /// A socket's path has at most 107 bytes.
     TooLong {
         path: PathBuf,
     },
-    /// Something else has this name.
+    /// The path exists, and is not a socket.
     NoSocket {
         path: PathBuf,
     },
-    /// Another process answers there.
+    /// Another process listens on the socket.
     InUse {
         path: PathBuf,
     },
@@ -41,7 +41,8 @@ pub enum SocketError {
     },
 }
 
-/// Makes the socket. The caller holds the data directory, so that a socket nobody answers is a leftover.
+/// Creates the API's socket. The caller has locked the data directory, so an existing socket on
+/// which nobody listens is a leftover, and is replaced.
 pub fn bind(path: &Path) -> Result<UnixListener, SocketError> {
     let failed = |error| SocketError::Io { path: path.to_owned(), error };
     if path.as_os_str().len() > SOCKET_PATH_MAX {
@@ -54,17 +55,17 @@ pub fn bind(path: &Path) -> Result<UnixListener, SocketError> {
         Ok(_) if std::os::unix::net::UnixStream::connect(path).is_ok() => {
             return Err(SocketError::InUse { path: path.to_owned() });
         }
-        Ok(_) => std::fs::remove_file(path).map_err(failed)?,
+        Ok(_) => std::fs::remove_file(path)?,
         Err(error) if error.kind() == io::ErrorKind::NotFound => {}
         Err(error) => return Err(failed(error)),
     }
-    let listener = make(path).map_err(failed)?;
+    let listener = create_socket(path)?;
     Async::new(listener).map(UnixListener::from).map_err(failed)
 }
 
-/// A socket that is never open to others: its name appears with the mode that the socket has by then, and the umask of
-/// the process, which all threads share, stays as it is.
-fn make(path: &Path) -> io::Result<std::os::unix::net::UnixListener> {
+/// Creates a socket that other users cannot open at any moment. The mode is set before the socket
+/// gets its name, which avoids changing the umask that all threads share.
+fn create_socket(path: &Path) -> io::Result<std::os::unix::net::UnixListener> {
     let (flags, address) = (SocketFlags::CLOEXEC, SocketAddrUnix::new(path)?);
     let socket = net::socket_with(AddressFamily::UNIX, SocketType::STREAM, flags, None)?;
     rustix::fs::fchmod(&socket, Mode::from_raw_mode(SOCKET_MODE))?;

@@ -1,4 +1,5 @@
-//! The part of the API for programs beside the node: fresh reads, how their key spaces are, and snapshots.
+//! The routes for programs beside the node: fresh reads, reports on their key spaces, and
+//! snapshots.
 
 use std::path::Path;
 
@@ -18,31 +19,32 @@ use hypernode_core::types::network::Source;
 use hypernode_runner::{Outlook, Phase, Report};
 use serde_json::json;
 
-use super::answer::{Answered, ask, failed, ok, parse, unreadable};
+use super::access::Access;
+use super::answer::{ApiResult, ask, ok};
+use super::request::ApiRequest;
 use super::service::Service;
-use super::{ApiContext, ApiError, query, writing};
+use super::service::space_watch::SILENT_MS;
+use super::{ApiContext, ApiError, troubles, writing};
 use crate::shell::disk::snapshot_file;
 use crate::shell::http::document::{RootDocument, SpaceDocument, SpacesDocument};
 
-/// The key spaces that are remembered. Beyond that the one that was heard of longest ago is forgotten.
+/// The most key spaces whose reports are kept. Beyond that, the oldest report is evicted.
 const SPACES_MAX: usize = 64;
-/// A program reports every five seconds. After so long without a report it counts as stopped, and later it is forgotten.
-const SILENT_MS: u64 = 15_000;
-const FORGOTTEN_MS: u64 = 24 * 3_600_000;
-/// A program is told of so many snapshots.
+/// A key space is no longer listed after this time without a report.
+const REPORT_EXPIRY_MS: u64 = 24 * 3_600_000;
+/// The most snapshots that the answer to a report lists.
 const SNAPSHOTS_MAX: usize = 3;
-/// Voters that are away do not come back within a moment.
+/// The `Retry-After` of a fresh read while voters are away, who will not be back at once.
 const AWAY_RETRY_SECONDS: u64 = 30;
 
-/// `GET /v1/fresh`.
-pub async fn fresh(context: &ApiContext) -> Answered {
+/// Asks the voters for a height above which nothing was final anywhere.
+pub async fn fresh(request: &ApiRequest<'_>) -> ApiResult {
+    request.connection.is_queued.set(true);
     // A program that could read but not write would look healthy.
-    need_rules_2(context)?;
-    let Answer::Fresh(Some(height)) = ask(context, Request::Fresh).await? else {
-        let engine = context.engine.borrow();
-        return Err(no_quorum(
-            engine.node().map_err(failed)?.fresh_read_failure(context.clock.now()),
-        ));
+    require_rules_2(request.context)?;
+    let Answer::Fresh(Some(height)) = ask(request.context, Request::Fresh).await? else {
+        let engine = request.engine();
+        return Err(no_quorum(engine.node()?.fresh_read_failure(request.now())));
     };
     ok("hypernode.fresh/1", json!({ "height": height }))
 }
@@ -67,85 +69,73 @@ fn no_quorum(failure: FreshReadFailure) -> ApiError {
         ),
         _ => ("too few voters answer", "`hypernode peers` shows how slow they are", Some(1)),
     };
-    ApiError { retry_after, ..unavailable("no_quorum", message, action) }
+    ApiError { retry_after, ..ApiError::unavailable("no_quorum", message, action) }
 }
 
-/// No call can be written before.
-pub(super) fn need_rules_2(context: &ApiContext) -> Result<(), ApiError> {
-    if context.engine.borrow().node().map_err(failed)?.sealed_state().has_rules_2() {
+/// Fails unless the network has rules 2, without which programs cannot write calls.
+pub(super) fn require_rules_2(context: &ApiContext) -> Result<(), ApiError> {
+    if context.engine.borrow().node()?.sealed_state().has_rules_2() {
         return Ok(());
     }
     let action = "`hypernode status` says how far the network is";
-    Err(unavailable("rules_1", "the key-value store and other programs need rules 2", action))
+    let message = "the key-value store and other programs need rules 2";
+    Err(ApiError::unavailable("rules_1", message, action))
 }
 
-/// `POST /v1/spaces`.
-pub fn report(service: &Service, body: &[u8]) -> Answered {
-    let report: Report = parse(body, "bad_report")?;
-    let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
+/// Stores a program's report on its key space, and answers with the voters and the agreed
+/// snapshots.
+pub fn report(request: &ApiRequest<'_>) -> ApiResult {
+    let answer = store_report(request);
+    troubles::check_spaces(request.service);
+    answer
+}
+
+fn store_report(request: &ApiRequest<'_>) -> ApiResult {
+    let report: Report = request.json("bad_report")?;
+    let (engine, now) = (request.engine(), request.now());
     if !snapshot::is_topic_of_calls(&report.topic) {
         return Err(ApiError::bad("bad_report", "the topic of a key space is PROGRAM:NAME"));
     }
-    let (topic, mut reports) = (report.topic.clone(), service.spaces.borrow_mut());
+    let (topic, mut reports) = (report.topic.clone(), request.service.spaces.borrow_mut());
     reports.insert(topic.clone(), (report, now.mono));
-    if let Some(oldest) = reports
-        .iter()
-        .min_by_key(|it| it.1.1)
-        .filter(|_| reports.len() > SPACES_MAX)
-        .map(|it| it.0.clone())
-    {
-        reports.remove(&oldest);
+    if reports.len() > SPACES_MAX {
+        let oldest = reports.iter().min_by_key(|(_, (_, at))| *at).map(|it| it.0.clone());
+        reports.remove(&oldest.expect("there are reports"));
     }
     let agreed = |db: &dyn Reader| {
         let gone = snapshot::calls_gone_below(db, &topic);
         snapshot::snapshots(db, &topic)
             .take(SNAPSHOTS_MAX)
             .filter(|it| it.height >= gone)
-            .map(of_runner)
+            .map(to_runner_snapshot)
             .collect()
     };
-    let node = engine.node().map_err(failed)?;
-    let voters = node
-        .sealed_state()
-        .voters
-        .iter()
-        .map(|it| (it.public_key.to_string(), u64::from(it.weight)))
-        .collect();
+    let node = engine.node()?;
+    let voters = node.sealed_state().voters.iter();
+    let voters = voters.map(|it| (it.public_key.to_string(), u64::from(it.weight))).collect();
     let members = node.sealed_state().registry.iter().map(|it| u64::from(it.weight));
     let members_weight = (engine.network().source == Source::Members).then(|| members.sum());
     let status = node.status(now);
     let beat_ms = status.beats.map_or(1, |it| it.beat_rounds) * status.round_ms;
-    ok(
-        "hypernode.outlook/1",
-        Outlook {
-            voters,
-            members_weight,
-            beat_ms,
-            snapshots: engine.read(agreed).map_err(unreadable)?,
-        },
-    )
+    let snapshots = engine.read(agreed)?;
+    ok("hypernode.outlook/1", Outlook { voters, members_weight, beat_ms, snapshots })
 }
 
-fn of_runner(
-    Snapshot { topic, height, records, bytes, root }: Snapshot,
-) -> hypernode_runner::Snapshot {
-    hypernode_runner::Snapshot {
-        topic,
-        height: height.0,
-        records,
-        bytes,
-        root: hex::encode(&root.0),
-    }
+fn to_runner_snapshot(snapshot: Snapshot) -> hypernode_runner::Snapshot {
+    let Snapshot { topic, height: Height(height), records, bytes, root } = snapshot;
+    hypernode_runner::Snapshot { topic, height, records, bytes, root: hex::encode(&root.0) }
 }
 
-/// `GET /v1/spaces`. Programs on this machine are told where their directories belong. With `height` a program learns whether its
-/// state belongs to our chain.
-pub fn read(service: &Service, is_owner: bool, query: &str) -> Answered {
-    let height = query::numbers(query, &["height"])?.get("height").copied().map(Height);
-    let data_dir =
-        service.data_dir.as_ref().filter(|_| is_owner).and_then(|it| it.canonicalize().ok());
-    let (spaces, data_dir) = (list(service).spaces, data_dir.as_deref().and_then(Path::to_str));
-    let engine = service.context.engine.borrow();
+/// Lists the key spaces. Clients on the socket also get the data directory. With `height`, a
+/// program gets the hash of that block, to check that its state belongs to our chain.
+pub fn read(request: &ApiRequest<'_>) -> ApiResult {
+    let height = request.query.number("height").map(Height);
+    let is_owner = request.client.access == Access::Owner;
+    let data_dir = request.service.data_dir.as_ref().filter(|_| is_owner);
+    let data_dir = data_dir.and_then(|it| it.canonicalize().ok());
+    let (spaces, data_dir) =
+        (list(request.service).spaces, data_dir.as_deref().and_then(Path::to_str));
+    let engine = request.engine();
     let node = engine.node().ok();
     let final_height = node.map(Node::sealed_height);
     let height = height.filter(|it| Some(*it) <= final_height);
@@ -165,11 +155,8 @@ pub fn read(service: &Service, is_owner: bool, query: &str) -> Answered {
 
 /// The key spaces that have reported since the node has started.
 pub fn list(service: &Service) -> SpacesDocument {
-    let (engine, now, reports) = (
-        service.context.engine.borrow(),
-        service.context.clock.now().mono,
-        service.spaces.borrow(),
-    );
+    let engine = service.context.engine.borrow();
+    let now = service.context.clock.now().mono;
     let document = |(report, at): &(Report, Monotonic)| {
         let Report { topic, mut phase, mut reason, height, bytes, agreement, recovered_at } =
             report.clone();
@@ -184,8 +171,8 @@ pub fn list(service: &Service) -> SpacesDocument {
         let root = agreement.map(|it| RootDocument {
             height: it.height,
             hash: it.root,
-            agree: called(engine.names(), it.same),
-            differ: called(engine.names(), it.other),
+            agree: member_names(engine.names(), it.same),
+            differ: member_names(engine.names(), it.other),
         });
         let read = |db: &dyn Reader| {
             (
@@ -206,74 +193,57 @@ pub fn list(service: &Service) -> SpacesDocument {
             calls_gone_below,
         }
     };
-    SpacesDocument {
-        spaces: reports
-            .values()
-            .filter(|it| now.since(it.1) < FORGOTTEN_MS)
-            .map(document)
-            .collect(),
-    }
+    let reports = service.spaces.borrow();
+    let recent = reports.values().filter(|it| now.since(it.1) < REPORT_EXPIRY_MS);
+    SpacesDocument { spaces: recent.map(document).collect() }
 }
 
-fn called(names: Names<'_>, keys: Vec<String>) -> Vec<String> {
+fn member_names(names: Names<'_>, keys: Vec<String>) -> Vec<String> {
     let members = keys.iter().filter_map(|key| key.parse().ok()).map(|key| names.of(&key));
     let mut called: Vec<String> = members.map(|(address, name)| title(name, &address)).collect();
     called.sort();
     called
 }
 
-/// `POST /v1/snapshots`: writes the record that says this member holds one. Others will rely on it, so it must be here.
-pub async fn hold(service: &Service, body: &[u8]) -> Answered {
-    let said: Snapshot = parse(body, "bad_snapshot")?;
-    if service
-        .data_dir
-        .as_ref()
-        .and_then(|dir| snapshot_file::length(dir, &said.topic, said.height))
-        != Some(said.bytes)
-    {
+/// Writes the record that says that this member holds a snapshot. Others will rely on that, so the
+/// file must exist.
+pub async fn announce_snapshot(request: &ApiRequest<'_>) -> ApiResult {
+    let held: Snapshot = request.json("bad_snapshot")?;
+    let data_dir = request.service.data_dir.as_ref();
+    let length = data_dir.and_then(|dir| snapshot_file::length(dir, &held.topic, held.height));
+    if length != Some(held.bytes) {
         let action = "keep the key space in programs/ in the node's data directory";
-        return Err(ApiError::unprocessable(
-            "no_snapshot",
-            "the node cannot read this snapshot",
-            action,
-        ));
+        let message = "the node cannot read this snapshot";
+        return Err(ApiError::unprocessable("no_snapshot", message, action));
     }
-    let content = said.to_text();
+    let content = held.to_text();
     let key = Some(hash("snapshot held", &[content.as_bytes()]));
     let order = WriteOrder { topic: snapshot::TOPIC.to_owned(), content, number: None, key };
-    writing::place(&service.context, vec![order], true).await?.answer(&service.context)
+    writing::submit(request.context, vec![order], true).await?.answer(request.context)
 }
 
-/// `GET /v1/snapshots`: fetches a part of one from another member.
-pub async fn part(context: &ApiContext, query: &str) -> Result<Vec<u8>, ApiError> {
-    let numbers = query::numbers_beside(query, &["height", "part", "source"], &["topic"])?;
-    let number = |name: &str| numbers.get(name).copied().unwrap_or(0);
-    let topic = query::text(query, "topic")?.filter(|it| snapshot::is_topic_of_calls(it));
-    let topic = topic
-        .ok_or_else(|| ApiError::bad("bad_query", "the topic of a key space is PROGRAM:NAME"))?;
+/// Fetches a part of a snapshot from another member.
+pub async fn fetch_snapshot_part(request: &ApiRequest<'_>) -> ApiResult {
+    request.service.mark_long_lived(request.connection)?;
+    let number = |name: &str| request.query.number(name).unwrap_or(0);
+    let topic = request.query.text("topic")?.filter(|it| snapshot::is_topic_of_calls(it));
+    let topic =
+        topic.ok_or_else(|| ApiError::bad_query("the topic of a key space is PROGRAM:NAME"))?;
     let part = SnapshotPart {
         topic,
         height: Height(number("height")),
         number: number("part").try_into().unwrap_or(u32::MAX),
     };
-    let request = Request::SnapshotPart {
+    let fetch = Request::SnapshotPart {
         part: Box::new(part),
         source: number("source").try_into().unwrap_or(0),
     };
-    let Answer::SnapshotPart(Some(bytes)) = ask(context, request).await? else {
-        return Err(unavailable(
+    let Answer::SnapshotPart(Some(bytes)) = ask(request.context, fetch).await? else {
+        return Err(ApiError::unavailable(
             "no_snapshot",
             "the member that was asked does not send it",
             "ask with another source",
         ));
     };
-    Ok(bytes)
-}
-
-pub(super) fn unavailable(
-    code: &'static str,
-    message: impl Into<String>,
-    action: &str,
-) -> ApiError {
-    ApiError::new(StatusCode::SERVICE_UNAVAILABLE, code, message, action)
+    Ok((StatusCode::OK, bytes))
 }

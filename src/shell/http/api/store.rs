@@ -14,65 +14,61 @@ use hypernode_runner::Program;
 use hypernode_runner::http::{self, Server};
 use smol::Timer;
 
-use super::service::Service;
-use super::service::store_link::LONG_BODIES_MAX;
-use super::spaces::{need_rules_2, unavailable};
-use super::{ApiError, query};
+use super::ApiError;
+use super::request::text_option;
+use super::service::{STORE_BODIES_MAX, Service};
+use super::spaces::require_rules_2;
 use crate::shell::host::child;
 use crate::shell::host::tasks::Job;
 
 /// The key space that the node runs itself.
 pub const DEFAULT_SPACE: &str = "default";
-/// The longest request.
+/// The longest body of a request to the store.
 pub const BODY_BYTES_MAX: usize = 128 * 1024;
-pub const MEMORY_BYTES: usize = LONG_BODIES_MAX * BODY_BYTES_MAX + http::ANSWER_BYTES_MAX;
-/// The store gives up a request after 30 seconds.
-pub const ANSWER_MS: u64 = 40_000;
-/// A store that is starting is tried so often, with this pause.
-const TRIES: u32 = 60;
-const PAUSE: Duration = Duration::from_millis(50);
-/// Between two looks whether a store that somebody else has started still runs.
-const LOOK_EVERY: Duration = Duration::from_secs(5);
+pub const MEMORY_BYTES: usize = STORE_BODIES_MAX * BODY_BYTES_MAX + http::ANSWER_BYTES_MAX;
+/// How long a connection may wait for the store, which itself gives up after 30 seconds.
+pub const TIMEOUT_MS: u64 = 40_000;
+/// How often we try to connect to a store that is starting.
+const CONNECT_TRIES: u32 = 60;
+const CONNECT_PAUSE: Duration = Duration::from_millis(50);
+/// How often we check whether a store that somebody else has started still runs.
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 
-/// Whether a path is one of the store's.
-pub fn has(path: &str) -> bool {
-    path.strip_prefix("/v1/kv").is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
-}
-
-/// Once members use the store, all run it. Only then can they compare their states, and let old calls go.
-pub fn look_for_calls(service: &Service) {
+/// Starts the store once any member has used it. Only if all members run it can they compare their
+/// states and prune old calls.
+pub fn start_if_used(service: &Service) {
     let is_used = |topic: String| {
         service.context.engine.borrow().read(|db| RecordIndex::has_topic(db, &topic))
     };
-    if !service.store.unneeded.0.is_closed()
+    if !service.store_start.0.is_closed()
         && topic(DEFAULT_SPACE).is_ok_and(|it| is_used(it).unwrap_or(false))
     {
-        service.store.need();
+        service.start_store();
     }
 }
 
 /// Runs the store from when it is needed, until the future is dropped.
 pub async fn run(service: &Service, mut command: Command) {
-    service.store.unneeded.1.recv().await.unwrap_or_default();
+    service.store_start.1.recv().await.unwrap_or_default();
     let Ok(dir) = directory(service.data_dir.as_deref(), DEFAULT_SPACE) else { return };
     while Server::Space(dir.clone()).answers().await {
-        Timer::after(LOOK_EVERY).await;
+        Timer::after(CHECK_INTERVAL).await;
     }
     service.tasks.run(Job::Store, async || child::run_once(&mut command).await).await;
 }
 
-/// Has the store answer a request. Returns the status, the media type and the body.
-pub async fn pass_on(
+/// Forwards a request to the store. Returns the status, the media type and the body of its answer.
+pub async fn forward(
     service: &Service,
     head: &Parts,
     body: Bytes,
 ) -> Result<(StatusCode, &'static str, Bytes), ApiError> {
-    let name = query::text(head.uri.query().unwrap_or(""), "space")?
+    let name = text_option(head.uri.query().unwrap_or(""), "space")?
         .unwrap_or_else(|| DEFAULT_SPACE.to_owned());
     let store = Server::Space(directory(service.data_dir.as_deref(), &name)?);
-    need_rules_2(&service.context)?;
+    require_rules_2(&service.context)?;
     if name == DEFAULT_SPACE {
-        service.store.need();
+        service.start_store();
     }
     let mut request = Request::builder()
         .method(if head.method == Method::HEAD { &Method::GET } else { &head.method })
@@ -80,24 +76,19 @@ pub async fn pass_on(
     if let Some(key) = head.headers.get("idempotency-key") {
         request = request.header("idempotency-key", key);
     }
-    let is_there = service
-        .spaces
-        .borrow()
-        .get(&topic(&name)?)
-        .is_some_and(|it| it.0.phase == hypernode_runner::Phase::Running);
-    if !is_there && !comes_up(&store, name == DEFAULT_SPACE).await {
+    let phase = service.spaces.borrow().get(&topic(&name)?).map(|(report, _)| report.phase);
+    let is_running = phase == Some(hypernode_runner::Phase::Running);
+    if !is_running && !wait_for_start(&store, name == DEFAULT_SPACE).await {
         return Err(not_running(service, &name));
     }
     let read = async |response: hyper::Response<_>| {
         let is_json =
             response.headers().get(CONTENT_TYPE).is_some_and(|it| it == "application/json");
-        let (status, _turn) = (response.status(), service.store.reading.lock().await);
-        Ok((
-            status,
-            if is_json { "application/json" } else { "application/octet-stream" },
-            http::whole(response).await,
-        ))
+        let (status, _turn) = (response.status(), service.store_reading.lock().await);
+        let media_type = if is_json { "application/json" } else { "application/octet-stream" };
+        Ok((status, media_type, http::whole(response).await))
     };
+    let is_write = hypernode_etcd::is_write(&head.method, head.uri.path());
     match store.ask((request, body), read).await {
         Ok((status, kind, Ok(body))) => Ok((status, kind, body)),
         Ok((_, _, Err(_))) => Err(ApiError::unprocessable(
@@ -105,13 +96,8 @@ pub async fn pass_on(
             "the answer is longer than 4 MiB",
             "ask for less, or on etcd's port",
         )),
-        Err(_)
-            if !store.answers().await
-                && !hypernode_etcd::is_write(&head.method, head.uri.path()) =>
-        {
-            Err(not_running(service, &name))
-        }
-        Err(_) => Err(unavailable(
+        Err(_) if !store.answers().await && !is_write => Err(not_running(service, &name)),
+        Err(_) => Err(ApiError::unavailable(
             "unavailable",
             "the key-value store does not answer",
             "see `hypernode status`; a write may still happen",
@@ -119,12 +105,12 @@ pub async fn pass_on(
     }
 }
 
-async fn comes_up(store: &Server, is_ours: bool) -> bool {
-    for _ in 0..if is_ours { TRIES } else { 1 } {
+async fn wait_for_start(store: &Server, is_ours: bool) -> bool {
+    for _ in 0..if is_ours { CONNECT_TRIES } else { 1 } {
         if store.answers().await {
             return true;
         }
-        Timer::after(PAUSE).await;
+        Timer::after(CONNECT_PAUSE).await;
     }
     false
 }
@@ -136,21 +122,16 @@ fn not_running(service: &Service, name: &str) -> ApiError {
         "the key space {name} does not run on this node{}",
         reason.map(|it| format!(": {it}")).unwrap_or_default()
     );
-    match name {
-        DEFAULT_SPACE => {
-            unavailable("unavailable", message, "see `hypernode status`, and the node's log")
-        }
-        _ => unavailable(
-            "unavailable",
-            message,
-            &format!("run `hypernode kv serve --space {name} --listen off` there"),
-        ),
-    }
+    let action = match name {
+        DEFAULT_SPACE => "see `hypernode status`, and the node's log",
+        _ => &format!("run `hypernode kv serve --space {name} --listen off` there"),
+    };
+    ApiError::unavailable("unavailable", message, action)
 }
 
 fn topic(name: &str) -> Result<String, ApiError> {
     hypernode_runner::topic(Store::NAME, name)
-        .map_err(|why| ApiError::bad("bad_query", format!("space: {why}")))
+        .map_err(|why| ApiError::bad_query(format!("space: {why}")))
 }
 
 fn directory(data_dir: Option<&Path>, name: &str) -> Result<PathBuf, ApiError> {

@@ -1,7 +1,7 @@
 //! Sealed records as server-sent events.
 //!
-//! A stream holds no records, only its place in the chain, and reads on when its client has taken what it got. The id of an event is
-//! that place, and is the same at every node.
+//! A stream holds no records, only its position in the chain, and reads on when its client has
+//! received the last piece. The id of an event is that position, and is the same at every node.
 //!
 //! With `chain=1` comments also name the block of each record, and the height of the switch before any record above it. The runner of
 //! programs needs both.
@@ -21,48 +21,50 @@ use smol::Timer;
 use smol::future::FutureExt;
 
 use super::access::{self, Access, Client};
-use super::answer::{failed, unreadable};
 use super::error::ApiError;
+use super::request::{ApiRequest, parse_number};
 use super::service::block_cache::{self, RecordEvent};
-use super::service::{LONG_MAX, Service};
-use super::{past, query, records};
+use super::service::{LONG_LIVED_MAX, Service};
+use super::{past, records};
 use crate::shell::http::document::{Document, RecordDocument, RecordSearch};
 
-/// Its media type.
-pub const TYPE: &str = "text/event-stream";
-/// A client that takes nothing for so long is cut off. It loses nothing: it can go on from its last id.
+pub const MEDIA_TYPE: &str = "text/event-stream";
+/// A client that reads nothing for this long is disconnected. It can resume from its last id.
 pub const STALL_MS: u64 = 60_000;
-/// The memory of all streams: for each one piece, or the request of a writer that waits; and the cache with a block of 4 MiB.
-pub const MEMORY_BYTES: usize = LONG_MAX * 32 * 1024 + block_cache::BYTES_MAX + (4 << 20);
-/// A piece ends after the event that makes it so long, or after so many blocks.
+/// The memory of all streams. Each long-lived connection holds one piece or one request, and the
+/// cache may hold an extra block of 4 MiB.
+pub const MEMORY_BYTES: usize = LONG_LIVED_MAX * 32 * 1024 + block_cache::BYTES_MAX + (4 << 20);
+/// A stream is sent in pieces. A piece ends with the event that brings it to this length.
 const PIECE_BYTES: usize = 4 * 1024;
 const PIECE_BLOCKS: usize = 16;
-/// After so much silence a comment is sent, so that proxies keep the connection.
-const QUIET: Duration = Duration::from_secs(15);
+/// After this time without events a comment is sent, so that proxies keep the connection open.
+const KEEP_ALIVE_INTERVAL: Duration = Duration::from_secs(15);
 
 /// The programs whose calls have other results above the switch.
 const SWITCHED_PROGRAMS: [&str; 2] = ["kv1:", "evm1:"];
 
-/// The records for one client.
+/// One client's stream of sealed records.
 pub struct RecordStream {
     client: Client,
     filter: Filter,
     at: Position,
-    /// What is sent first.
+    /// The stream's first event, until it is sent.
     opening: Option<String>,
-    /// The sealed height that the client was last told of, if it wants to be.
+    /// With `progress=1`, the sealed height that was last sent to the client, if any.
     progress: Option<Option<Height>>,
-    /// What the client has been told about the chain, if it wants to be.
-    chain: Option<Told>,
+    /// With `chain=1`, the heights of the switch and of the block that were last sent to the
+    /// client.
+    chain: Option<SentHeights>,
 }
 
 #[derive(Default)]
-struct Told {
+struct SentHeights {
     switch: Option<Height>,
     block: Option<Height>,
 }
 
-/// A place in the chain: so many records of this block, of whatever topic, are behind it.
+/// A position in the chain: after the first `passed` records, of any topic, of the block at
+/// `height`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Position {
     height: Height,
@@ -71,37 +73,29 @@ struct Position {
 
 impl RecordStream {
     /// Begins after the event `last_id`, or where the query says, or with the next seal.
-    pub fn open(
-        service: &Service,
-        client: Client,
-        query: &str,
-        last_id: Option<&[u8]>,
-    ) -> Result<RecordStream, ApiError> {
-        let numbers = query::numbers_beside(
-            query,
-            &["from", "progress", "chain"],
-            &["topic", "prefix", "sender", "after"],
-        )?;
+    pub fn open(request: &ApiRequest<'_>, last_id: Option<&[u8]>) -> Result<Self, ApiError> {
+        let &ApiRequest { service, client, ref query, .. } = request;
         let engine = service.context.engine.borrow();
-        let node = engine.node().map_err(failed)?;
+        let node = engine.node()?;
         let filter = records::filter(node, engine.network(), query)?;
         let last_id =
             last_id.filter(|id| !id.is_empty()).map(|id| String::from_utf8_lossy(id).into_owned());
-        let last_id = last_id.or(query::text(query, "after")?);
+        let last_id = last_id.or(query.text("after")?);
         let at = match last_id {
             Some(id) => Position::parse(&id).ok_or_else(|| {
                 ApiError::bad("bad_event_id", "the id of an event is two numbers, such as 4711-2")
             })?,
             None => {
-                let from = numbers.get("from").map(|from| Height(*from));
+                let from = query.number("from").map(Height);
                 Position { height: from.unwrap_or(node.sealed_height().next()), passed: 0 }
             }
         };
-        engine.read(|db| require_calls(db, &filter, at.height)).map_err(unreadable)??;
-        let progress = (numbers.get("progress") > Some(&0)).then_some(None);
-        let chain = (numbers.get("chain") > Some(&0)).then(Told::default);
-        // So that a client that loses the connection before its first record knows where to go on. It has no data, since many clients
-        // take all data for a record.
+        engine.read(|db| require_calls(db, &filter, at.height))??;
+        let progress = (query.number("progress") > Some(0)).then_some(None);
+        let chain = (query.number("chain") > Some(0)).then(SentHeights::default);
+        // The first event gives the client an id to resume from, in case it loses the connection
+        // before its first record. The event has no data, since many clients take all data for a
+        // record.
         let opening = Some(format!("retry: 2000\nid: {at}\n\n"));
         let stream = RecordStream { client, filter, at, progress, chain, opening };
         stream.require_new_runner(node)?;
@@ -122,15 +116,16 @@ impl RecordStream {
         Err(ApiError::new(StatusCode::CONFLICT, "update_needed", message, action))
     }
 
-    /// The next bytes to send. Nothing when the token is revoked, the storage fails, or calls have gone.
+    /// Waits for the next bytes to send. Returns `None` if the token is revoked, the storage fails,
+    /// or needed calls are pruned.
     pub async fn next(&mut self, service: &Service) -> Option<Vec<u8>> {
         if let Some(opening) = self.opening.take() {
             return Some(opening.into_bytes());
         }
-        let mut quiet = Timer::after(QUIET);
+        let mut quiet = Timer::after(KEEP_ALIVE_INTERVAL);
         loop {
             let seal = service.next_seal();
-            let (piece, is_at_end) = service.in_turn(|| self.read(service)).await?;
+            let (piece, is_at_end) = service.throttle(|| self.read(service)).await?;
             if !piece.is_empty() {
                 return Some(piece);
             }
@@ -152,28 +147,29 @@ impl RecordStream {
         }
     }
 
-    /// Some events, and whether they are all that is sealed.
+    /// Reads the next piece of events, and says whether the stream has reached the sealed height.
     fn read(&mut self, service: &Service) -> Option<(Vec<u8>, bool)> {
-        let may_read = |token| access::access_of(service, token).is_ok_and(|it| it >= Access::Read);
+        let may_read =
+            |token| access::token_access(service, token).is_ok_and(|it| it >= Access::Read);
         if !self.client.token.is_none_or(may_read) {
             return None;
         }
         let engine = service.context.engine.borrow();
         let node = engine.node().ok()?;
         self.require_new_runner(node).ok()?;
-        if let (Some(told), Some(height)) = (&mut self.chain, node.sealed_state().switch_height()) {
-            if told.switch.replace(height).is_none() {
+        if let (Some(sent), Some(height)) = (&mut self.chain, node.sealed_state().switch_height()) {
+            if sent.switch.replace(height).is_none() {
                 return Some((format!(": switch {height}\n\n").into_bytes(), false));
             }
         }
-        // It waits rather than leave a record out.
+        // While older records are being fetched, the stream waits rather than skip one.
         if past::require_records(&engine, self.at.height).is_err_and(|it| it.retry_after.is_some())
         {
             return Some((Vec::new(), true));
         }
         let read = engine.read(|db| self.read_blocks(service, db, node));
         if read.is_err() {
-            // A read that failed looks like a block without records.
+            // A failed read looks like a block without records, which must not stay in the cache.
             service.blocks.take();
         }
         let (mut piece, sealed) = (read.ok()??, node.sealed_height());
@@ -182,7 +178,7 @@ impl RecordStream {
             .progress
             .as_mut()
             .filter(|_| is_at_end)
-            .is_some_and(|told| told.replace(sealed) != Some(sealed))
+            .is_some_and(|sent| sent.replace(sealed) != Some(sealed))
         {
             piece.extend(format!(": sealed {sealed}\n\n").bytes());
         }
@@ -203,12 +199,12 @@ impl RecordStream {
                 break;
             }
             let point = Point { height, hash: tables::main_hash(db, height)? };
-            let events = service.blocks.borrow_mut().get(point, || events_of(db, node, height));
+            let events = service.blocks.borrow_mut().get(point, || block_events(db, node, height));
             for event in events.iter().skip(self.at.passed) {
                 self.at.passed += 1;
                 if self.filter.matches(&event.sender, &event.topic) {
-                    let told = self.chain.as_mut();
-                    if told.is_some_and(|told| told.block.replace(height) != Some(height)) {
+                    let sent = self.chain.as_mut();
+                    if sent.is_some_and(|sent| sent.block.replace(height) != Some(height)) {
                         piece.extend(format!(": block {height} {}\n\n", point.hash).bytes());
                     }
                     piece.extend_from_slice(&event.text);
@@ -224,7 +220,8 @@ impl RecordStream {
     }
 }
 
-/// Fails if calls of the wanted topic from a height on have gone. Who runs them must not miss one.
+/// Fails if calls of the wanted topic from a height on are pruned, since a program must not miss
+/// any.
 fn require_calls(db: &dyn Reader, filter: &Filter, from: Height) -> Result<(), ApiError> {
     let gone = filter.topic.as_ref().map_or(Height(0), |topic| calls_gone_below(db, topic));
     let message = || format!("the calls of this topic below block {gone} are pruned");
@@ -233,7 +230,7 @@ fn require_calls(db: &dyn Reader, filter: &Filter, from: Height) -> Result<(), A
     })
 }
 
-fn events_of(db: &dyn Reader, node: &Node, height: Height) -> Rc<[RecordEvent]> {
+fn block_events(db: &dyn Reader, node: &Node, height: Height) -> Rc<[RecordEvent]> {
     let event = |(record, passed): (RecordDocument, usize)| {
         // JSON escapes line ends, so it is one line.
         let json = Document::new("hypernode.record/1", &record).to_json();
@@ -253,8 +250,8 @@ impl Position {
     fn parse(text: &str) -> Option<Position> {
         let (height, passed) = text.trim().split_once('-')?;
         Some(Position {
-            height: Height(query::number(height)?),
-            passed: query::number(passed)?.try_into().ok()?,
+            height: Height(parse_number(height)?),
+            passed: parse_number(passed)?.try_into().ok()?,
         })
     }
 }

@@ -16,18 +16,13 @@ use hypernode_core::types::tx::{Body as TxBody, Tx};
 use hypernode_core::types::{codec, hex};
 use serde_json::Value;
 
-use std::cell::RefCell;
 use std::os::unix::fs::PermissionsExt;
 
 use hyper::header::RETRY_AFTER;
-use hypernode_core::contract::event::Answer;
 
 use super::*;
-use crate::shell::engine::Engine;
 use crate::shell::engine::tests::parts;
-use crate::shell::host::clock::SystemClock;
 use crate::shell::http::client;
-use crate::shell::net::connection_limits::Refused;
 
 /// An engine that knows no block and what `batch` has, in a directory of its own.
 fn engine(dir: &Path, batch: &Batch) -> Engine {
@@ -325,7 +320,7 @@ fn head_is_answered_like_get_without_the_body() {
 #[test]
 fn time_to_wait_is_in_a_header_too() {
     let error = ApiError { retry_after: Some(7), ..ApiError::not_found("nothing") };
-    assert_eq!(exchange::refusal(&error).headers()[RETRY_AFTER], "7");
+    assert_eq!(exchange::error_response(&error).headers()[RETRY_AFTER], "7");
 }
 
 #[test]

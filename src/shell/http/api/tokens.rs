@@ -3,9 +3,9 @@
 use hypernode_core::types::endpoint::Endpoint;
 use serde::{Deserialize, Serialize};
 
-use super::answer::{Answered, ok, parse};
+use super::answer::{ApiResult, ok};
 use super::error::ApiError;
-use super::service::Service;
+use super::request::ApiRequest;
 use crate::shell::disk::tokens::{Token, TokenError};
 
 /// The body of `POST /v1/tokens`.
@@ -25,56 +25,54 @@ pub enum TokenOrder {
     },
 }
 
-/// `hypernode.tokens/1`.
+/// The list of a node's tokens, `hypernode.tokens/1`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct TokensDocument {
     pub tokens: Vec<Token>,
-    /// Where they can be used; null if the node has no HTTP port.
+    /// The HTTP port on which the tokens can be used; null if the node has none.
     pub http: Option<Endpoint>,
 }
 
-/// `hypernode.token/1`.
+/// A token that was just created, `hypernode.token/1`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct NewToken {
     #[serde(flatten)]
     pub known: Token,
-    /// The secret. It is told only this once.
+    /// The token's secret, which is shown only in this answer.
     pub token: String,
 }
 
-/// All tokens, without their secrets.
-pub fn list(service: &Service) -> Answered {
-    let tokens = service.tokens()?.list().map_err(|error| refused(&error))?;
-    let http = service.port.borrow().as_ref().map(|port| port.at);
+/// Lists all tokens, without their secrets.
+pub fn list(request: &ApiRequest<'_>) -> ApiResult {
+    let tokens = request.service.tokens()?.list().map_err(to_api_error)?;
+    let http = request.service.port.borrow().as_ref().map(|port| port.at);
     ok("hypernode.tokens/1", TokensDocument { tokens, http })
 }
 
-/// Does what the body says.
-pub fn change(service: &Service, body: &[u8]) -> Answered {
-    match parse(body, "bad_token_order")? {
+/// Creates or revokes a token.
+pub fn change(request: &ApiRequest<'_>) -> ApiResult {
+    match request.json("bad_token_order")? {
         TokenOrder::New { write: true, write_data: true, .. } => {
             Err(ApiError::bad("bad_token_order", "write and write_data exclude each other"))
         }
         TokenOrder::New { name, write, write_data } => {
-            let known =
-                Token { name, write, write_data, created: service.context.clock.now().wall };
-            let token = service.tokens()?.add(known.clone()).map_err(|error| refused(&error))?;
+            let known = Token { name, write, write_data, created: request.now().wall };
+            let token = request.service.tokens()?.add(known.clone()).map_err(to_api_error)?;
             ok("hypernode.token/1", NewToken { known, token })
         }
         TokenOrder::Revoke { name } => {
-            service.tokens()?.revoke(&name).map_err(|error| refused(&error))?;
-            list(service)
+            request.service.tokens()?.revoke(&name).map_err(to_api_error)?;
+            list(request)
         }
     }
 }
 
-fn refused(error: &TokenError) -> ApiError {
+fn to_api_error(error: TokenError) -> ApiError {
     match error {
         TokenError::Io(..) => ApiError::storage(error.to_string(), error.action()),
-        TokenError::BadName => ApiError {
-            action: error.action().to_owned(),
-            ..ApiError::bad(error.code(), error.to_string())
-        },
+        TokenError::BadName => {
+            ApiError::bad(error.code(), error.to_string()).with_action(error.action())
+        }
         TokenError::Taken(_) | TokenError::Unknown(_) | TokenError::TooMany => {
             ApiError::unprocessable(error.code(), error.to_string(), error.action())
         }

@@ -8,18 +8,18 @@ use hypernode_core::types::clock::{Now, Timestamp, words};
 use hypernode_core::types::text::plain;
 
 use super::service::Service;
-use super::service::space_watch::{Circumstances, warning};
+use super::service::space_watch::{NodeCondition, warning};
 use crate::shell::archive::state::ArchiveState;
 
-/// Exists if the owner wants the EVM to run.
+/// This link exists if the owner has enabled the EVM's service.
 const EVM_ENABLED: &str = "/etc/systemd/system/multi-user.target.wants/hypernode-evm.service";
-/// The EVM's service has reported by this time after the node's start.
+/// How long after the node's start the EVM's service may take to send its first report.
 const EVM_START_MS: u64 = 180_000;
 
-/// Looks at everything, and tells the engine.
-pub fn look(service: &Service) {
+/// Checks the key spaces and the archive, and passes the problems to the engine.
+pub fn check(service: &Service) {
     let now = service.context.clock.now();
-    let mut reasons = watch_spaces(service);
+    let mut reasons = check_spaces(service);
     let has_evm = service.spaces.borrow().keys().any(|topic| topic.starts_with("evm1:"));
     if !has_evm && now.mono.0 > EVM_START_MS && Path::new(EVM_ENABLED).exists() {
         let text = "the EVM's service is enabled, but runs no key space; see `journalctl -u hypernode-evm`";
@@ -29,8 +29,9 @@ pub fn look(service: &Service) {
     service.context.engine.borrow_mut().set_troubles(reasons);
 }
 
-/// Judges the key spaces. This also runs at each report, since the start of a program can be over between two looks.
-pub fn watch_spaces(service: &Service) -> Vec<Reason> {
+/// Judges the key spaces. This also runs at each report, since a program can restart between two
+/// periodic checks.
+pub fn check_spaces(service: &Service) -> Vec<Reason> {
     let (engine, now) = (service.context.engine.borrow(), service.context.clock.now());
     let reports = service.spaces.borrow();
     let may_run = !reports.is_empty()
@@ -39,11 +40,11 @@ pub fn watch_spaces(service: &Service) -> Vec<Reason> {
                 && health::judge(&node.status(now)).health == Health::Healthy
         });
     let store = service.tasks.reports().into_iter().find(|task| task.name == "store");
-    let at = Circumstances { now: now.mono, store, may_run };
-    service.space_watch.borrow_mut().look(&reports, &at)
+    let at = NodeCondition { now: now.mono, store, may_run };
+    service.space_watch.borrow_mut().check(&reports, &at)
 }
 
-/// How the last push went, if this node has ever pushed.
+/// The outcome of the last push to an archive, if this node has ever pushed.
 pub fn archive_state(service: &Service) -> Option<ArchiveState> {
     ArchiveState::read(service.data_dir.as_deref()?)
 }

@@ -15,30 +15,30 @@ use smol::Timer;
 use smol::future::FutureExt;
 
 use super::super::document::{NewRecord, RecordDocument, WrittenDocument, health_of};
-use super::answer::{Answered, ask, failed, no_storage, ok, parse, unreadable};
+use super::answer::{ApiResult, ask, no_storage, ok};
+use super::request::{ApiRequest, Query};
 use super::service::Service;
-use super::{ApiContext, ApiError, query, records};
+use super::{ApiContext, ApiError, records};
 use crate::shell::engine::Engine;
 
 /// The most records in a list.
 const LIST_MAX: usize = 1_000;
-/// A writer waits for a seal so many rounds, and at least so long. The quota may keep a record back for two rounds.
+/// How many rounds a writer waits for a seal. The quota may hold a record back for two rounds.
 const WAIT_ROUNDS: u64 = 5;
 const WAIT_MS_MIN: u64 = 30_000;
 
-/// Records that are on disk.
-pub struct Ordered {
+/// The records of one request, which the core has accepted and saved. They may not be sealed yet.
+pub struct Accepted {
     numbers: Vec<u64>,
     is_list: bool,
 }
 
 /// Whether the query of a write asks to wait for its seal.
-pub fn wants_seal(query: &str) -> Result<bool, ApiError> {
-    query::numbers_beside(query, &[], &["wait"])?;
-    match query::text(query, "wait")?.as_deref() {
+pub fn wants_seal(query: &Query<'_>) -> Result<bool, ApiError> {
+    match query.text("wait")?.as_deref() {
         None => Ok(false),
         Some("sealed") => Ok(true),
-        Some(_) => Err(ApiError::bad("bad_query", "the only value of wait is sealed")),
+        Some(_) => Err(ApiError::bad_query("the only value of wait is sealed")),
     }
 }
 
@@ -47,21 +47,18 @@ pub fn seal_wait_ms(context: &ApiContext) -> u64 {
     (WAIT_ROUNDS * context.engine.borrow().network().clock.round_ms()).max(WAIT_MS_MIN)
 }
 
-/// Has the records of a body written, all or none. `key` is the header `Idempotency-Key`.
-pub async fn order(
-    context: &ApiContext,
-    may_write: impl Fn(&NewRecord) -> Result<(), ApiError>,
-    key: Option<&[u8]>,
-    body: &[u8],
-) -> Result<Ordered, ApiError> {
-    // Also in UTF-16, and behind a byte order mark.
+/// Checks and writes the records in a request's body, all or none. `key` is the header
+/// `Idempotency-Key`.
+pub async fn write(request: &ApiRequest<'_>, key: Option<&[u8]>) -> Result<Accepted, ApiError> {
+    let ApiRequest { context, client, body, .. } = request;
+    // Skipping other bytes finds the bracket in UTF-16, too, and behind a byte order mark.
     let is_list = body.iter().find(|byte| byte.is_ascii_graphic()) == Some(&b'[');
     let list = match is_list {
-        true => records_of(parse(body, "bad_record")?)?,
-        false => vec![parse(body, "bad_record")?],
+        true => parse_records(request.json("bad_record")?)?,
+        false => vec![request.json("bad_record")?],
     };
-    list.iter().try_for_each(may_write)?;
-    check(context, &list, is_list)?;
+    list.iter().try_for_each(|new| client.access.check_record(new))?;
+    check_records(context, &list, is_list)?;
     let order = |(at, NewRecord { topic, content, number }): (u32, NewRecord)| {
         let key = key.map(|key| match at {
             0 => hash("order", &[key]),
@@ -69,41 +66,37 @@ pub async fn order(
         });
         WriteOrder { topic, content, number, key }
     };
-    place(context, (0..).zip(list).map(order).collect(), is_list).await
+    submit(context, (0..).zip(list).map(order).collect(), is_list).await
 }
 
-/// Has orders written, all or none.
-pub async fn place(
+/// Submits records to the core, which writes all or none.
+pub async fn submit(
     context: &ApiContext,
     orders: Vec<WriteOrder>,
     is_list: bool,
-) -> Result<Ordered, ApiError> {
+) -> Result<Accepted, ApiError> {
     match ask(context, Request::WriteAll(orders)).await? {
-        Answer::WrittenAll(Ok(numbers)) => Ok(Ordered { numbers, is_list }),
-        Answer::WrittenAll(Err(why)) => Err(refusal(context, why)),
-        Answer::Submitted(_)
-        | Answer::Voted(_)
-        | Answer::Written(_)
-        | Answer::Watched(_)
-        | Answer::Fresh(_)
-        | Answer::SnapshotPart(_) => Err(no_storage()),
+        Answer::WrittenAll(Ok(numbers)) => Ok(Accepted { numbers, is_list }),
+        Answer::WrittenAll(Err(why)) => Err(explain_refusal(context, why)),
+        _ => Err(no_storage()),
     }
 }
 
-fn records_of(list: Vec<Value>) -> Result<Vec<NewRecord>, ApiError> {
-    let record = |(place, value): (usize, Value)| {
+fn parse_records(list: Vec<Value>) -> Result<Vec<NewRecord>, ApiError> {
+    let record = |(position, value): (usize, Value)| {
         let record = match value.is_object() {
             true => serde_json::from_value(value).map_err(|error| error.to_string()),
             false => Err(r#"expected an object, such as {"content": "hello"}"#.to_owned()),
         };
         record.map_err(|why| {
-            ApiError::bad("bad_record", format!("record {place} of the list: {why}"))
+            ApiError::bad("bad_record", format!("record {position} of the list: {why}"))
         })
     };
     (1..).zip(list).map(record).collect()
 }
 
-/// The answer to a list has no texts. So its client cannot see that a number was taken, and is told.
+/// Checks that the numbers in a list are consecutive, and not used by other texts. The answer to a
+/// list has no texts, so the client could not notice a clash itself.
 fn check_numbers(engine: &Engine, list: &[NewRecord]) -> Result<(), ApiError> {
     let next = |new: &NewRecord| new.number.map(|number| number.saturating_add(1));
     if list[0].number == Some(0) || list.windows(2).any(|pair| pair[1].number != next(&pair[0])) {
@@ -111,16 +104,15 @@ fn check_numbers(engine: &Engine, list: &[NewRecord]) -> Result<(), ApiError> {
             "the numbers in a list must follow each other, from 1 or higher; or no record has one";
         return Err(ApiError::bad("bad_record", message));
     }
-    let node = engine.node().map_err(failed)?;
-    let taken =
-        engine.read(|db| RecordDocument::first_taken(db, node, list)).map_err(unreadable)?;
+    let node = engine.node()?;
+    let taken = engine.read(|db| RecordDocument::first_taken(db, node, list))?;
     taken.map_or(Ok(()), |number| {
         let message = format!("record {number} of this node has another text");
         Err(ApiError::unprocessable("number_taken", message, "give numbers that are free, or none"))
     })
 }
 
-fn check(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Result<(), ApiError> {
+fn check_records(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Result<(), ApiError> {
     if !is_list && list[0].number == Some(0) {
         return Err(ApiError::not_found("this node has written no record 0"));
     }
@@ -133,18 +125,19 @@ fn check(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Result<(), 
         return Err(ApiError::unprocessable("too_many", message, "send several lists"));
     }
     let engine = context.engine.borrow();
-    let node = engine.node().map_err(failed)?;
+    let node = engine.node()?;
     let state = node.sealed_state();
-    for (place, new) in (1..).zip(list) {
+    for (position, new) in (1..).zip(list) {
         ApiError::check_record(new, state.has_rules_2()).map_err(|error| match is_list {
             true => ApiError {
-                message: format!("record {place} of the list: {}", error.message),
+                message: format!("record {position} of the list: {}", error.message),
                 ..error
             },
             false => error,
         })?;
     }
-    // To try again later would never help.
+    // A list that exceeds the whole quota gets an error of its own, since retrying would never
+    // help.
     let bytes: u64 = list.iter().map(|new| own_records::size(&new.topic, &new.content)).sum();
     let most = own_records::waiting_max(state.record_share(&node.address()));
     if is_list && most > 0 && bytes > most {
@@ -156,9 +149,9 @@ fn check(context: &ApiContext, list: &[NewRecord], is_list: bool) -> Result<(), 
     if is_list { check_numbers(&engine, list) } else { Ok(()) }
 }
 
-impl Ordered {
-    /// The answer as things are now.
-    pub fn answer(self, context: &ApiContext) -> Answered {
+impl Accepted {
+    /// Answers at once, and says whether the records are sealed.
+    pub fn answer(self, context: &ApiContext) -> ApiResult {
         match (self.is_list, self.is_sealed(context)?) {
             (true, sealed) => {
                 ok("hypernode.written/1", WrittenDocument { numbers: self.numbers, sealed })
@@ -167,8 +160,9 @@ impl Ordered {
         }
     }
 
-    /// The answer when all are sealed. After `wait_ms` it is 202: the records are held, and will be sealed.
-    pub async fn answer_when_sealed(self, service: &Service, wait_ms: u64) -> Answered {
+    /// Answers when all records are sealed. After `wait_ms` it answers with 202: the records are
+    /// saved, and will be sealed later.
+    pub async fn answer_when_sealed(self, service: &Service, wait_ms: u64) -> ApiResult {
         let mut late = Timer::after(Duration::from_millis(wait_ms));
         while !self.is_sealed(&service.context)? {
             let sealed = async {
@@ -183,19 +177,20 @@ impl Ordered {
                 return self.answer(&service.context).map(|(_, json)| (StatusCode::ACCEPTED, json));
             }
         }
-        service.in_turn(|| self.answer(&service.context)).await
+        service.throttle(|| self.answer(&service.context)).await
     }
 
-    /// The chain takes records in the order of their numbers.
+    /// Whether all records are sealed. Checking the last is enough, since the chain takes them in
+    /// order.
     fn is_sealed(&self, context: &ApiContext) -> Result<bool, ApiError> {
         let (engine, last) = (context.engine.borrow(), self.numbers.iter().max().unwrap_or(&0));
-        let node = engine.node().map_err(failed)?;
-        engine.read(|db| node.is_sealed_record(db, *last)).map_err(unreadable)
+        let node = engine.node()?;
+        Ok(engine.read(|db| node.is_sealed_record(db, *last))?)
     }
 }
 
 /// Why nothing was written, with what the health of the node says about it.
-fn refusal(context: &ApiContext, why: WriteRefusal) -> ApiError {
+fn explain_refusal(context: &ApiContext, why: WriteRefusal) -> ApiError {
     let (engine, now) = (context.engine.borrow(), context.clock.now());
     let (clock, first) = (engine.network().clock, engine.network().first_round);
     let next = clock.at(now.wall).map_or(first, |(round, _)| round.next().max(first));

@@ -6,7 +6,7 @@ use std::rc::Rc;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::point::Point;
 
-/// Bytes of all blocks but the one that was read last.
+/// The most bytes in the cache, not counting the block that was read last.
 pub const BYTES_MAX: usize = 512 * 1024;
 const BLOCKS_MAX: usize = 32;
 
@@ -17,12 +17,13 @@ pub struct RecordEvent {
     pub text: Box<[u8]>,
 }
 
-/// The oldest first.
+/// The stream events of recently read blocks, each block with its size in bytes. The oldest comes
+/// first.
 #[derive(Default)]
 pub struct BlockCache(VecDeque<(Point, usize, Rc<[RecordEvent]>)>);
 
 impl BlockCache {
-    /// The events of a block. `read` makes them if they are not here.
+    /// Returns the events of a block, and calls `read` if they are not cached.
     pub fn get(
         &mut self,
         point: Point,

@@ -15,55 +15,61 @@ use crate::shell::host::tasks::TaskReport;
 
 /// The topic of the key space that the node runs itself.
 pub const OWN_TOPIC: &str = "kv1:default";
-/// What a key space reports when its program ends in order.
+/// The reason that a key space reports when its program shuts down cleanly.
 const CLOSED: &str = "it was closed";
-/// A program reports every five seconds.
-const SILENT_MS: u64 = 15_000;
+/// A program counts as stopped after this time without a report. It normally reports every five
+/// seconds.
+pub const SILENT_MS: u64 = 15_000;
 /// A program that has failed gets this long to start again. The first start of the store may take longer on a slow card.
 const RESTART_MS: u64 = 10_000;
 const FIRST_START_MS: u64 = 60_000;
-/// A program keeps crashing if it has done so this often, each time sooner than `STEADY_MS` after the last.
+/// A program counts as crash-looping after this many crashes, each within `STEADY_MS` of the one
+/// before.
 const CRASHES_MAX: usize = 3;
 const STEADY_MS: u64 = 180_000;
-/// A key space that is starting is stuck if nothing in its report changes for the first time, or its height for the second.
-const STUCK_MS: [u64; 2] = [120_000, 1_800_000];
+/// A starting key space is stuck if neither its height nor its reason changes for this long.
+const STUCK_MS: u64 = 120_000;
+/// A starting key space is stuck if its height stays the same for this long.
+const HEIGHT_STUCK_MS: u64 = 1_800_000;
 /// The store takes no more puts at this size. The EVM's state has the same limit, and its report also counts its history.
 const FULL_BYTES: u64 = 256 << 20;
 const EVM_HISTORY_BYTES: u64 = 128 << 20;
-/// No more of a program's reason is shown.
+/// The most characters of a program's reason that are shown.
 const REASON_CHARS_MAX: usize = 300;
 
 /// The last report of each key space, and when it came.
 pub type Reports = BTreeMap<String, (Report, Monotonic)>;
 
-/// What the node knows beside the reports.
-pub struct Circumstances {
+/// The state of the node that matters for judging its key spaces.
+pub struct NodeCondition {
     pub now: Monotonic,
     /// The task that runs the node's own store, once that is needed.
     pub store: Option<TaskReport>,
-    /// False before rules 2 and while the node itself is not well. A key space then waits by right.
+    /// Whether key spaces can be expected to run. False before rules 2, and while the node itself
+    /// is not healthy.
     pub may_run: bool,
 }
 
 /// The recent past of each key space. It has no more entries than there are reports, and one for the node's own store.
 #[derive(Default)]
-pub struct SpaceWatch(BTreeMap<String, Past>);
+pub struct SpaceWatch(BTreeMap<String, SpaceHistory>);
 
 #[derive(Default)]
-struct Past {
+struct SpaceHistory {
     last: Option<Report>,
-    /// Since when the report has said the same, and since when it has had the same height.
-    unchanged_since: [Monotonic; 2],
+    /// Since when the reports have had the same height and reason.
+    unchanged_since: Monotonic,
+    same_height_since: Monotonic,
     down_since: Option<Monotonic>,
-    /// The times of the latest crashes in a row.
+    /// The times of the latest crashes in a row, at most `CRASHES_MAX`.
     crashes: VecDeque<Monotonic>,
-    /// How often the node had restarted its store at the last look.
+    /// How often the node had restarted its store at the last check.
     restarts: u64,
 }
 
 impl SpaceWatch {
-    /// Takes in the present reports, and returns what is wrong.
-    pub fn look(&mut self, reports: &Reports, at: &Circumstances) -> Vec<Reason> {
+    /// Records the current reports, and returns what is wrong with the key spaces.
+    pub fn check(&mut self, reports: &Reports, at: &NodeCondition) -> Vec<Reason> {
         let own = at.store.as_ref().map(|_| OWN_TOPIC);
         self.0.retain(|topic, _| reports.contains_key(topic) || own == Some(topic));
         let others = reports.keys().map(String::as_str).filter(|topic| own != Some(topic));
@@ -71,12 +77,13 @@ impl SpaceWatch {
         for topic in own.into_iter().chain(others) {
             let task = at.store.as_ref().filter(|_| topic == OWN_TOPIC);
             let (past, heard) = (self.0.entry(topic.to_owned()).or_default(), reports.get(topic));
-            past.note(heard.map(|it| &it.0), task, at);
+            past.record_report(heard.map(|it| &it.0), task, at);
             let is_silent = heard.is_none_or(|it| at.now.since(it.1) > SILENT_MS);
             match (past.outage(topic, is_silent, task, at.now), heard) {
-                (Some(outage), _) => reasons.push(down(topic, &outage, task.is_some())),
+                (Some(outage), _) => reasons.push(down_reason(topic, &outage, task.is_some())),
                 (None, Some((report, _))) if !is_silent && report.phase != Phase::Stopped => {
-                    let found = [past.stuck(report, at.now), differs(report), full(report)];
+                    let found =
+                        [past.check_stuck(report, at.now), check_roots(report), check_size(report)];
                     reasons.extend(found.into_iter().flatten());
                 }
                 (None, _) => {}
@@ -86,8 +93,13 @@ impl SpaceWatch {
     }
 }
 
-impl Past {
-    fn note(&mut self, report: Option<&Report>, task: Option<&TaskReport>, at: &Circumstances) {
+impl SpaceHistory {
+    fn record_report(
+        &mut self,
+        report: Option<&Report>,
+        task: Option<&TaskReport>,
+        at: &NodeCondition,
+    ) {
         let (last, now) = (std::mem::replace(&mut self.last, report.cloned()), at.now);
         let pair = last.as_ref().zip(report);
         let has_crashed = match task {
@@ -109,13 +121,14 @@ impl Past {
             at.may_run && last.phase == Phase::Starting && last.height == new.height
         };
         match pair.filter(waits) {
-            None => self.unchanged_since = [now; 2],
-            Some((last, new)) if last.reason != new.reason => self.unchanged_since[0] = now,
+            None => (self.unchanged_since, self.same_height_since) = (now, now),
+            Some((last, new)) if last.reason != new.reason => self.unchanged_since = now,
             Some(_) => {}
         }
     }
 
-    /// Says what has happened, if the key space is down and that is not just a restart or its owner's wish.
+    /// Describes the outage if the key space is down, unless it is only restarting or was stopped
+    /// on purpose.
     fn outage(
         &mut self,
         topic: &str,
@@ -137,7 +150,7 @@ impl Past {
             if has_failed || self.last.is_some() { RESTART_MS } else { FIRST_START_MS };
         let has_lasted = self.down_since.is_some_and(|it| now.since(it) >= patience_ms);
         let keeps_crashing = self.crashes.len() == CRASHES_MAX;
-        (has_lasted || keeps_crashing).then(|| match stopped.and_then(reason_of) {
+        (has_lasted || keeps_crashing).then(|| match stopped.and_then(shown_reason) {
             Some(reason) => format!("has stopped: {reason}"),
             None if self.last.is_none() => "does not start".to_owned(),
             None if keeps_crashing => "keeps crashing, perhaps for lack of memory".to_owned(),
@@ -145,13 +158,14 @@ impl Past {
         })
     }
 
-    fn stuck(&self, report: &Report, now: Monotonic) -> Option<Reason> {
-        let [same_ms, same_height_ms] = self.unchanged_since.map(|it| now.since(it));
-        let is_stuck = same_ms >= STUCK_MS[0] || same_height_ms >= STUCK_MS[1];
+    fn check_stuck(&self, report: &Report, now: Monotonic) -> Option<Reason> {
+        let same_ms = now.since(self.unchanged_since);
+        let same_height_ms = now.since(self.same_height_since);
+        let is_stuck = same_ms >= STUCK_MS || same_height_ms >= HEIGHT_STUCK_MS;
         (report.phase == Phase::Starting && is_stuck).then(|| {
             let why =
-                reason_of(report).unwrap_or_else(|| format!("it is at block {}", report.height));
-            let (name, time) = (name(&report.topic), words(same_height_ms));
+                shown_reason(report).unwrap_or_else(|| format!("it is at block {}", report.height));
+            let (name, time) = (display_name(&report.topic), words(same_height_ms));
             warning(
                 "space_stuck",
                 format!("{name} has been starting for {time}, and answers nothing: {why}"),
@@ -160,7 +174,7 @@ impl Past {
     }
 }
 
-fn down(topic: &str, outage: &str, is_own: bool) -> Reason {
+fn down_reason(topic: &str, outage: &str, is_own: bool) -> Reason {
     let log = match topic.starts_with("evm1:") {
         true => "see `journalctl -u hypernode-evm`",
         false if is_own => {
@@ -169,23 +183,24 @@ fn down(topic: &str, outage: &str, is_own: bool) -> Reason {
         false => "see its program's log, and start it again",
     };
     let health = if is_own { Health::Degraded } else { Health::Healthy };
-    Reason { health, ..warning("space_down", format!("{} {outage}; {log}", name(topic))) }
+    Reason { health, ..warning("space_down", format!("{} {outage}; {log}", display_name(topic))) }
 }
 
-/// A member whose root is outvoted is told so by its own node. It must not be able to alarm all others.
-fn differs(report: &Report) -> Option<Reason> {
+/// Warns if at least half of the compared state roots differ from ours. A minority with a wrong
+/// root is warned by its own nodes, and must not be able to alarm all others.
+fn check_roots(report: &Report) -> Option<Reason> {
     let roots = report.agreement.as_ref().filter(|it| it.other.len() >= it.same.len().max(1))?;
     let text = format!(
         "{} has another state at block {} than half of the members that have compared theirs, or more; `hypernode status` says who. \
          Do not trust its answers until that is settled",
-        name(&report.topic),
+        display_name(&report.topic),
         roots.height
     );
     Some(warning("space_differs", text))
 }
 
-fn full(report: &Report) -> Option<Reason> {
-    let (name, mib) = (name(&report.topic), report.bytes >> 20);
+fn check_size(report: &Report) -> Option<Reason> {
+    let (name, mib) = (display_name(&report.topic), report.bytes >> 20);
     let (most, history) = (FULL_BYTES >> 20, EVM_HISTORY_BYTES >> 20);
     let is_near = report.bytes >= FULL_BYTES / 10 * 9;
     let (is_full, advice) = match report.topic.split_once(':')?.0 {
@@ -214,8 +229,9 @@ pub fn warning(code: &str, text: String) -> Reason {
     Reason { code: code.to_owned(), health: Health::Healthy, text }
 }
 
-/// Without the colon of the topic, which would be hidden from clients without a token like an address.
-fn name(topic: &str) -> String {
+/// Names a key space in a message. It avoids the topic's colon, since words with a colon are taken
+/// for addresses and hidden from clients without a token.
+fn display_name(topic: &str) -> String {
     match topic.split_once(':').unwrap_or((topic, "")) {
         ("kv1", name) => format!("the store's key space {name}"),
         ("evm1", name) => format!("the EVM's key space {name}"),
@@ -223,7 +239,7 @@ fn name(topic: &str) -> String {
     }
 }
 
-fn reason_of(report: &Report) -> Option<String> {
+fn shown_reason(report: &Report) -> Option<String> {
     Some(plain(report.reason.as_ref()?).chars().take(REASON_CHARS_MAX).collect())
 }
 
@@ -255,7 +271,7 @@ mod tests {
                 self.now = self.now.plus(1_000);
                 self.reports.extend(report.clone().map(|it| (it.topic.clone(), (it, self.now))));
                 let (now, store, may_run) = (self.now, self.store.clone(), !self.has_rules_1);
-                found = self.watch.look(&self.reports, &Circumstances { now, store, may_run });
+                found = self.watch.check(&self.reports, &NodeCondition { now, store, may_run });
             }
             let mark = |it: &Reason| if it.health == Health::Degraded { "!" } else { "" };
             found.iter().map(|it| format!("{}{}", it.code, mark(it))).collect::<Vec<_>>().join(" ")
@@ -267,7 +283,7 @@ mod tests {
         }
     }
 
-    fn says(topic: &str, phase: Phase, reason: Option<&str>) -> Option<Report> {
+    fn report_with(topic: &str, phase: Phase, reason: Option<&str>) -> Option<Report> {
         let (topic, reason) = (topic.to_owned(), reason.map(str::to_owned));
         Some(Report { topic, phase, reason, ..Report::default() })
     }
@@ -276,14 +292,14 @@ mod tests {
     fn store_that_never_reports_is_down_after_a_slow_start_or_a_failure() {
         let mut scene = Scene::with_store(0);
         assert_eq!([scene.run(59, None), scene.run(3, None)], ["", "space_down!"]);
-        assert_eq!(scene.run(1, says(OWN_TOPIC, Phase::Running, None)), "");
+        assert_eq!(scene.run(1, report_with(OWN_TOPIC, Phase::Running, None)), "");
         assert_eq!(Scene::with_store(1).run(11, None), "space_down!");
     }
 
     #[test]
     fn one_crash_is_no_alarm_and_three_are() {
         let (mut own, mut other) = (Scene::with_store(0), Scene::default());
-        let evm = |phase| says("evm1:a", phase, None);
+        let evm = |phase| report_with("evm1:a", phase, None);
         other.run(1, evm(Phase::Running));
         for (restarts, expected) in
             [(1, ["", ""]), (2, ["", ""]), (3, ["space_down!", "space_down"])]
@@ -291,7 +307,7 @@ mod tests {
             own.store.as_mut().unwrap().restarts = restarts;
             other.run(10, None);
             other.run(1, evm(Phase::Starting));
-            let own = own.run(20, says(OWN_TOPIC, Phase::Running, None));
+            let own = own.run(20, report_with(OWN_TOPIC, Phase::Running, None));
             assert_eq!([own, other.run(5, evm(Phase::Running))], expected);
         }
         assert_eq!(other.run(180, evm(Phase::Running)), "");
@@ -300,10 +316,10 @@ mod tests {
     #[test]
     fn program_that_was_stopped_on_purpose_is_no_alarm() {
         for (last, expected) in [
-            (says("kv1:extra", Phase::Stopped, Some(CLOSED)), ""),
-            (says("bank1:default", Phase::Running, None), ""),
-            (says("kv1:extra", Phase::Running, None), "space_down"),
-            (says("bank1:default", Phase::Stopped, Some("its disk is full")), "space_down"),
+            (report_with("kv1:extra", Phase::Stopped, Some(CLOSED)), ""),
+            (report_with("bank1:default", Phase::Running, None), ""),
+            (report_with("kv1:extra", Phase::Running, None), "space_down"),
+            (report_with("bank1:default", Phase::Stopped, Some("its disk is full")), "space_down"),
         ] {
             let mut scene = Scene::default();
             scene.run(1, last);
@@ -313,7 +329,7 @@ mod tests {
 
     #[test]
     fn long_wait_is_an_alarm_unless_the_node_is_the_cause_or_calls_are_run() {
-        let waiting = says(OWN_TOPIC, Phase::Starting, Some("no snapshot"));
+        let waiting = report_with(OWN_TOPIC, Phase::Starting, Some("no snapshot"));
         let mut scene = Scene { has_rules_1: true, ..Scene::with_store(0) };
         assert_eq!(scene.run(300, waiting.clone()), "");
         scene.has_rules_1 = false;
@@ -327,7 +343,7 @@ mod tests {
         let judged = |topic, mib: u64, (same, other): (usize, usize)| {
             let [same, other] = [same, other].map(|it| vec![String::new(); it]);
             let agreement = Some(Agreement { height: 1, root: String::new(), same, other });
-            let report = says(topic, Phase::Running, None);
+            let report = report_with(topic, Phase::Running, None);
             Scene::default().run(1, report.map(|it| Report { bytes: mib << 20, agreement, ..it }))
         };
         let by_size = |topic| [200, 240, 256, 384].map(|mib| judged(topic, mib, (1, 0)));

@@ -10,18 +10,14 @@ use crate::shell::http::document::{Sighting, TrafficKind};
 
 const SIGHTINGS_MAX: usize = 256;
 
-/// The oldest first.
+/// The latest blocks, votes and seals that were sent or received, the oldest first. Their ids are
+/// consecutive.
 #[derive(Default)]
 pub struct Traffic(VecDeque<Sighting>);
 
 impl Traffic {
-    /// Remembers a message to or from a peer, if it is one of these.
-    pub fn note(
-        &mut self,
-        clock: &SystemClock,
-        (peer, is_sent): (PeerId, bool),
-        message: &Message,
-    ) {
+    /// Records a message to or from a peer, if it carries a block, a vote or a seal.
+    pub fn record(&mut self, clock: &SystemClock, peer: PeerId, is_sent: bool, message: &Message) {
         let kind = if matches!(message, Message::NewBlock { .. }) {
             TrafficKind::Block
         } else if matches!(message, Message::Proposal(_) | Message::Vote(_) | Message::Votes(_)) {
@@ -38,12 +34,12 @@ impl Traffic {
         self.0.push_back(Sighting { id, at: clock.now().wall, kind, peer: peer.0, is_sent });
     }
 
-    /// The id of the newest one.
+    /// The id of the newest recorded message, or 0.
     pub fn last_id(&self) -> u64 {
         self.0.back().map_or(0, |seen| seen.id)
     }
 
-    /// Those after an id; none without one.
+    /// The messages that were recorded after the one with this id. Empty if no id is given.
     pub fn after(&self, id: Option<u64>) -> Vec<Sighting> {
         self.0.iter().filter(|seen| id.is_some_and(|id| seen.id > id)).copied().collect()
     }

@@ -3,9 +3,10 @@
 use std::net::{IpAddr, Ipv4Addr, SocketAddr, UdpSocket};
 use std::time::Duration;
 
+use hypernode_http::client::{HEADERS_MAX, header};
 use smol::Async;
 
-use super::http::{HEADERS_MAX, Url, header, within};
+use super::http::{Url, within};
 
 /// Where devices listen for searches.
 pub const PORT: u16 = 1900;

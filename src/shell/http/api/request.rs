@@ -1,0 +1,117 @@
+//! A request as the handler of a route gets it, with its query checked against the route's options.
+
+use std::cell::Ref;
+use std::collections::BTreeMap;
+
+use hyper::body::Bytes;
+use hypernode_core::types::clock::Now;
+use hypernode_http::server::Connection;
+use serde::de::DeserializeOwned;
+
+use super::access::Client;
+use super::service::Service;
+use super::{ApiContext, ApiError};
+use crate::shell::disk::text_encoding;
+use crate::shell::engine::Engine;
+
+/// The most characters of an unknown option's name that an error repeats.
+const NAME_CHARS_MAX: usize = 40;
+
+/// A request that has passed the access checks, with what its handler needs to answer it.
+pub struct ApiRequest<'a> {
+    pub service: &'a Service,
+    pub context: &'a ApiContext,
+    pub connection: &'a Connection,
+    pub client: Client,
+    /// The last segment of the path, such as the height in `/v1/blocks/{height}`.
+    pub path_parameter: &'a str,
+    pub query: Query<'a>,
+    /// The body of a POST. Empty for other methods.
+    pub body: Bytes,
+}
+
+/// The options in the query of a URL, decoded as forms encode them.
+pub struct Query<'a> {
+    raw: &'a str,
+    numbers: BTreeMap<&'static str, u64>,
+}
+
+impl ApiRequest<'_> {
+    pub fn engine(&self) -> Ref<'_, Engine> {
+        self.context.engine.borrow()
+    }
+
+    pub fn now(&self) -> Now {
+        self.context.clock.now()
+    }
+
+    /// Parses the body as JSON, which may be UTF-16 or have a byte order mark. `code` is the error
+    /// code for an invalid body.
+    pub fn json<T: DeserializeOwned>(&self, code: &'static str) -> Result<T, ApiError> {
+        let bad = |why: &dyn std::fmt::Display| ApiError::bad(code, why.to_string());
+        let text = text_encoding::decode(self.body.to_vec()).map_err(|error| bad(&error))?;
+        serde_json::from_str(&text).map_err(|error| bad(&error))
+    }
+}
+
+impl<'a> Query<'a> {
+    /// Parses a query that may have the options `numeric`, each once, and `texts`, but no others.
+    pub fn parse(raw: &'a str, numeric: &[&'static str], texts: &[&str]) -> Result<Self, ApiError> {
+        let mut numbers = BTreeMap::new();
+        let pairs = form_urlencoded::parse(raw.as_bytes());
+        for (name, value) in pairs.filter(|(name, _)| !texts.contains(&&**name)) {
+            let Some(&name) = numeric.iter().find(|it| **it == name) else {
+                let known = match [numeric, texts].concat().join(", ") {
+                    none if none.is_empty() => "this path takes none".to_owned(),
+                    names => format!("the options are {names}"),
+                };
+                let name: String = name.chars().take(NAME_CHARS_MAX).collect();
+                return Err(ApiError::bad_query(format!("unknown option {name:?}; {known}")));
+            };
+            let value = parse_number(&value)
+                .ok_or_else(|| ApiError::bad_query(format!("{name} is a whole number")))?;
+            if numbers.insert(name, value).is_some() {
+                return Err(duplicate_option(name));
+            }
+        }
+        Ok(Query { raw, numbers })
+    }
+
+    pub fn number(&self, name: &str) -> Option<u64> {
+        self.numbers.get(name).copied()
+    }
+
+    pub fn has_number(&self, name: &str) -> bool {
+        self.numbers.contains_key(name)
+    }
+
+    /// The value of a numeric option that must be from 1 to `max`.
+    pub fn count(&self, name: &str, default: u64, max: u64) -> Result<u64, ApiError> {
+        match self.number(name).unwrap_or(default) {
+            count if (1..=max).contains(&count) => Ok(count),
+            _ => Err(ApiError::bad_query(format!("{name} is 1 to {max}"))),
+        }
+    }
+
+    pub fn text(&self, name: &str) -> Result<Option<String>, ApiError> {
+        text_option(self.raw, name)
+    }
+}
+
+/// The value of an option in a raw query. Fails if the option is given twice.
+pub fn text_option(query: &str, name: &str) -> Result<Option<String>, ApiError> {
+    let mut values = form_urlencoded::parse(query.as_bytes()).filter(|(it, _)| it == name);
+    match (values.next(), values.next()) {
+        (first, None) => Ok(first.map(|(_, value)| value.into_owned())),
+        (_, Some(_)) => Err(duplicate_option(name)),
+    }
+}
+
+/// Parses a number that consists of digits only. `str::parse` alone would accept a sign.
+pub fn parse_number(text: &str) -> Option<u64> {
+    text.bytes().all(|byte| byte.is_ascii_digit()).then(|| text.parse().ok()).flatten()
+}
+
+fn duplicate_option(name: &str) -> ApiError {
+    ApiError::bad_query(format!("{name} is there twice"))
+}
