@@ -1,5 +1,6 @@
-//! Carries a database elsewhere and back: as one file, or as an archive that grows (`docs/protocol/13-storage.md`). The core says what an
-//! export holds, and checks it. This owns the bytes, and the places where they are kept.
+//! Backs up and restores a database, as one file or as an incremental archive
+//! (`docs/protocol/13-storage.md`). The core selects and checks the content. This module encodes
+//! and stores it.
 //!
 //! May import: `host`, `disk`.
 

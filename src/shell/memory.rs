@@ -1,6 +1,7 @@
 //! Memory classes: how much a node may hold on the machine it runs on (`docs/internals/architecture.md`).
 //!
-//! Everything whose size others decide has a bound; here they are chosen by the machine, and added up.
+//! Every buffer that peers or clients can fill has a limit. This module chooses the limits by the
+//! machine's memory, and adds them up.
 //!
 //! May import: `host`, `disk`, `net`, `http`.
 
@@ -19,21 +20,21 @@ use super::net::{connection, connection_limits, tcp};
 
 const MIB: u64 = 1 << 20;
 
-/// A class of machines. A 32-bit process is in the first, whatever the machine has.
+/// A class of machines by their memory. A 32-bit process is always `Small32`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum MemoryClass {
-    /// 512 MB, and addresses of 32 bits.
+    /// A 32-bit process, which is treated as having 512 MB.
     Small32,
-    /// 512 MB.
+    /// A machine with 512 MB.
     Small,
-    /// 1 to 2 GB.
+    /// A machine with 1 to 2 GB.
     Medium,
-    /// 4 GB and more.
+    /// A machine with 4 GB or more.
     Large,
 }
 
 impl MemoryClass {
-    /// All of them, the smallest first.
+    /// All classes, the smallest first.
     pub const ALL: [MemoryClass; 4] =
         [MemoryClass::Small32, MemoryClass::Small, MemoryClass::Medium, MemoryClass::Large];
 
@@ -48,7 +49,7 @@ impl MemoryClass {
         MemoryClass::of(bytes, cfg!(target_pointer_width = "32"))
     }
 
-    /// The class of a machine with so many bytes, from which the kernel and graphics have taken their part already.
+    /// The class of a machine with `bytes` of memory left after the kernel and graphics.
     pub fn of(bytes: u64, is_32_bit: bool) -> MemoryClass {
         match bytes / MIB {
             _ if is_32_bit => MemoryClass::Small32,
@@ -58,7 +59,7 @@ impl MemoryClass {
         }
     }
 
-    /// As it is written in the configuration.
+    /// The class's name in the configuration.
     pub fn name(self) -> &'static str {
         match self {
             MemoryClass::Small32 => "512MB-32bit",
@@ -68,7 +69,7 @@ impl MemoryClass {
         }
     }
 
-    /// What the large answers of the key-value store may hold together, counted by their encodings.
+    /// The limit on the total encoded size of the key-value store's large responses.
     pub(crate) fn answer_bytes(self) -> usize {
         match self {
             MemoryClass::Small32 | MemoryClass::Small => 24 << 20,
@@ -77,7 +78,7 @@ impl MemoryClass {
         }
     }
 
-    /// What a node may hold.
+    /// The limits on a node's connections, queues and caches in this class.
     pub fn bounds(self) -> Bounds {
         let usual = Limits::default();
         let (limits, dialled, sending, map) = match self {
@@ -104,14 +105,14 @@ impl MemoryClass {
 }
 
 impl Bounds {
-    /// The most that each part holds, in bytes: with every place taken by somebody who sends all that he may.
+    /// The worst-case memory of each part in bytes, when all connections and queues are full.
     pub fn parts(&self) -> [(&'static str, u64); 11] {
         let limits = &self.limits;
         let count = |number: usize| number as u64;
         let connections =
             count(limits.accepted + limits.observers + limits.greeting) + u64::from(self.dialled);
         let brief = count(connection_limits::MEMORY_BYTES + tcp::CLOSING_BYTES + tcp::RELAY_BYTES);
-        // Around a message are four maps.
+        // The 400 bytes are for a message's entries in the mempool's four maps.
         let mempool = 2 * limits.message_bytes + limits.messages * 400;
         [
             ("connections", connections * count(connection::CONNECTION_BYTES) + brief),
@@ -128,7 +129,7 @@ impl Bounds {
         ]
     }
 
-    /// Their sum.
+    /// The worst-case memory of all parts together.
     pub fn bytes(&self) -> u64 {
         self.parts().iter().map(|(_, bytes)| bytes).sum()
     }
@@ -147,10 +148,10 @@ mod tests {
                 MemoryClass::Medium => 1024 * MIB,
                 MemoryClass::Large => 4096 * MIB,
             };
-            // The rest is the system's, and the pages of the database that it keeps for us.
+            // The rest is left for the operating system and its page cache.
             let most = smallest / 8 * 5;
             assert!(bounds.bytes() <= most, "{}: {:?}", class.name(), bounds.parts());
-            // They are what they are for: a part that counts for nothing is forgotten.
+            // A part with zero bytes would mean that its limit was forgotten.
             assert!(bounds.parts().iter().all(|(_, bytes)| *bytes > 0));
             assert!(bounds.map_bytes <= store::MAP_MAX_BYTES);
         }
@@ -170,7 +171,7 @@ mod tests {
 
     #[test]
     fn memory_class_follows_nominal_memory_of_machine() {
-        // As the kernels of such boards count: a part of it is theirs, or belongs to the graphics.
+        // Real boards report less than their nominal memory, as the kernel and graphics take some.
         for (mib, class) in [
             (360, MemoryClass::Small),
             (490, MemoryClass::Small),

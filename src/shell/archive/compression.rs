@@ -6,7 +6,7 @@ use ruzstd::decoding::errors::{FrameDecoderError, ReadFrameHeaderError};
 use ruzstd::decoding::{BlockDecodingStrategy, FrameDecoder};
 use ruzstd::encoding::{CompressionLevel, compress_to_vec};
 
-/// What a frame begins with.
+/// The first bytes of a zstd frame.
 const MAGIC: [u8; 4] = [0x28, 0xb5, 0x2f, 0xfd];
 
 /// Whether a file with these first four bytes is zstd. `pzstd` begins with a skippable frame (RFC 8878, 3.1.2).
@@ -14,10 +14,10 @@ pub fn is_packed(start: &[u8]) -> bool {
     start == MAGIC || matches!(start, [0x50..=0x5f, 0x2a, 0x4d, 0x18])
 }
 
-/// One frame.
+/// Compresses `plain` into one zstd frame.
 pub fn frame(plain: &[u8]) -> Vec<u8> {
     let packed = compress_to_vec(plain, CompressionLevel::Fastest);
-    // A fault of the compressor would show only when the copy is needed, so it is looked for now.
+    // Check the round trip now, or a bug in the compressor would show only at a restore.
     let mut unpacked = Vec::with_capacity(plain.len());
     match Unpacker::new(&packed[..]).read_to_end(&mut unpacked) {
         Ok(_) if unpacked == plain => packed,
@@ -25,14 +25,14 @@ pub fn frame(plain: &[u8]) -> Vec<u8> {
     }
 }
 
-/// Reads frames, one after another.
+/// Decompresses a sequence of zstd frames.
 pub struct Unpacker<R> {
     source: BufReader<R>,
     decoder: FrameDecoder,
 }
 
 impl<R: Read> Unpacker<R> {
-    /// At the beginning of a frame.
+    /// `source` must be at the beginning of a frame.
     pub fn new(source: R) -> Unpacker<R> {
         let mut decoder = FrameDecoder::new();
         // Only from its second frame on does a decoder refuse a window above 100 MiB.

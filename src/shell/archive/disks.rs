@@ -14,9 +14,9 @@ use super::error::ArchiveError;
 use crate::shell::disk::{directory, mount};
 
 /// The file in the data directory that lists the mount points of earlier pushes, one on each line.
-const NOTE: &str = "archive-disks";
-/// The note keeps so many of them, the latest first.
-const NOTED_MAX: usize = 16;
+const MOUNT_POINTS_FILE: &str = "archive-disks";
+/// How many mount points of earlier pushes are remembered.
+const REMEMBERED_MAX: usize = 16;
 const FSTAB: &str = "/etc/fstab";
 /// The directories in which disks are mounted by convention.
 const MOUNT_ROOTS: [&str; 2] = ["/mnt", "/media"];
@@ -25,7 +25,9 @@ const MOUNT_ROOTS: [&str; 2] = ["/mnt", "/media"];
 pub fn check(data_dir: &Path, path: &Path) -> Result<(), ArchiveError> {
     let path = resolved(path);
     let fstab = listed_in_fstab(&fs::read_to_string(FSTAB).unwrap_or_default());
-    for (points, known_from) in [(fstab, FSTAB.into()), (noted(data_dir), data_dir.join(NOTE))] {
+    for (points, known_from) in
+        [(fstab, FSTAB.into()), (remembered_mounts(data_dir), data_dir.join(MOUNT_POINTS_FILE))]
+    {
         let is_missing = |it: &PathBuf| path.starts_with(resolved(it)) && !is_mounted(it);
         if let Some(point) = points.into_iter().find(is_missing) {
             return Err(ArchiveError::Unmounted { point, known_from: Some(known_from) });
@@ -34,7 +36,7 @@ pub fn check(data_dir: &Path, path: &Path) -> Result<(), ArchiveError> {
     Ok(())
 }
 
-/// The same for the directory of an archive. A new one in `/mnt` or `/media` must also be on a disk of its own.
+/// Like `check`, but a new archive under `/mnt` or `/media` must also be on a disk of its own.
 pub fn check_archive(data_dir: &Path, dir: &Path) -> Result<(), ArchiveError> {
     check(data_dir, dir)?;
     let dir = resolved(dir);
@@ -50,10 +52,10 @@ pub fn check_archive(data_dir: &Path, dir: &Path) -> Result<(), ArchiveError> {
 /// Notes the mount point of an archive's disk, unless that is the disk of the system.
 pub fn remember(data_dir: &Path, dir: &Path) -> io::Result<()> {
     let point = resolved(dir).ancestors().find(|it| it.exists()).and_then(mount::mount_point);
-    let earlier = noted(data_dir);
+    let earlier = remembered_mounts(data_dir);
     let Some(point) = point.filter(|it| !earlier.contains(it)) else { return Ok(()) };
-    directory::replace(&data_dir.join(NOTE), |file| {
-        let mut points = [&point].into_iter().chain(&earlier).take(NOTED_MAX);
+    directory::replace(&data_dir.join(MOUNT_POINTS_FILE), |file| {
+        let mut points = [&point].into_iter().chain(&earlier).take(REMEMBERED_MAX);
         points.try_for_each(|it| file.write_all(&[it.as_os_str().as_bytes(), b"\n"].concat()))
     })
 }
@@ -63,8 +65,8 @@ fn is_mounted(point: &Path) -> bool {
     point == Path::new("/") || mount::is_mounted(&point)
 }
 
-fn noted(data_dir: &Path) -> Vec<PathBuf> {
-    let text = fs::read(data_dir.join(NOTE)).unwrap_or_default();
+fn remembered_mounts(data_dir: &Path) -> Vec<PathBuf> {
+    let text = fs::read(data_dir.join(MOUNT_POINTS_FILE)).unwrap_or_default();
     let lines = text.split(|byte| b"\r\n".contains(byte)).map(<[u8]>::trim_ascii);
     lines.map(|it| PathBuf::from(OsStr::from_bytes(it))).filter(|it| it.is_absolute()).collect()
 }
@@ -82,7 +84,7 @@ fn listed_in_fstab(text: &str) -> Vec<PathBuf> {
     text.lines().filter_map(point).collect()
 }
 
-/// The absolute path, without links as far as it exists.
+/// Makes a path absolute, and resolves the symbolic links in the part of it that exists.
 fn resolved(path: &Path) -> PathBuf {
     let path = std::path::absolute(path).unwrap_or_else(|_| path.to_owned());
     let resolve = |it: &Path| Some(it.canonicalize().ok()?.join(path.strip_prefix(it).ok()?));
@@ -100,9 +102,9 @@ mod tests {
         fs::create_dir(&stick).unwrap();
         std::os::unix::fs::symlink(&stick, data.join("link")).unwrap();
         check_archive(data, &stick.join("village")).unwrap();
-        fs::write(data.join(NOTE), format!("{}\n", stick.display())).unwrap();
+        fs::write(data.join(MOUNT_POINTS_FILE), format!("{}\n", stick.display())).unwrap();
         remember(data, Path::new("/proc/self/village")).unwrap();
-        assert_eq!(noted(data), [Path::new("/proc"), &stick]);
+        assert_eq!(remembered_mounts(data), [Path::new("/proc"), &stick]);
         for path in [stick.clone(), stick.join("village/"), data.join("link/village")] {
             let checked = check_archive(data, &path);
             assert!(matches!(checked, Err(ArchiveError::Unmounted { .. })), "{path:?}");

@@ -9,25 +9,25 @@ use hypernode_core::types::hash::Hash;
 
 use crate::shell::disk::store::StoreError;
 
-/// Told apart as far as an owner has to do different things.
+/// Why a backup or a restore failed, divided by what the owner has to do about it.
 #[derive(Debug)]
 pub enum ArchiveError {
     Store(StoreError),
     Export(ExportError),
-    /// It is as it was written, but seals do not prove it.
+    /// The backup is intact, but its seals do not prove its content.
     Unproven(ImportError),
-    /// It is changed or cut off.
+    /// The backup is corrupt or truncated.
     Damaged(String),
-    /// It is something else, which begins with these bytes.
+    /// The input is not an export. These are its first bytes.
     NoExport(Vec<u8>),
-    /// zstd would need more memory for it than a board has.
+    /// Decompressing the input would need more memory than a small board has.
     WindowTooLarge,
     /// The directory for a new archive has other files.
     NotEmpty,
-    /// A later version has written it.
+    /// A later version of this software wrote the backup.
     NewerFormat,
     OtherNetwork(Hash),
-    /// There is no archive in this place.
+    /// The directory or bucket holds no archive.
     Missing,
     /// The node has a database with blocks, or one that cannot be read.
     Occupied,
@@ -47,7 +47,8 @@ pub enum ArchiveError {
     ProgramRuns(PathBuf),
     /// This file or directory of a key space cannot be read or written.
     Programs(PathBuf, io::Error),
-    /// The place is below a mount point at which nothing is mounted. `known_from` is the file that lists it, if one does.
+    /// The destination is below a mount point at which nothing is mounted. `known_from` is the file
+    /// that lists the mount point, if any.
     Unmounted {
         point: PathBuf,
         known_from: Option<PathBuf>,

@@ -23,11 +23,12 @@ use crate::shell::disk::store::Snapshot as Database;
 #[derive(Serialize, Deserialize)]
 struct Header {
     sealed: Checkpoint,
-    /// The node whose private rows it holds, if it holds any.
+    /// The node whose private rows the export holds, if it holds any.
     owner: Option<PublicKey>,
 }
 
-/// Writes a database, with its private rows if their `owner` is given. After an error the stream has no end, so nobody takes it.
+/// Exports a database, with its private rows if their `owner` is given. After an error the output
+/// lacks its final digest, so it cannot be imported.
 pub fn export(
     (database, source): (Database, &Source<'_>),
     owner: Option<PublicKey>,
@@ -36,14 +37,14 @@ pub fn export(
 ) -> Result<Contents, ArchiveError> {
     let (mut stream, sealed, newest) = view::copy(
         database,
-        |db, emit| write_database((db, source), owner, emit, progress),
+        |db, emit| write_database(db, source, owner, emit, progress),
         |packed| Ok(out.write_all(&packed)?),
     )?;
     let (entries, files): (Vec<Entry>, Vec<Option<File>>) = newest
         .into_iter()
         .map(|mut it| {
             let lacks_calls = it.calls_gone_below > Height(0);
-            let file = it.take_file(lacks_calls, (source.data_dir, source.fetch_part));
+            let file = it.take_file(lacks_calls, source.data_dir, source.fetch_part);
             let held = file.as_ref().map(|_| it.agreed.clone());
             (Entry { agreed: it.agreed, held, lacks_calls }, file)
         })
@@ -61,11 +62,12 @@ pub fn export(
     Ok(Contents { sealed, missing_snapshots: snapshots::missing(&entries) })
 }
 
-/// The writer after the database, the newest seal in it, and the snapshots that belong to that.
+/// The unfinished stream, the newest seal in it, and the snapshots agreed up to that seal.
 type Written = (Writer<Vec<u8>>, Checkpoint, Vec<Newest>);
 
 fn write_database(
-    (db, source): (&dyn tables::Reader, &Source<'_>),
+    db: &dyn tables::Reader,
+    source: &Source<'_>,
     owner: Option<PublicKey>,
     emit: &mut Emit<'_, Vec<u8>>,
     progress: &mut Progress<'_>,
@@ -85,7 +87,7 @@ fn write_database(
     Ok((stream, sealed, newest))
 }
 
-/// Gives a node the database and the snapshots of an export.
+/// Restores a node's database and its programs' snapshots from an export.
 pub fn import(
     source: impl Read,
     target: &Target<'_>,
@@ -94,7 +96,7 @@ pub fn import(
     let mut stream = Reader::open(source, Kind::Export, target.network.id())?;
     let Header { sealed, owner } = stream.required()?;
     let mut loader = Loader::begin(target)?;
-    loader.take(&mut stream, (&sealed, owner), progress)?;
+    loader.import_stream(&mut stream, &sealed, owner, progress)?;
     for snapshot in stream.snapshot_list()?.into_iter().filter_map(|it| it.held) {
         loader.spaces.receive(&snapshot, |_| stream.required())?;
     }

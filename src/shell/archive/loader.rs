@@ -1,4 +1,4 @@
-//! Fills a new database with the items of streams, and puts it in the place of the node's.
+//! Builds a new database from a backup, and replaces the node's database with it.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -23,26 +23,26 @@ use super::spaces::Spaces;
 use super::stream::Reader;
 use crate::shell::disk::store::{Replacement, Snapshot, Store, StoreError};
 
-/// Items of so many bytes are written together.
+/// Items are written to the database in batches of about this size.
 const BATCH_BYTES: usize = 1024 * 1024;
 
-/// Is told the height that the work has reached, and the one at which it ends.
+/// A progress callback, which gets the current height and the final one.
 pub type Progress<'a> = dyn FnMut(Height, Height) + 'a;
 
-/// The node that gets the database.
+/// The node into which a backup is restored.
 pub struct Target<'a> {
     pub network: Rc<Network>,
     pub data_dir: &'a Path,
     pub map_bytes: u64,
     pub keep: Keep,
-    /// Its key, if it has one yet.
+    /// The node's public key, if it has one yet.
     pub own: Option<PublicKey>,
     /// Whether a database with blocks may be replaced.
     pub may_replace: bool,
     pub now: Now,
 }
 
-/// What came of it.
+/// The result of an import or a restore.
 pub struct Loaded {
     pub sealed: Checkpoint,
     /// From this height on, all blocks are there.
@@ -61,22 +61,25 @@ pub struct Loader<'a> {
     new: Replacement,
     import: Import,
     pub(super) spaces: Spaces<'a>,
-    /// What only the node knows, from its old database.
+    /// The private rows of the old database, which are carried over to the new one.
     private: Vec<Item>,
     keeps_old: bool,
 }
 
 impl<'a> Loader<'a> {
-    /// Fails while the node or one of its programs runs.
+    /// Begins an import. Fails while the node or one of its programs runs.
     pub fn begin(target: &'a Target<'a>) -> Result<Loader<'a>, ArchiveError> {
         let mut new = Replacement::begin(target.data_dir, target.network.id(), target.map_bytes)?;
-        let Old { private, signed, is_worth_keeping: keeps_old } = match old(target) {
-            Err(StoreError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {
-                Old::default()
-            }
-            Err(StoreError::Damaged { .. }) => Old { is_worth_keeping: true, ..Old::default() },
-            old => old?,
-        };
+        let OldDatabase { private, signed, is_worth_keeping: keeps_old } =
+            match read_old_database(target) {
+                Err(StoreError::Io { source, .. }) if source.kind() == ErrorKind::NotFound => {
+                    OldDatabase::default()
+                }
+                Err(StoreError::Damaged { .. }) => {
+                    OldDatabase { is_worth_keeping: true, ..OldDatabase::default() }
+                }
+                old => old?,
+            };
         signed.into_iter().for_each(|signed| new.store.mirror_sign_state(signed));
         if keeps_old && !target.may_replace {
             return Err(ArchiveError::Occupied);
@@ -86,14 +89,16 @@ impl<'a> Loader<'a> {
         Ok(Loader { target, new, import, spaces, private, keeps_old })
     }
 
-    /// Takes all items of a stream. `sealed` is the seal with which the history will end; `owner` is whose private rows it may hold.
-    pub fn take(
+    /// Imports all items of a stream. The history will end with the seal `sealed`, and any private
+    /// rows in the stream belong to `owner`.
+    pub fn import_stream(
         &mut self,
         stream: &mut Reader<'_>,
-        (sealed, owner): (&Checkpoint, Option<PublicKey>),
+        sealed: &Checkpoint,
+        owner: Option<PublicKey>,
         progress: &mut Progress<'_>,
     ) -> Result<(), ArchiveError> {
-        // Another node's records that wait would be written in our name.
+        // Skip another node's private rows, or we would submit its pending records as ours.
         let takes_private = owner.is_some() && owner == self.target.own && !self.keeps_old;
         let mut is_over = false;
         while !is_over {
@@ -110,7 +115,7 @@ impl<'a> Loader<'a> {
         Ok(())
     }
 
-    /// Puts the new database in place, if it is whole.
+    /// Checks that the import is complete, and replaces the node's database.
     pub fn finish(mut self) -> Result<Loaded, ArchiveError> {
         let private = std::mem::take(&mut self.private);
         self.write(private)?;
@@ -146,7 +151,7 @@ impl<'a> Loader<'a> {
     }
 }
 
-/// The topics of which a database lacks calls, and the node the snapshot that stands for them.
+/// The topics whose calls were pruned, and whose newest snapshot the node lacks.
 fn missing_snapshots(store: &Store, data_dir: &Path) -> Result<Vec<String>, StoreError> {
     let db = store.reader();
     let mut newest = extent::newest_snapshots(&db);
@@ -159,20 +164,20 @@ fn missing_snapshots(store: &Store, data_dir: &Path) -> Result<Vec<String>, Stor
         .collect())
 }
 
-/// What the node's database has.
+/// What an import needs from the database that it replaces.
 #[derive(Default)]
-struct Old {
+struct OldDatabase {
     private: Vec<Item>,
-    /// What it knows of the sign state.
+    /// The mirror of the sign state.
     signed: Option<Vec<u8>>,
     is_worth_keeping: bool,
 }
 
-fn old(target: &Target<'_>) -> Result<Old, StoreError> {
+fn read_old_database(target: &Target<'_>) -> Result<OldDatabase, StoreError> {
     let snapshot = Snapshot::open(target.data_dir, target.network.id())?;
     let signed = snapshot.mirrored_sign_state()?;
     let db = snapshot.reader();
     let (private, is_worth_keeping) =
         (export::private(&db).collect(), db.last(Table::Main).is_some());
-    db.finish().map(|()| Old { private, signed, is_worth_keeping })
+    db.finish().map(|()| OldDatabase { private, signed, is_worth_keeping })
 }

@@ -25,19 +25,19 @@ use super::stream::{Kind, Reader, Writer};
 use super::view::{self, Emit};
 use crate::shell::disk::store::Snapshot as Database;
 
-/// The name of the head.
+/// The name of the object that lists an archive's segments and holds its newest state.
 pub const HEAD: &str = "head.zst";
-/// It is written after the first head. So a head that is lost shows, and no push begins anew over what is left.
+/// A file that is written after the first head, to distinguish a lost head from a new archive.
 const README: (&str, &str) = (
     "README.txt",
     "An archive of hypernode. Change nothing here. See `hypernode archive --help`.\n",
 );
 /// A copy of the network file, without which nobody can restore the archive.
 const NETWORK_FILE: &str = "network.toml";
-/// A push asks a server for so many of the older segments, each time for others.
+/// A push to S3 checks that up to this many older segments exist. The sample varies.
 const SAMPLED_MAX: usize = 16;
 
-/// The first value of the head.
+/// An archive's list of segments, which is the first value in its head.
 #[derive(Serialize, Deserialize)]
 struct Index {
     /// Where the segments end.
@@ -53,7 +53,7 @@ pub struct Pushed {
     pub height: Height,
     /// The segments in the archive.
     pub segments: usize,
-    /// What has travelled, the head included.
+    /// The number of objects uploaded, including the head.
     pub objects_sent: usize,
     pub bytes_sent: u64,
     /// Blocks without records from the first height up to the second were pruned before they could be pushed.
@@ -66,7 +66,7 @@ pub struct Pushed {
     pub cleanup_error: Option<ArchiveError>,
 }
 
-/// The head of an archive.
+/// The object that lists an archive's segments and snapshots, and holds its newest state.
 struct Head {
     index: Index,
     items: Vec<Item>,
@@ -79,8 +79,8 @@ struct Segment {
     digest: Hash,
 }
 
-/// What a push has read beside the segments.
-struct Reading {
+/// What a push reads from the database apart from the segments.
+struct HeadInput {
     end: Position,
     head: Vec<Item>,
     newest: Vec<Newest>,
@@ -90,44 +90,44 @@ struct Reading {
 /// Adds what the archive lacks. A segment ends when it has `segment_bytes` before compression.
 pub fn push(
     (database, source): (Database, &Source<'_>),
-    (place, segment_bytes): (&Place, usize),
+    (store, segment_bytes): (&Place, usize),
     progress: &mut Progress<'_>,
 ) -> Result<Pushed, ArchiveError> {
     let network = source.network;
-    let (Index { end: since, mut segments }, old) = match head_of(place, network)? {
+    let (Index { end: since, mut segments }, old) = match read_head(store, network)? {
         Some(head) => (head.index, head.snapshots),
-        None if place.has_other_files()? => return Err(ArchiveError::NotEmpty),
+        None if store.has_other_files()? => return Err(ArchiveError::NotEmpty),
         None => (Index { end: Position::genesis(network), segments: Vec::new() }, Vec::new()),
     };
-    let step = if place.is_remote() { segments.len().div_ceil(SAMPLED_MAX).max(1) } else { 1 };
+    let step = if store.is_remote() { segments.len().div_ceil(SAMPLED_MAX).max(1) } else { 1 };
     for (number, digest) in segments.iter().enumerate().skip(segments.len() % step).step_by(step) {
-        let name = name_of(number, digest);
-        place.has(&name)?.then_some(()).ok_or_else(|| missing(&name))?;
+        let name = segment_name(number, digest);
+        store.has(&name)?.then_some(()).ok_or_else(|| missing(&name))?;
     }
-    place.prepare()?;
+    store.prepare()?;
     let (first, mut upload) =
-        (since.checkpoint.height.next(), Upload { place, objects: 0, bytes: 0 });
-    let Reading { end, head: items, newest, floor } = view::copy(
+        (since.checkpoint.height.next(), Upload { store, objects: 0, bytes: 0 });
+    let HeadInput { end, head: items, newest, floor } = view::copy(
         database,
-        |db, emit| read((db, source), (since.clone(), segment_bytes), emit, progress),
+        |db, emit| write_segments(db, source, since.clone(), segment_bytes, emit, progress),
         |Segment { bytes, digest }| {
-            let name = name_of(segments.len(), &digest);
+            let name = segment_name(segments.len(), &digest);
             segments.push(digest);
-            if place.is_known(&name)? { Ok(()) } else { upload.send(&name, &bytes) }
+            if store.is_known(&name)? { Ok(()) } else { upload.send(&name, &bytes) }
         },
     )?;
-    let snapshots = stored_snapshots::push(&mut upload, (source, newest), (&old, first))?;
+    let snapshots = stored_snapshots::push(&mut upload, source, newest, &old, first)?;
     let head = Head { index: Index { end, segments }, items, snapshots };
     upload.send(HEAD, &head.encode(network.id())?)?;
-    if !place.is_known(README.0)? {
-        place.put(README.0, README.1.as_bytes())?;
+    if !store.is_known(README.0)? {
+        store.put(README.0, README.1.as_bytes())?;
     }
     let network_file = network.to_toml().into_bytes();
-    if place.get(NETWORK_FILE)?.as_ref() != Some(&network_file) {
-        place.put(NETWORK_FILE, &network_file)?;
+    if store.get(NETWORK_FILE)?.as_ref() != Some(&network_file) {
+        store.put(NETWORK_FILE, &network_file)?;
     }
     let cleanup =
-        || stored_snapshots::delete_old(place, [&head.snapshots, &old], since.checkpoint.height);
+        || stored_snapshots::delete_old(store, [&head.snapshots, &old], since.checkpoint.height);
     Ok(Pushed {
         seal: head.index.end.checkpoint.index,
         height: head.index.end.checkpoint.height,
@@ -141,12 +141,14 @@ pub fn push(
 }
 
 /// Cuts the history after a position into segments.
-fn read(
-    (db, source): (&dyn tables::Reader, &Source<'_>),
-    (since, segment_bytes): (Position, usize),
+fn write_segments(
+    db: &dyn tables::Reader,
+    source: &Source<'_>,
+    since: Position,
+    segment_bytes: usize,
     emit: &mut Emit<'_, Segment>,
     progress: &mut Progress<'_>,
-) -> Result<Reading, ArchiveError> {
+) -> Result<HeadInput, ArchiveError> {
     let export = Export::new(db, source.network).map_err(ArchiveError::Export)?;
     let (head, newest, floor) =
         (source::head(&export)?, Newest::list(&export, db, source.data_dir), Floor::of(db));
@@ -161,7 +163,7 @@ fn read(
         close(open.take_if(|it| it.plain_bytes() >= segment_bytes))
     })?;
     close(open)?;
-    Ok(Reading { end, head, newest, floor })
+    Ok(HeadInput { end, head, newest, floor })
 }
 
 impl AsRef<[u8]> for Segment {
@@ -188,25 +190,25 @@ impl Head {
     }
 }
 
-/// Gives a node the database and the snapshots of an archive.
+/// Restores a node's database and its programs' snapshots from an archive.
 pub fn restore(
-    place: &Place,
+    store: &Place,
     target: &Target<'_>,
     progress: &mut Progress<'_>,
 ) -> Result<Loaded, ArchiveError> {
-    let head = head_of(place, &target.network)?.ok_or(ArchiveError::Missing)?;
+    let head = read_head(store, &target.network)?.ok_or(ArchiveError::Missing)?;
     let (Index { end, segments }, network) = (&head.index, target.network.id());
     let mut loader = Loader::begin(target)?;
     for (number, digest) in segments.iter().enumerate() {
-        let bytes = segment(place, network, (number, digest))?;
+        let bytes = read_segment(store, network, number, digest)?;
         let mut stream = Reader::open(&bytes[..], Kind::Segment, network)?;
-        loader.take(&mut stream, (&end.checkpoint, None), progress)?;
+        loader.import_stream(&mut stream, &end.checkpoint, None, progress)?;
     }
     loader.write(head.items.into_iter().filter(|it| !it.is_private()).collect())?;
     for snapshot in head.snapshots.iter().filter_map(|it| it.held.as_ref()) {
-        let part = |number| stored_snapshots::part(place, network, (snapshot, number));
+        let part = |number| stored_snapshots::read_part(store, network, snapshot, number);
         match loader.spaces.receive(snapshot, part) {
-            // The chain is worth restoring without it. If the snapshot is needed, the result says that it is missing.
+            // Restore the chain anyway. The result reports the snapshot if it is needed.
             Err(ArchiveError::Damaged(_)) => {}
             received => received?,
         }
@@ -214,14 +216,14 @@ pub fn restore(
     loader.finish()
 }
 
-/// Reads all objects, and compares them with their digests. `progress` is told how many are read, and of how many.
+/// Checks all objects against their digests. `progress` gets the number read and the total.
 pub fn check(
-    place: &Place,
+    store: &Place,
     network: &Network,
     progress: &mut dyn FnMut(u64, u64),
 ) -> Result<Contents, ArchiveError> {
     let Head { index: Index { end, segments }, snapshots: entries, .. } =
-        head_of(place, network)?.ok_or(ArchiveError::Missing)?;
+        read_head(store, network)?.ok_or(ArchiveError::Missing)?;
     let held = || entries.iter().filter_map(|it| it.held.as_ref());
     let all = segments.len() as u64 + held().map(snapshots::part_count).sum::<u64>();
     let (mut done, mut gaps) = (0, GapFinder::default());
@@ -231,7 +233,7 @@ pub fn check(
     };
     for (number, digest) in segments.iter().enumerate() {
         count();
-        let bytes = segment(place, network.id(), (number, digest))?;
+        let bytes = read_segment(store, network.id(), number, digest)?;
         let mut stream = Reader::open(&bytes[..], Kind::Segment, network.id())?;
         while let Some(item) = stream.next()? {
             gaps.add(&item);
@@ -240,7 +242,7 @@ pub fn check(
     for snapshot in held() {
         let part = |number| {
             count();
-            stored_snapshots::part(place, network.id(), (snapshot, number))
+            stored_snapshots::read_part(store, network.id(), snapshot, number)
         };
         snapshots::join_parts(snapshot, part, &mut io::sink())?;
     }
@@ -252,9 +254,9 @@ pub fn check(
     Ok(Contents { sealed: end.checkpoint, missing_snapshots })
 }
 
-fn head_of(place: &Place, network: &Network) -> Result<Option<Head>, ArchiveError> {
-    let Some(bytes) = place.get(HEAD)? else {
-        let is_lost = place.get(README.0)?.is_some_and(|text| text == README.1.as_bytes());
+fn read_head(store: &Place, network: &Network) -> Result<Option<Head>, ArchiveError> {
+    let Some(bytes) = store.get(HEAD)? else {
+        let is_lost = store.get(README.0)?.is_some_and(|text| text == README.1.as_bytes());
         return if is_lost { Err(missing(HEAD)) } else { Ok(None) };
     };
     match Head::decode(&bytes, network.id()) {
@@ -263,13 +265,14 @@ fn head_of(place: &Place, network: &Network) -> Result<Option<Head>, ArchiveErro
     }
 }
 
-fn segment(
-    place: &Place,
+fn read_segment(
+    store: &Place,
     network: Hash,
-    (number, digest): (usize, &Hash),
+    number: usize,
+    digest: &Hash,
 ) -> Result<Vec<u8>, ArchiveError> {
-    let name = name_of(number, digest);
-    let bytes = place.get(&name)?.ok_or_else(|| missing(&name))?;
+    let name = segment_name(number, digest);
+    let bytes = store.get(&name)?.ok_or_else(|| missing(&name))?;
     let found = Reader::open(&bytes[..], Kind::Segment, network).and_then(|mut it| it.finish());
     match found.is_ok_and(|found| found == *digest) {
         true => Ok(bytes),
@@ -277,6 +280,6 @@ fn segment(
     }
 }
 
-fn name_of(number: usize, digest: &Hash) -> String {
+fn segment_name(number: usize, digest: &Hash) -> String {
     format!("{SEGMENTS}/{:08}-{}.zst", number + 1, &digest.to_string()[..32])
 }

@@ -8,14 +8,14 @@ use super::error::ArchiveError;
 use super::s3::Bucket;
 use crate::shell::disk::directory;
 
-/// The largest object. It is held in memory.
+/// The size limit of an object, which is held in memory as a whole.
 pub const OBJECT_BYTES_MAX: u64 = 96 * 1024 * 1024;
 /// The folder of an archive that holds the chain.
 pub const SEGMENTS: &str = "segments";
 /// The folder of an archive that holds the snapshots of programs.
 pub const SNAPSHOTS: &str = "snapshots";
 
-/// A place for objects.
+/// The directory or S3 bucket that holds an archive's objects.
 pub enum Place {
     Directory(PathBuf),
     S3(Bucket),
@@ -23,7 +23,7 @@ pub enum Place {
 
 /// Stores objects, and counts them and their bytes.
 pub(super) struct Upload<'a> {
-    pub place: &'a Place,
+    pub store: &'a Place,
     pub objects: usize,
     pub bytes: u64,
 }
@@ -32,12 +32,12 @@ impl Upload<'_> {
     /// Stores an object.
     pub fn send(&mut self, name: &str, bytes: &[u8]) -> Result<(), ArchiveError> {
         (self.objects, self.bytes) = (self.objects + 1, self.bytes + bytes.len() as u64);
-        self.place.put(name, bytes)
+        self.store.put(name, bytes)
     }
 }
 
 impl Place {
-    /// An object; nothing if there is none of this name.
+    /// Reads an object, or returns `None` if it does not exist.
     pub fn get(&self, name: &str) -> Result<Option<Vec<u8>>, ArchiveError> {
         match self {
             Place::Directory(dir) => match read(&dir.join(name)) {
@@ -48,12 +48,12 @@ impl Place {
         }
     }
 
-    /// Whether each question costs a request.
+    /// Whether each operation is a network request.
     pub fn is_remote(&self) -> bool {
         matches!(self, Place::S3(_))
     }
 
-    /// Whether it is a directory with more than an interrupted push leaves.
+    /// Whether this is a directory with files that an interrupted push cannot have left.
     pub fn has_other_files(&self) -> io::Result<bool> {
         let Place::Directory(dir) = self else { return Ok(false) };
         let is_other = |entry: fs::DirEntry| {
@@ -63,7 +63,7 @@ impl Place {
         Ok(dir.exists() && fs::read_dir(dir)?.flatten().any(is_other))
     }
 
-    /// Whether an object is there. It is an error if the place cannot tell.
+    /// Whether an object exists. Fails if that cannot be determined.
     pub fn has(&self, name: &str) -> Result<bool, ArchiveError> {
         match self {
             Place::Directory(dir) => match fs::metadata(dir.join(name)) {
@@ -77,13 +77,13 @@ impl Place {
     /// Whether an object is known to be there, so that it need not be stored again.
     pub fn is_known(&self, name: &str) -> Result<bool, ArchiveError> {
         match self.has(name) {
-            // That is how S3 says "not there" to a key that may not list the bucket.
+            // S3 answers 403 for a missing object if the credentials may not list the bucket.
             Err(ArchiveError::Refused { status: 403, .. }) => Ok(false),
             answer => answer,
         }
     }
 
-    /// The names in a folder. A bucket tells only the first thousand.
+    /// Lists the names in a folder. S3 returns only the first thousand.
     pub fn list(&self, folder: &str) -> Result<Vec<String>, ArchiveError> {
         match self {
             Place::Directory(dir) => match fs::read_dir(dir.join(folder)) {
@@ -107,7 +107,7 @@ impl Place {
     /// Makes the directory of a new archive. Only this does, so a push fails if its disk is unmounted while it runs.
     pub fn prepare(&self) -> io::Result<()> {
         let Place::Directory(dir) = self else { return Ok(()) };
-        // What is missing above it may be a disk that is not mounted.
+        // Do not create a missing parent, which may be on a disk that is not mounted.
         fs::metadata(directory::folder_of(dir))?;
         directory::make(dir)
     }
@@ -133,7 +133,7 @@ impl Place {
     }
 }
 
-/// What is too long is cut off, and so refused by its reader. A pipe would keep us waiting for ever.
+/// Reads up to `OBJECT_BYTES_MAX` of a file. Refuses a pipe, which could block for ever.
 fn read(path: &Path) -> io::Result<Vec<u8>> {
     if !fs::metadata(path)?.is_file() {
         return Err(io::Error::other(format!("{} is no file", path.display())));

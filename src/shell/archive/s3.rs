@@ -17,25 +17,25 @@ use sha2::{Digest, Sha256};
 
 use super::error::ArchiveError;
 
-/// The longest answer that is no object.
+/// The size limit of the response to an upload or a deletion.
 const ANSWER_BYTES_MAX: u64 = 64 * 1024;
-/// The longest listing: a thousand names of 1 KiB, and what is said of each.
+/// The size limit of a listing: a thousand names of 1 KiB, with their metadata.
 const LISTING_BYTES_MAX: u64 = 2 * 1024 * 1024;
-/// So much of a server's message is shown.
+/// The most characters of a server's error message that are shown.
 const MESSAGE_CHARS_MAX: usize = 300;
-/// curl compares this with the length that the answer to HEAD names.
-const OBJECT_ANY_BYTES: u64 = 1 << 30;
-/// A server that does not answer, or sends next to nothing for a minute, is given up. One that is busy is asked twice more.
-const PATIENCE: [(&str, &str); 4] =
+/// The size limit for HEAD requests. It is large since curl applies it to `Content-Length`.
+const HEAD_LENGTH_MAX: u64 = 1 << 30;
+/// curl gives up on a server that does not connect or stalls for a minute, and retries twice.
+const TIMEOUT_OPTIONS: [(&str, &str); 4] =
     [("connect-timeout", "20"), ("speed-limit", "100"), ("speed-time", "60"), ("retry", "2")];
 
-/// A prefix in a bucket, and the keys to it.
+/// The location of an archive in an S3 bucket, and the credentials for it.
 pub struct Bucket {
-    /// Such as `https://s3.example.org`. Without one it is Amazon's.
+    /// The server's URL, such as `https://s3.example.org`. `None` means Amazon S3.
     pub endpoint: Option<String>,
     pub region: String,
     pub name: String,
-    /// Without `/` at its ends.
+    /// The prefix of all object keys, without a leading or trailing `/`.
     pub prefix: String,
     pub access_key: String,
     pub secret_key: String,
@@ -45,27 +45,27 @@ pub struct Bucket {
 }
 
 impl Bucket {
-    /// An object of at most so many bytes; nothing if there is none of this name.
-    pub fn get(&self, name: &str, most: u64) -> Result<Option<Vec<u8>>, ArchiveError> {
-        match self.ask(&self.url(name), (&[], &[]), most)? {
+    /// Downloads an object of up to `max_bytes`, or returns `None` if it does not exist.
+    pub fn get(&self, name: &str, max_bytes: u64) -> Result<Option<Vec<u8>>, ArchiveError> {
+        match self.request(&self.url(name), &[], &[], max_bytes)? {
             (200, body) => Ok(Some(body)),
-            (404, body) if code_in(&body) == "NoSuchKey" => Ok(None),
-            (status, body) => Err(refusal(status, &body)),
+            (404, body) if error_code(&body) == "NoSuchKey" => Ok(None),
+            (status, body) => Err(response_error(status, &body)),
         }
     }
 
-    /// Whether an object is there. It is an error if the server does not tell.
+    /// Whether an object exists. Fails if the server refuses to answer.
     pub fn has(&self, name: &str) -> Result<bool, ArchiveError> {
-        let ask = |option| self.ask(&self.url(name), (&[option], &[]), OBJECT_ANY_BYTES);
-        let mut answer = ask(("head", ""))?;
+        let request = |option| self.request(&self.url(name), &[option], &[], HEAD_LENGTH_MAX);
+        let mut answer = request(("head", ""))?;
         if ![200, 404].contains(&answer.0) {
             // The answer to HEAD has no body, so it cannot say what is wrong.
-            answer = ask(("range", "0-0"))?;
+            answer = request(("range", "0-0"))?;
         }
         match answer {
             (200 | 206, _) => Ok(true),
             (404, _) => Ok(false),
-            (status, body) => Err(refusal(status, &body)),
+            (status, body) => Err(response_error(status, &body)),
         }
     }
 
@@ -76,9 +76,9 @@ impl Bucket {
         // A bucket with Object Lock wants a checksum, and this is the one that all servers know.
         let checksum = Base64::encode_to_string(Md5::digest(bytes)).expect("it is short");
         let options = [("upload-file", &*path), ("header", &format!("Content-MD5: {checksum}"))];
-        match self.ask(&self.url(name), (&options, bytes), ANSWER_BYTES_MAX)? {
+        match self.request(&self.url(name), &options, bytes, ANSWER_BYTES_MAX)? {
             (200, _) => Ok(()),
-            (status, body) => Err(refusal(status, &body)),
+            (status, body) => Err(response_error(status, &body)),
         }
     }
 
@@ -87,35 +87,36 @@ impl Bucket {
         let prefix = self.path(&format!("{folder}/")).replace('/', "%2F");
         // Older versions of curl sign the query as it is, so its parameters must be in this order.
         let url = format!("{}?delimiter=%2F&list-type=2&prefix={prefix}", self.root_url());
-        match self.ask(&url, (&[], &[]), LISTING_BYTES_MAX)? {
+        match self.request(&url, &[], &[], LISTING_BYTES_MAX)? {
             (200, body) => {
                 let text = String::from_utf8_lossy(&body);
-                let names = elements(&text, "Key").filter_map(|key| key.rsplit('/').next());
+                let names = xml_elements(&text, "Key").filter_map(|key| key.rsplit('/').next());
                 Ok(names.map(str::to_owned).collect())
             }
-            (status, body) => Err(refusal(status, &body)),
+            (status, body) => Err(response_error(status, &body)),
         }
     }
 
     /// Deletes an object. A bucket with versions keeps it as an old version.
     pub fn delete(&self, name: &str) -> Result<(), ArchiveError> {
-        match self.ask(&self.url(name), (&[("request", "DELETE")], &[]), ANSWER_BYTES_MAX)? {
+        match self.request(&self.url(name), &[("request", "DELETE")], &[], ANSWER_BYTES_MAX)? {
             (200 | 204 | 404, _) => Ok(()),
-            (status, body) => Err(refusal(status, &body)),
+            (status, body) => Err(response_error(status, &body)),
         }
     }
 
-    /// The status and the body of the answer.
-    fn ask(
+    /// Sends a request with curl, and returns the status and the body of the response.
+    fn request(
         &self,
         url: &str,
-        (options, body): (&[(&str, &str)], &[u8]),
-        most: u64,
+        options: &[(&str, &str)],
+        body: &[u8],
+        max_bytes: u64,
     ) -> Result<(u16, Vec<u8>), ArchiveError> {
         let (answer, path) = file_in_memory()?;
         let mut config = self.config(url, body);
-        let output = [("output", &*path), ("max-filesize", &most.to_string())].map(line);
-        config.extend(options.iter().copied().chain(PATIENCE).map(line).chain(output));
+        let output = [("output", &*path), ("max-filesize", &max_bytes.to_string())].map(line);
+        config.extend(options.iter().copied().chain(TIMEOUT_OPTIONS).map(line).chain(output));
         let mut curl = Command::new("curl");
         // -q must come first: it keeps curl from reading ~/.curlrc.
         curl.args([
@@ -130,21 +131,21 @@ impl Bucket {
         ]);
         let curl = curl.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::piped()).spawn();
         let mut curl = curl.map_err(ArchiveError::NoCurl)?;
-        let told = curl.stdin.take().expect("it is a pipe").write_all(config.as_bytes());
+        let written = curl.stdin.take().expect("it is a pipe").write_all(config.as_bytes());
         let ended = curl.wait_with_output()?;
         let status =
             String::from_utf8_lossy(&ended.stdout).parse().ok().filter(|_| ended.status.success());
-        let Some(status) = status.filter(|_| told.is_ok()) else {
-            let said = String::from_utf8_lossy(&ended.stderr);
-            let said = said.lines().rfind(|line| line.starts_with("curl: ("));
-            return Err(ArchiveError::Unreachable(said.unwrap_or("curl has failed").to_owned()));
+        let Some(status) = status.filter(|_| written.is_ok()) else {
+            let stderr = String::from_utf8_lossy(&ended.stderr);
+            let stderr = stderr.lines().rfind(|line| line.starts_with("curl: ("));
+            return Err(ArchiveError::Unreachable(stderr.unwrap_or("curl has failed").to_owned()));
         };
         let mut bytes = Vec::new();
-        answer.take(most).read_to_end(&mut bytes)?;
+        answer.take(max_bytes).read_to_end(&mut bytes)?;
         Ok((status, bytes))
     }
 
-    /// What says where the request goes, and signs it.
+    /// The lines of curl's configuration that address and sign a request.
     fn config(&self, url: &str, body: &[u8]) -> String {
         let mut lines = vec![
             ("url", url.to_owned()),
@@ -186,7 +187,7 @@ impl Bucket {
     }
 }
 
-/// A line of curl's configuration. No value can end it early.
+/// Formats a line of curl's configuration, escaped so that a value cannot inject an option.
 fn line((option, value): (&str, &str)) -> String {
     if value.is_empty() {
         return format!("{option}\n");
@@ -204,23 +205,23 @@ fn file_in_memory() -> io::Result<(File, String)> {
 }
 
 /// The text of each element of this name in an answer of S3.
-fn elements<'a>(text: &'a str, name: &str) -> impl Iterator<Item = &'a str> {
+fn xml_elements<'a>(text: &'a str, name: &str) -> impl Iterator<Item = &'a str> {
     let parts: Vec<&str> = text.split(&format!("<{name}>")).skip(1).collect();
     parts.into_iter().filter_map(|after| after.split('<').next())
 }
 
-/// Such as `NoSuchBucket`.
-fn code_in(body: &[u8]) -> String {
+/// The error code in an S3 response, such as `NoSuchBucket`.
+fn error_code(body: &[u8]) -> String {
     let text = String::from_utf8_lossy(body);
-    let code = elements(&text, "Code").next().unwrap_or_default();
+    let code = xml_elements(&text, "Code").next().unwrap_or_default();
     code.chars().take_while(char::is_ascii_alphanumeric).take(64).collect()
 }
 
 /// The message of an error of S3, or the plain text with which a proxy has answered.
-fn message_in(body: &[u8]) -> String {
+fn error_message(body: &[u8]) -> String {
     let text = String::from_utf8_lossy(body);
     let plain = Some(&*text).filter(|it| !it.contains('<'));
-    let message = elements(&text, "Message").next().or(plain).unwrap_or_default();
+    let message = xml_elements(&text, "Message").next().or(plain).unwrap_or_default();
     let message: String =
         message.trim().trim_end_matches('.').chars().take(MESSAGE_CHARS_MAX).collect();
     let entities = [
@@ -241,8 +242,8 @@ pub fn describe(status: u16, code: &str, message: &str) -> String {
     format!("{}: {message}", answer.trim_end()).trim_end_matches(": ").to_owned()
 }
 
-fn refusal(status: u16, body: &[u8]) -> ArchiveError {
-    let (code, message) = (code_in(body), message_in(body));
+fn response_error(status: u16, body: &[u8]) -> ArchiveError {
+    let (code, message) = (error_code(body), error_message(body));
     match status {
         429 | 500.. => ArchiveError::Unreachable(describe(status, &code, &message)),
         _ => ArchiveError::Refused { status, code, message },
@@ -256,9 +257,11 @@ mod tests {
     #[test]
     fn refusal_has_the_message_of_the_server() {
         let body = b"<Error><Code>InvalidRequest</Code><Message>Send &quot;a&quot; &amp; b</Message></Error>";
-        let ArchiveError::Refused { code, message, .. } = refusal(400, body) else { panic!() };
+        let ArchiveError::Refused { code, message, .. } = response_error(400, body) else {
+            panic!()
+        };
         assert_eq!((&*code, &*message), ("InvalidRequest", "Send \"a\" & b"));
-        let ArchiveError::Unreachable(why) = refusal(429, b"slow down\n") else { panic!() };
+        let ArchiveError::Unreachable(why) = response_error(429, b"slow down\n") else { panic!() };
         assert_eq!(why, "the server answers 429: slow down");
     }
 

@@ -19,19 +19,19 @@ use super::error::ArchiveError;
 
 /// A snapshot is stored in parts of this size, so that memory does not grow with it. It belongs to the format.
 const PART_BYTES: u64 = 4 * 1024 * 1024;
-/// So many members are asked for a snapshot that the node lacks.
+/// The most members that are asked for a snapshot that the node lacks.
 const MEMBERS_ASKED_MAX: u32 = 8;
 
-/// Fetches from another member what `GET /v1/snapshots` does. The arguments are the snapshot, the number of the part, and which
-/// member to ask.
+/// Fetches a part of a snapshot from another member, like `GET /v1/snapshots`. The arguments are
+/// the snapshot, the number of the part, and which member to ask.
 pub type FetchPart<'a> = dyn Fn(&Snapshot, u32, u32) -> Option<Vec<u8>> + 'a;
 
-/// What a copy has of one topic.
+/// The entry for one topic in a backup's list of snapshots.
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub struct Entry {
-    /// The newest agreed snapshot in the copy's chain.
+    /// The newest agreed snapshot in the backup's chain.
     pub agreed: Snapshot,
-    /// The snapshot that the copy holds: that one, or in an archive perhaps an older one.
+    /// The snapshot that the backup holds: `agreed`, or in an archive perhaps an older one.
     pub held: Option<Snapshot>,
     /// Whether calls were pruned before they were copied.
     pub lacks_calls: bool,
@@ -41,7 +41,7 @@ pub struct Entry {
 pub(super) struct Newest {
     pub agreed: Snapshot,
     pub calls_gone_below: Height,
-    /// It is opened at once, because the program deletes it when a later one is agreed.
+    /// The snapshot's file. It is opened early, since the program deletes it for a later one.
     file: Option<File>,
 }
 
@@ -52,7 +52,7 @@ pub(super) fn missing(entries: &[Entry]) -> Vec<String> {
 }
 
 impl Newest {
-    /// One for each topic that has an agreed snapshot.
+    /// Lists the newest agreed snapshot of each topic that has one.
     pub fn list(export: &Export<'_>, db: &dyn Reader, data_dir: &Path) -> Vec<Newest> {
         let newest = |agreed: Snapshot| Newest {
             calls_gone_below: snapshot::calls_gone_below(db, &agreed.topic),
@@ -62,11 +62,13 @@ impl Newest {
         export.newest_snapshots().into_iter().map(newest).collect()
     }
 
-    /// Its file, verified. If the node has none, and the copy `is_needed` to be whole, it is fetched into a file without a name.
+    /// Returns the snapshot's verified file. If the node lacks it and it `is_needed`, fetches it
+    /// from other members into a temporary file.
     pub fn take_file(
         &mut self,
         is_needed: bool,
-        (data_dir, fetch_part): (&Path, &FetchPart<'_>),
+        data_dir: &Path,
+        fetch_part: &FetchPart<'_>,
     ) -> Option<File> {
         let agreed = &self.agreed;
         let fetch = |member| {
@@ -96,19 +98,17 @@ pub(super) fn is_here(data_dir: &Path, snapshot: &Snapshot) -> bool {
     open(data_dir, snapshot).and_then(|file| verified(file, snapshot)).is_some()
 }
 
-/// How many parts a snapshot has.
 pub(super) fn part_count(snapshot: &Snapshot) -> u64 {
     snapshot.bytes.div_ceil(PART_BYTES)
 }
 
-/// Reads one part of a snapshot's file.
 pub(super) fn read_part(mut file: &File, number: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     file.seek(io::SeekFrom::Start(number * PART_BYTES))?;
     file.take(PART_BYTES).read_to_end(&mut bytes).map(|_| bytes)
 }
 
-/// Writes all parts of a snapshot, and fails if they are not what its hash names.
+/// Writes all parts of a snapshot to `out`, and fails if they do not match its hash.
 pub(super) fn join_parts(
     snapshot: &Snapshot,
     mut part: impl FnMut(u64) -> Result<Vec<u8>, ArchiveError>,

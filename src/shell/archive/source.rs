@@ -11,7 +11,7 @@ use super::error::ArchiveError;
 use super::loader::Progress;
 use super::snapshots::FetchPart;
 
-/// The node that is copied.
+/// The node that is backed up.
 pub struct Source<'a> {
     pub network: &'a Network,
     pub data_dir: &'a Path,
@@ -20,13 +20,13 @@ pub struct Source<'a> {
 
 /// What an export or an archive holds.
 pub struct Contents {
-    /// Its newest seal.
+    /// The newest seal in the backup.
     pub sealed: Checkpoint,
-    /// The topics of the key spaces that cannot be rebuilt from it. It is whole if there is none.
+    /// The topics of the key spaces that cannot be rebuilt from the backup.
     pub missing_snapshots: Vec<String>,
 }
 
-/// The items of the head.
+/// Collects the items of an export's head, which hold the newest state.
 pub(super) fn head(export: &Export<'_>) -> Result<Vec<Item>, ArchiveError> {
     let mut items = Vec::new();
     let done = export.head(&mut |item, _| {
@@ -36,19 +36,19 @@ pub(super) fn head(export: &Export<'_>) -> Result<Vec<Item>, ArchiveError> {
     done.map(|()| items).map_err(ArchiveError::Export)
 }
 
-/// Passes each item of the history after a position to `take`, and returns where it ends.
+/// Passes each item of the history after a position to `visit`, and returns where it ends.
 pub(super) fn history(
     export: &Export<'_>,
     since: Position,
     progress: &mut Progress<'_>,
-    mut take: impl FnMut(&Item) -> Result<(), ArchiveError>,
+    mut visit: impl FnMut(&Item) -> Result<(), ArchiveError>,
 ) -> Result<Position, ArchiveError> {
-    let mut taken = Ok(());
+    let mut result = Ok(());
     let end = export.history(since, &mut |item, height| {
         progress(height, export.sealed().height);
-        taken = take(&item);
-        taken.is_ok()
+        result = visit(&item);
+        result.is_ok()
     });
-    taken?;
+    result?;
     end.map_err(ArchiveError::Export)
 }

@@ -18,7 +18,7 @@ use crate::shell::disk::draft::{self, Draft};
 
 /// The file that a running program holds locked in the directory of its key space.
 const LOCK: &str = "runner.lock";
-/// The old states go into this directory, beside those of the key spaces. Only theirs have a `-` in the name.
+/// The directory for old states. Its name has no `-`, so it is not mistaken for a key space.
 const REPLACED: &str = "replaced";
 
 /// The key spaces of a stopped node. No program can open one of them while this lives.
@@ -30,10 +30,10 @@ pub(super) struct Spaces<'a> {
 }
 
 impl<'a> Spaces<'a> {
-    /// Fails while a program runs.
+    /// Locks the directories of all key spaces. Fails while a program runs.
     pub fn lock(data_dir: &'a Path) -> Result<Spaces<'a>, ArchiveError> {
         let mut locked = Vec::new();
-        for dir in entries(&root(data_dir))?.into_iter().filter(|it| it.is_dir()) {
+        for dir in entries(&programs_dir(data_dir))?.into_iter().filter(|it| it.is_dir()) {
             if dir.file_name().is_some_and(|name| name.as_encoded_bytes().contains(&b'-')) {
                 match Lock::acquire(&dir.join(LOCK)) {
                     Ok(lock) => locked.push((dir, lock)),
@@ -45,7 +45,7 @@ impl<'a> Spaces<'a> {
         Ok(Spaces { data_dir, locked, incoming: Vec::new() })
     }
 
-    /// Reads a snapshot from its parts.
+    /// Verifies a snapshot's parts, and stages them in a draft unless the node has the snapshot.
     pub fn receive(
         &mut self,
         snapshot: &Snapshot,
@@ -71,7 +71,7 @@ impl<'a> Spaces<'a> {
         }
     }
 
-    /// Gives the snapshots their names. The old database can still be used after that.
+    /// Renames the staged snapshots to their final names. The old database remains usable.
     pub fn place_snapshots(&mut self) -> Result<(), ArchiveError> {
         for (draft, path) in self.incoming.drain(..) {
             let place = || {
@@ -85,9 +85,10 @@ impl<'a> Spaces<'a> {
         Ok(())
     }
 
-    /// Moves aside all but the snapshots up to a height. Returns the directory that holds it now, if there was anything.
+    /// Moves the programs' files, except snapshots up to `sealed`, into a new directory. Returns
+    /// that directory if anything was moved.
     pub fn move_states_aside(self, sealed: Height) -> Result<Option<PathBuf>, ArchiveError> {
-        let root = root(self.data_dir);
+        let root = programs_dir(self.data_dir);
         let names = (1_u64..).map(|it| match it {
             1 => root.join(REPLACED),
             number => root.join(format!("{REPLACED}.{number}")),
@@ -96,7 +97,7 @@ impl<'a> Spaces<'a> {
         let aside = free.next().expect("there are more names than files");
         for (dir, _) in &self.locked {
             let new_dir = aside.join(dir.file_name().unwrap_or_default());
-            for path in entries(dir)?.into_iter().filter(|it| !stays(dir, it, sealed)) {
+            for path in entries(dir)?.into_iter().filter(|it| !survives_import(dir, it, sealed)) {
                 let new_path = new_dir.join(path.file_name().unwrap_or_default());
                 let moved = directory::make(&new_dir).and_then(|()| fs::rename(&path, new_path));
                 moved.map_err(|error| ArchiveError::Programs(path, error))?;
@@ -108,7 +109,7 @@ impl<'a> Spaces<'a> {
 }
 
 /// The directory that holds those of all key spaces.
-fn root(data_dir: &Path) -> PathBuf {
+fn programs_dir(data_dir: &Path) -> PathBuf {
     directory::folder_of(&hypernode_runner::directory(data_dir, "any:space")).to_owned()
 }
 
@@ -121,7 +122,7 @@ fn entries(dir: &Path) -> Result<Vec<PathBuf>, ArchiveError> {
 }
 
 /// Whether a file of a key space is its lock, the socket of its program, or a snapshot up to a height.
-fn stays(dir: &Path, path: &Path, sealed: Height) -> bool {
+fn survives_import(dir: &Path, path: &Path, sealed: Height) -> bool {
     let name = path.file_name().unwrap_or_default().to_string_lossy();
     let height = name.trim_start_matches(|it: char| !it.is_ascii_digit()).parse::<u64>();
     let is_snapshot = |it| it <= sealed.0 && hypernode_runner::snapshot_file(dir, it) == path;
@@ -147,7 +148,7 @@ mod tests {
                 fs::write(path, "old").unwrap();
             }
             let aside = Spaces::lock(data.path()).unwrap().move_states_aside(Height(7)).unwrap();
-            assert_eq!(aside, Some(root(data.path()).join(replaced)));
+            assert_eq!(aside, Some(programs_dir(data.path()).join(replaced)));
             assert_eq!(entries(&aside.unwrap().join("kv1-a")).unwrap().len(), 2);
             assert!(earlier.exists() && !later.exists() && !dir.join("data.mdb").exists());
         }

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use crate::shell::disk::directory;
 
 const FILE: &str = "archive-state.json";
-/// No more of the file is read.
+/// The most bytes that are read of the state file.
 const FILE_BYTES_MAX: u64 = 64 * 1024;
-/// A longer error is cut off.
+/// A stored error message is truncated to this length.
 const ERROR_CHARS_MAX: usize = 1_000;
 
 /// The content of `archive-state.json`. Times are Unix seconds.

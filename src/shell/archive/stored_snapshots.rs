@@ -16,8 +16,10 @@ use super::stream::{Kind, Reader, Writer};
 /// first block of this push.
 pub(super) fn push(
     upload: &mut Upload<'_>,
-    (source, newest): (&Source<'_>, Vec<Newest>),
-    (old, first): (&[Entry], Height),
+    source: &Source<'_>,
+    newest: Vec<Newest>,
+    old: &[Entry],
+    first: Height,
 ) -> Result<Vec<Entry>, ArchiveError> {
     let mut entries = Vec::new();
     for mut it in newest {
@@ -30,20 +32,20 @@ pub(super) fn push(
         let was_held = old.and_then(|old| old.held.clone());
         let mut absent = Vec::new();
         for number in 0..snapshots::part_count(&it.agreed) {
-            if !upload.place.is_known(&name_of(&it.agreed, number))? {
+            if !upload.store.is_known(&part_name(&it.agreed, number))? {
                 absent.push(number);
             }
         }
         let mut held = Some(it.agreed.clone());
         if !absent.is_empty() {
-            match it.take_file(lacks_calls, (source.data_dir, source.fetch_part)) {
+            match it.take_file(lacks_calls, source.data_dir, source.fetch_part) {
                 Some(file) => absent.into_iter().try_for_each(|number| {
                     let mut part = Writer::new(Vec::new(), Kind::Part, source.network.id(), false);
                     part.put(&snapshots::read_part(&file, number)?)?;
-                    upload.send(&name_of(&it.agreed, number), &part.finish()?.0)
+                    upload.send(&part_name(&it.agreed, number), &part.finish()?.0)
                 })?,
                 // An error of the server must not make us forget a snapshot that is there.
-                None => held = still_held(upload.place, was_held)?,
+                None => held = still_held(upload.store, was_held)?,
             }
         }
         entries.push(Entry { agreed: it.agreed, held, lacks_calls });
@@ -55,51 +57,51 @@ pub(super) fn push(
 ///
 /// Those above `older_height`, where the archive ended before this push, stay too: another node may be uploading them.
 pub(super) fn delete_old(
-    place: &Place,
+    store: &Place,
     lists: [&[Entry]; 2],
     older_height: Height,
 ) -> Result<(), ArchiveError> {
     let held = lists.into_iter().flatten().filter_map(|it| it.held.as_ref());
-    let kept: BTreeSet<String> = held.map(stem_of).collect();
-    for name in place.list(SNAPSHOTS)? {
+    let kept: BTreeSet<String> = held.map(name_stem).collect();
+    for name in store.list(SNAPSHOTS)? {
         let is_old =
             parse(&name).is_some_and(|(stem, at)| at <= older_height && !kept.contains(stem));
         if is_old {
-            place.delete(&format!("{SNAPSHOTS}/{name}"))?;
+            store.delete(&format!("{SNAPSHOTS}/{name}"))?;
         }
     }
     Ok(())
 }
 
-/// Reads one part of a snapshot.
-pub(super) fn part(
-    place: &Place,
+pub(super) fn read_part(
+    store: &Place,
     network: Hash,
-    (snapshot, number): (&Snapshot, u64),
+    snapshot: &Snapshot,
+    number: u64,
 ) -> Result<Vec<u8>, ArchiveError> {
-    let name = name_of(snapshot, number);
-    let bytes = place.get(&name)?.ok_or_else(|| missing(&name))?;
+    let name = part_name(snapshot, number);
+    let bytes = store.get(&name)?.ok_or_else(|| missing(&name))?;
     let read =
         |mut stream: Reader<'_>| stream.required().and_then(|it| stream.finish().map(|_| it));
     let part = Reader::open(&bytes[..], Kind::Part, network).and_then(read);
     part.map_err(|_| ArchiveError::Damaged(format!("{name} is changed or cut off")))
 }
 
-fn still_held(place: &Place, held: Option<Snapshot>) -> Result<Option<Snapshot>, ArchiveError> {
+fn still_held(store: &Place, held: Option<Snapshot>) -> Result<Option<Snapshot>, ArchiveError> {
     let Some(snapshot) = held else { return Ok(None) };
     for number in 0..snapshots::part_count(&snapshot) {
-        if !place.has(&name_of(&snapshot, number))? {
+        if !store.has(&part_name(&snapshot, number))? {
             return Ok(None);
         }
     }
     Ok(Some(snapshot))
 }
 
-fn name_of(snapshot: &Snapshot, number: u64) -> String {
-    format!("{SNAPSHOTS}/{}-{:04}.zst", stem_of(snapshot), number + 1)
+fn part_name(snapshot: &Snapshot, number: u64) -> String {
+    format!("{SNAPSHOTS}/{}-{:04}.zst", name_stem(snapshot), number + 1)
 }
 
-fn stem_of(snapshot: &Snapshot) -> String {
+fn name_stem(snapshot: &Snapshot) -> String {
     format!("{:010}-{}", snapshot.height.0, &snapshot.root.to_string()[..32])
 }
 

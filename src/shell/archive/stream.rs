@@ -19,7 +19,7 @@ use super::snapshots::Entry;
 
 const FORMAT: [u8; 2] = *b"1\n";
 const FORMAT_WITH_SNAPSHOTS: [u8; 2] = *b"2\n";
-/// It stands in the place of a length, before the second section.
+/// This marker takes the place of a value's length at the end of the first section.
 const SECTION_END: [u8; 4] = [0xff; 4];
 /// Plain bytes in one frame of zstd.
 const FRAME_BYTES: usize = 1024 * 1024;
@@ -44,7 +44,7 @@ impl Kind {
     }
 }
 
-/// Writes a stream.
+/// Writes the compressed stream of an export or of an archive's object.
 pub struct Writer<W> {
     out: W,
     pending: Vec<u8>,
@@ -53,7 +53,7 @@ pub struct Writer<W> {
 }
 
 impl<W: Write> Writer<W> {
-    /// Nothing is written yet. A stream that `has_snapshots` must get a list of them that is not empty.
+    /// Begins a stream. With `has_snapshots`, the caller must add a non-empty list of snapshots.
     pub fn new(out: W, kind: Kind, network: Hash, has_snapshots: bool) -> Writer<W> {
         let format = if has_snapshots { FORMAT_WITH_SNAPSHOTS } else { FORMAT };
         let mut writer =
@@ -62,7 +62,6 @@ impl<W: Write> Writer<W> {
         writer
     }
 
-    /// Adds a value.
     pub fn put<T: Serialize>(&mut self, value: &T) -> io::Result<()> {
         let bytes = codec::encode(value);
         self.add(&u32::try_from(bytes.len()).map_err(io::Error::other)?.to_be_bytes());
@@ -82,12 +81,12 @@ impl<W: Write> Writer<W> {
         self.put(&entries)
     }
 
-    /// Its size so far, before compression.
+    /// The stream's size so far, before compression.
     pub fn plain_bytes(&self) -> usize {
         self.plain_bytes
     }
 
-    /// Ends it, and returns its digest.
+    /// Ends the stream, and returns the output and the digest.
     pub fn finish(mut self) -> io::Result<(W, Hash)> {
         self.add(&[0; 4]);
         let digest = Hash(self.digest.finalize().into());
@@ -104,7 +103,7 @@ impl<W: Write> Writer<W> {
 }
 
 impl Writer<Vec<u8>> {
-    /// Takes out the bytes that are ready.
+    /// Removes and returns the frames that were compressed so far.
     pub fn take_packed(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.out)
     }
@@ -114,14 +113,14 @@ impl Writer<Vec<u8>> {
 pub struct Reader<'a> {
     plain: Box<dyn Read + 'a>,
     digest: Blake2b<U32>,
-    /// Once the end is read, and is right.
+    /// The stream's digest, once its end has been read and verified.
     end: Option<Hash>,
     /// Whether a second section is still to come.
     awaits_snapshots: bool,
 }
 
 impl<'a> Reader<'a> {
-    /// Reads its beginning, which must be of this kind and network.
+    /// Reads the stream's header, which must name this kind and network.
     pub fn open(
         mut source: impl Read + 'a,
         kind: Kind,
@@ -154,13 +153,13 @@ impl<'a> Reader<'a> {
 
     /// The next value, which must be there.
     pub fn required<T: Serialize + DeserializeOwned>(&mut self) -> Result<T, ArchiveError> {
-        self.next()?.ok_or_else(changed)
+        self.next()?.ok_or_else(corrupt)
     }
 
-    /// The next value. Nothing at the end of the first section, and at the end if the digest is right.
+    /// The next value. Returns `None` after the first section, and at the verified end.
     pub fn next<T: Serialize + DeserializeOwned>(&mut self) -> Result<Option<T>, ArchiveError> {
-        let value = self.raw()?.map(|bytes| codec::decode(&bytes, ITEM_BYTES_MAX));
-        value.transpose().map_err(|_| changed())
+        let value = self.next_bytes()?.map(|bytes| codec::decode(&bytes, ITEM_BYTES_MAX));
+        value.transpose().map_err(|_| corrupt())
     }
 
     /// The list of snapshots. All values of the first section must have been read.
@@ -174,16 +173,16 @@ impl<'a> Reader<'a> {
             if let Some(digest) = self.end {
                 return Ok(digest);
             }
-            self.raw()?;
+            self.next_bytes()?;
         }
     }
 
-    /// What is wrong with the content counts only if the bytes are as they were written.
+    /// Reads to the end. Returns the stream's own error if it is damaged, and otherwise `error`.
     pub fn unless_damaged(&mut self, error: ArchiveError) -> ArchiveError {
         self.finish().err().unwrap_or(error)
     }
 
-    fn raw(&mut self) -> Result<Option<Vec<u8>>, ArchiveError> {
+    fn next_bytes(&mut self) -> Result<Option<Vec<u8>>, ArchiveError> {
         if self.end.is_some() {
             return Ok(None);
         }
@@ -194,11 +193,11 @@ impl<'a> Reader<'a> {
         match usize::try_from(u32::from_be_bytes(length)) {
             Ok(0) => {}
             Ok(length @ ..=ITEM_BYTES_MAX) => return self.bytes(length).map(Some),
-            Ok(_) | Err(_) => return Err(changed()),
+            Ok(_) | Err(_) => return Err(corrupt()),
         }
         let digest = Hash(self.digest.clone().finalize().into());
         if self.array()? != digest.0 {
-            return Err(changed());
+            return Err(corrupt());
         }
         if !matches!(self.plain.read(&mut [0]), Ok(0)) {
             return Err(ArchiveError::Damaged(
@@ -226,7 +225,7 @@ impl<'a> Reader<'a> {
     }
 }
 
-fn changed() -> ArchiveError {
+fn corrupt() -> ArchiveError {
     ArchiveError::Damaged("it is not what was written".to_owned())
 }
 

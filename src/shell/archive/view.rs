@@ -23,7 +23,7 @@ const NOTICE_TIME: Duration = Duration::from_millis(5_500);
 /// A node whose old blocks change during this time is still fetching them.
 const STEADY_TIME: Duration = Duration::from_millis(1_500);
 
-/// Takes the next chunk of a copy.
+/// A callback that gets the next chunk of a backup.
 pub(super) type Emit<'a, C> = dyn FnMut(C) -> Result<(), ArchiveError> + 'a;
 
 /// Passes the chunks that `read` emits to `send`, and returns what `read` returns.
@@ -53,7 +53,7 @@ pub(super) fn copy<C: AsRef<[u8]>, T>(
     // While a node fetches old blocks, only one transaction shows a history that fits together.
     let may_close = extent == before;
     let reader = database.reader();
-    let view = View {
+    let view = ReopeningReader {
         database: &database,
         extent: Extent::of(&reader),
         reader: RefCell::new(Some(reader)),
@@ -75,14 +75,14 @@ fn extent_after(time: Duration, database: &Database) -> Extent {
 }
 
 /// A reader that begins a new transaction at the first read after it was closed.
-struct View<'a> {
+struct ReopeningReader<'a> {
     database: &'a Database,
-    /// The extent in the first transaction.
+    /// Which old blocks the first transaction saw. Every later one must see the same.
     extent: Extent,
     reader: RefCell<Option<StoreReader<'a>>>,
 }
 
-impl View<'_> {
+impl ReopeningReader<'_> {
     /// Ends the transaction. After an error, nothing that was read in it may be used.
     fn close(&self) -> Result<(), ArchiveError> {
         let Some(reader) = self.reader.take() else { return Ok(()) };
@@ -96,7 +96,7 @@ impl View<'_> {
     }
 }
 
-impl Reader for View<'_> {
+impl Reader for ReopeningReader<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
         self.read(|db| db.get(table, key))
     }

@@ -1,4 +1,4 @@
-//! Directories of ours: made for us alone, safe on disk, and used by one process at a time.
+//! Creates private directories, replaces files atomically, and locks out other processes.
 
 use std::fmt;
 use std::fs::{DirBuilder, File, OpenOptions};
@@ -13,8 +13,8 @@ use super::draft::Draft;
 use super::file_permissions;
 pub use super::path::folder_of;
 
-/// Makes a directory, and those above it, that only its owner may enter; their names are on disk when this returns. One
-/// that is there stays as it is.
+/// Creates a directory and its missing parents with mode 0700, and flushes their names to disk. An
+/// existing directory stays as it is.
 pub fn make(dir: &Path) -> io::Result<()> {
     if dir.is_dir() {
         return Ok(());
@@ -22,7 +22,7 @@ pub fn make(dir: &Path) -> io::Result<()> {
     let above = folder_of(dir);
     make(above)?;
     match DirBuilder::new().mode(0o700).create(dir) {
-        // Somebody else was as far.
+        // Another process has created it meanwhile.
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists && dir.is_dir() => {}
         made => {
             made?;
@@ -32,13 +32,13 @@ pub fn make(dir: &Path) -> io::Result<()> {
     sync(above)
 }
 
-/// Puts the names in a directory on disk: without it a power cut may take a file that was just made, written and flushed.
+/// Flushes a directory's entries. Otherwise a power cut may lose a new file, even a flushed one.
 pub fn sync(dir: &Path) -> io::Result<()> {
     File::open(dir)?.sync_all()
 }
 
-/// Makes a file, or puts another in its place, whole or not at all, whenever the power goes: `write` fills a draft beside
-/// it, which is on disk before it takes the name. Only its owner may read it.
+/// Creates or replaces a file atomically: `write` fills a temporary file, which is flushed and then
+/// renamed to `path`. Only its owner may read it.
 pub fn replace(path: &Path, write: impl FnOnce(&mut File) -> io::Result<()>) -> io::Result<()> {
     let mut draft = Draft::beside(path)?;
     write(draft.file())?;
@@ -61,35 +61,35 @@ pub struct Lock {
 const LOCK_TRIES: u32 = 10;
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
 
-/// Why the lock is not ours.
+/// Why a lock could not be acquired.
 #[derive(Debug)]
 pub enum LockError {
-    /// Another process holds it; its number as far as it is known.
+    /// Another process holds the lock. `by` is its process id, if known.
     Held { by: Option<u32> },
     /// The file cannot be made or locked.
     Io(io::Error),
 }
 
 impl Lock {
-    /// Takes the lock, or says who has it. A process that was killed may hold it until the system has cleaned up after
-    /// it, so who restarts a node at once waits a moment.
+    /// Acquires the lock. Retries for half a second, because a process that was just killed holds
+    /// its locks until the kernel has cleaned up.
     pub fn acquire(path: &Path) -> Result<Lock, LockError> {
-        Lock::take(file_permissions::open_or_make(path).map_err(LockError::Io)?)
+        Lock::lock_file(file_permissions::open_or_make(path).map_err(LockError::Io)?)
     }
 
-    /// Takes the lock of a directory that is only to be read, which may be a copy, or on a medium that cannot be
-    /// written. Nothing when there is no file to lock: then nobody has it.
+    /// Acquires the lock without creating its file, so this also works on a read-only medium.
+    /// Returns `None` if there is no lock file.
     pub fn acquire_to_read(path: &Path) -> Result<Option<Lock>, LockError> {
         let writable = OpenOptions::new().read(true).write(true).open(path);
         match writable.or_else(|_| File::open(path)) {
-            Ok(file) => Lock::take(file).map(Some),
+            Ok(file) => Lock::lock_file(file).map(Some),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(None),
             Err(error) => Err(LockError::Io(error)),
         }
     }
 
     #[allow(clippy::disallowed_methods, reason = "nothing else runs before the lock is taken")]
-    fn take(file: File) -> Result<Lock, LockError> {
+    fn lock_file(file: File) -> Result<Lock, LockError> {
         let mut locked = flock(&file, FlockOperation::NonBlockingLockExclusive);
         for _ in 0..LOCK_TRIES {
             if locked != Err(rustix::io::Errno::WOULDBLOCK) {
@@ -105,7 +105,7 @@ impl Lock {
             }
             Err(error) => return Err(LockError::Io(error.into())),
         }
-        // The number is for people; a full disk must not keep a node from starting.
+        // The process id is only for messages: a full disk must not stop the node's start.
         let _ = file.write_all_at(format!("{:>10}\n", std::process::id()).as_bytes(), 0);
         Ok(Lock { file })
     }

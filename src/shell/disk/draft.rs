@@ -1,4 +1,4 @@
-//! A file that has no name of its own until it is whole and on disk.
+//! A temporary file that gets its final name only when it is complete and on disk.
 //!
 //! A draft gets a random name, because any fixed one, such as `contract.txt.new`, may be that of somebody's file. Its writer holds a lock
 //! on it. So a draft without a lock was left by a crash, and the next writer in that directory deletes it.
@@ -17,7 +17,7 @@ use super::path::folder_of;
 const PREFIX: &str = ".hypernode-draft-";
 const RANDOM_LETTERS: usize = 12;
 
-/// It is deleted when it is dropped without a name.
+/// A temporary file. It is deleted on drop, unless `replace` or `create` has renamed it.
 #[derive(Debug)]
 pub struct Draft(NamedTempFile);
 
@@ -33,13 +33,13 @@ impl Draft {
             .prefix(PREFIX)
             .rand_bytes(RANDOM_LETTERS)
             .make_in(folder, |it| options.open(it))?;
-        // Where there are no locks, no draft is taken for abandoned either.
+        // If the file system has no locks, `delete_abandoned` deletes nothing either.
         let _ = flock(draft.as_file(), FlockOperation::NonBlockingLockExclusive);
         file_permissions::give(draft.as_file(), path);
         Ok(Draft(draft))
     }
 
-    /// The same with the owner and the mode of an existing file.
+    /// Creates an empty file beside `path`, with the owner and the mode of the file `model`.
     pub fn like(path: &Path, model: &Path) -> io::Result<Draft> {
         let (model, mut draft) = (fs::metadata(model)?, Draft::beside(path)?);
         // Only root may give a file away, and only then does the node's user depend on it.
@@ -48,17 +48,17 @@ impl Draft {
         Ok(draft)
     }
 
-    /// To write into.
+    /// The open file, for writing the content.
     pub fn file(&mut self) -> &mut File {
         self.0.as_file_mut()
     }
 
-    /// Its name for now.
+    /// The draft's temporary path.
     pub fn path(&self) -> &Path {
         self.0.path()
     }
 
-    /// Gives it a name, in the place of a file that has it.
+    /// Flushes the draft and renames it to `path`, replacing any file there.
     pub fn replace(mut self, path: &Path) -> io::Result<()> {
         self.file().sync_all()?;
         fs::rename(self.path(), path)?;
@@ -66,7 +66,7 @@ impl Draft {
         File::open(folder_of(path))?.sync_all()
     }
 
-    /// Gives it a name that no file has.
+    /// Flushes the draft and renames it to `path`. Fails if that file exists.
     pub fn create(mut self, path: &Path) -> io::Result<()> {
         self.file().sync_all()?;
         self.0.persist_noclobber(path).map_err(|error| error.error)?;
@@ -98,7 +98,7 @@ fn delete_abandoned(folder: &Path) {
         let flags = OFlags::RDONLY | OFlags::NOFOLLOW | OFlags::NONBLOCK | OFlags::CLOEXEC;
         let file = rustix::fs::open(entry.path(), flags, Mode::empty());
         if file.and_then(|file| flock(file, FlockOperation::NonBlockingLockExclusive)).is_ok() {
-            // It only takes room.
+            // A draft that cannot be deleted only wastes space.
             let _ = fs::remove_file(entry.path());
         }
     }

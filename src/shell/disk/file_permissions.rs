@@ -1,9 +1,9 @@
 //! Ownership and permissions of a node's files, and what to do when the system refuses access to one.
 //!
-//! A node runs as a user of its own. Two mishaps come of that. Somebody else looks at the node and may not read its files. Or a
-//! command that was run as root (`sudo hypernode sign-state import`) leaves files which the node may not open afterwards. In
-//! both the files are whole: nothing here is damage, and no disk fails. So there is one answer to such an error wherever it
-//! comes up, and root gives what it makes to the owner of the directory.
+//! A node runs as a user of its own. So other users may not read its files, and a command that root
+//! runs (`sudo hypernode sign-state import`) could leave files that the node may not open. Neither
+//! is damage, and both get the same advice. To prevent the second, root gives each file that it
+//! creates to the owner of the directory.
 
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, ErrorKind};
@@ -18,12 +18,12 @@ use super::path::folder_of;
 pub const ACTION: &str = "run this as the user of the node, such as `sudo -u hypernode hypernode …`; if some of its files belong to \
                           another user, give them back: `sudo chown -R hypernode: DIRECTORY`";
 
-/// The exit code for a file that the system refuses: 77 when this user may not use it, 74 when it is the disk's fault.
+/// The exit code for an I/O error: 77 if permission was denied, and 74 otherwise.
 pub fn exit_code(error: &io::Error) -> u8 {
     if is_denied(error) { 77 } else { 74 }
 }
 
-/// What to do about such an error; `otherwise` unless rights are the matter, or the disk is full or read-only.
+/// Advice for a denied permission, or a full or read-only disk. Other errors get `otherwise`.
 pub fn action(error: &io::Error, otherwise: &'static str) -> &'static str {
     match error.kind() {
         ErrorKind::PermissionDenied => ACTION,
@@ -35,7 +35,7 @@ pub fn action(error: &io::Error, otherwise: &'static str) -> &'static str {
     }
 }
 
-/// Whether rights are the matter.
+/// Whether the error is a denied permission.
 pub fn is_denied(error: &io::Error) -> bool {
     error.kind() == ErrorKind::PermissionDenied
 }
@@ -61,21 +61,21 @@ pub fn open_or_make(path: &Path) -> io::Result<File> {
 
 /// Gives a file that was just made to the owner of its directory, if root has made it.
 pub fn give(file: &File, path: &Path) {
-    if let Some((user, group)) = heir(path) {
-        // Some file systems know no owners, and then nobody is refused.
+    if let Some((user, group)) = intended_owner(path) {
+        // This fails on file systems without owners, where ownership does not matter.
         let _ = fchown(file, Some(user), Some(group));
     }
 }
 
-/// The same for a directory or a socket.
+/// Gives a new directory or socket to the owner of its parent directory, if root has made it.
 pub fn give_name(path: &Path) {
-    if let Some((user, group)) = heir(path) {
+    if let Some((user, group)) = intended_owner(path) {
         let _ = lchown(path, Some(user), Some(group));
     }
 }
 
-/// User and group that get what root makes at a path.
-fn heir(path: &Path) -> Option<(u32, u32)> {
+/// The user and group of the directory that holds `path`, if we are root and its owner is not.
+fn intended_owner(path: &Path) -> Option<(u32, u32)> {
     if !rustix::process::geteuid().is_root() {
         return None;
     }
@@ -83,12 +83,12 @@ fn heir(path: &Path) -> Option<(u32, u32)> {
     (folder.uid() != 0).then(|| (folder.uid(), folder.gid()))
 }
 
-/// A file in a directory that does not belong to the directory's owner, who is the node's user: the node may not open it.
+/// Finds a file in `dir` whose owner differs from that of `dir`. The node may not open it.
 pub fn stranger(dir: &Path) -> Option<PathBuf> {
     let owner = fs::metadata(dir).ok()?.uid();
     let files = fs::read_dir(dir).ok()?.flatten();
-    let is_strange = |path: &PathBuf| {
+    let has_other_owner = |path: &PathBuf| {
         fs::symlink_metadata(path).is_ok_and(|found| found.is_file() && found.uid() != owner)
     };
-    files.map(|entry| entry.path()).find(is_strange)
+    files.map(|entry| entry.path()).find(has_other_owner)
 }

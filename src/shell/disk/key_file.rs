@@ -10,16 +10,16 @@ use hypernode_core::types::key::{PemError, SecretKey};
 
 use super::{file_permissions, text_encoding};
 
-/// A key file has 120 bytes; more is something else.
+/// The most bytes that are read of a key file. A valid one has about 120.
 const KEY_FILE_MAX: u64 = 4096;
 
-/// Why there is no key.
+/// Why the key file cannot be used.
 #[derive(Debug)]
 pub enum KeyError {
     Missing {
         path: PathBuf,
     },
-    /// Others than the owner may read or write it.
+    /// Users other than the owner have permissions on the file.
     Wide {
         path: PathBuf,
         mode: u32,
@@ -41,14 +41,14 @@ pub fn read_key(path: &Path) -> Result<SecretKey, KeyError> {
         _ => KeyError::Io { path: path.to_owned(), error },
     };
     let mut file = File::open(path).map_err(failed)?;
-    // The rights of the file that is open, not of whatever has the name a moment later.
+    // Check the open file, since the path may name another file a moment later.
     let mode = file.metadata().map_err(failed)?.mode() & 0o7777;
     if mode & 0o077 != 0 {
         return Err(KeyError::Wide { path: path.to_owned(), mode });
     }
     let mut bytes = Vec::new();
     (&mut file).take(KEY_FILE_MAX).read_to_end(&mut bytes).map_err(failed)?;
-    // What is no text is no key either.
+    // Bytes that are not text become an empty string, which fails as a format error.
     let text = text_encoding::decode(bytes).unwrap_or_default();
     SecretKey::from_pem(&text).map_err(|error| KeyError::Format { path: path.to_owned(), error })
 }
@@ -64,7 +64,7 @@ impl KeyError {
         }
     }
 
-    /// Its name in JSON.
+    /// The error's code in JSON output.
     pub fn code(&self) -> &'static str {
         match self {
             KeyError::Missing { .. } => "key_missing",
@@ -74,7 +74,7 @@ impl KeyError {
         }
     }
 
-    /// What the owner can do about it.
+    /// Advice on how to fix this error.
     pub fn action(&self) -> &'static str {
         match self {
             KeyError::Missing { .. } => "make one with `hypernode init`, or correct its path",

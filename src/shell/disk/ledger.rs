@@ -1,9 +1,9 @@
-//! Reads the companion's PoW ledger (`docs/protocol.md` §5): an SQLite file that somebody else writes.
+//! Reads the PoW ledger (`docs/protocol.md` §5), an SQLite file that the PoW node writes.
 //!
-//! Read-only, without waiting for a lock, and in slices: between two of them nothing is held, so that neither the loop nor
-//! the companion's writer waits for long. Rows are read in the order of the file while that is the order of the chain, and
-//! else by height: Bismuth writes the mirror rows of a batch of blocks first. What is in a cell is never trusted, and never
-//! an error of ours.
+//! Reading never waits for a lock, and is done in short slices with no lock held between them, so
+//! that neither our event loop nor the PoW node is delayed. Rows are read in file order while that
+//! is the order of the chain, and otherwise by height: Bismuth writes the mirror rows (those with
+//! negative heights) of a batch of blocks first. The content of a cell is never trusted.
 
 use std::path::Path;
 use std::time::{Duration, Instant};
@@ -29,67 +29,67 @@ pub(crate) use colors::Colors;
 pub use dummy::{DummyError, DummyLedger, Sent};
 pub use watch::Watch;
 
-/// Rows in a slice: a quarter of a megabyte of them.
+/// One call of `read` stops after about this many rows, which take a quarter of a megabyte.
 const SLICE_ROWS: usize = 2_048;
-/// Rows that a file without an index on heights may have when they are out of order: each look goes through all of them.
-const UNINDEXED_ROWS: i64 = 200_000;
-/// Rows without a height that may stand one after another: they are passed over, and each look would do so again.
+/// The most rows for reading by height without an index, where each query scans them all.
+const UNINDEXED_ROWS_MAX: i64 = 200_000;
+/// The most consecutive rows without a height. Each read has to skip them again.
 const STRAY_ROWS_MAX: usize = 10_000;
 /// Bytes of an operation or of its data that are still read. Whoever sends a transaction chooses these texts, so a longer one is
 /// no damage. It is too long for any order, and to read many such would hold up the node for seconds.
 const FREE_TEXT_BYTES: usize = 2 * DATA_MAX;
-/// What a first read of a million rows may take, with the summary at its end (`docs/performance.md`).
+/// The peak memory for reading and summarising a million rows (`docs/performance.md`).
 pub const MEMORY_BYTES: u64 = 32 * 1024 * 1024;
-/// Heights looked at together when they are out of order, at first and at most; and how long one look should take.
-const WIDTH: u64 = 64;
-const WIDTH_MAX: u64 = 4_096;
-const LOOK: Duration = Duration::from_millis(4);
+/// How many heights one query covers, at first and at most, and how long it should take.
+const QUERY_HEIGHTS: u64 = 64;
+const QUERY_HEIGHTS_MAX: u64 = 4_096;
+const QUERY_TIME_TARGET: Duration = Duration::from_millis(4);
 
-/// The columns that are read, but for the two free texts: `operation` and `openfield`.
+/// The columns that are read, apart from the two free texts `operation` and `openfield`.
 const COLUMNS: &str =
     "rowid, block_height, timestamp, address, recipient, amount, fee, reward, block_hash";
 
-/// The file of a ledger.
+/// A reader of the PoW ledger's SQLite file.
 pub struct LedgerFile {
     access: Access,
-    order: Order,
+    order: ReadOrder,
 }
 
-/// How its rows are read.
+/// The order in which the ledger's rows are read.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Order {
-    /// As they stand in the file: each block's rows behind those of the blocks before.
+enum ReadOrder {
+    /// By row id. This needs each block's rows to follow those of all earlier blocks.
     File,
-    /// By height, so many heights at once.
+    /// By height, with `width` heights in each query. Invariant: `1 <= width <= QUERY_HEIGHTS_MAX`.
     Height { width: u64 },
 }
 
 impl LedgerFile {
-    /// The ledger at a path. Whether there is one, reading tells.
+    /// Creates a reader. The file is not opened until the first read.
     pub fn new(path: &Path) -> LedgerFile {
-        LedgerFile { access: Access::new(path), order: Order::File }
+        LedgerFile { access: Access::new(path), order: ReadOrder::File }
     }
 
-    /// Where it is.
+    /// The path of the ledger's file.
     pub fn path(&self) -> &Path {
         self.access.path()
     }
 
-    /// Reads on behind a block, for about so long.
+    /// Reads the blocks after `tip`, and stops when about `budget` has passed.
     pub fn read(&mut self, tip: Option<PowBlockRef>, budget: Duration) -> LedgerNews {
         let until = now() + budget;
         let order = &mut self.order;
-        let found = self.access.read(|connection, is_another| {
-            if is_another {
-                // Another file may be in order.
-                *order = Order::File;
+        let found = self.access.read(|connection, is_new_file| {
+            if is_new_file {
+                // The file was replaced, and the new one may be in the order of the chain.
+                *order = ReadOrder::File;
             }
-            if is_another || tip.is_none() {
+            if is_new_file || tip.is_none() {
                 refuse_compressed(connection)?;
             }
             match *order {
-                Order::File => in_file_order(connection, tip, until),
-                Order::Height { width } => by_height(connection, tip, width, until),
+                ReadOrder::File => read_in_file_order(connection, tip, until),
+                ReadOrder::Height { width } => read_by_height(connection, tip, width, until),
             }
         });
         match found {
@@ -102,15 +102,15 @@ impl LedgerFile {
     }
 }
 
-/// What a look came to, and how to read from now on when that changes.
-struct Found {
+/// The result of one read, and the order for the next read if that changes.
+struct ReadResult {
     news: LedgerNews,
-    order: Option<Order>,
+    order: Option<ReadOrder>,
 }
 
-impl From<LedgerNews> for Found {
-    fn from(news: LedgerNews) -> Found {
-        Found { news, order: None }
+impl From<LedgerNews> for ReadResult {
+    fn from(news: LedgerNews) -> ReadResult {
+        ReadResult { news, order: None }
     }
 }
 
@@ -119,8 +119,8 @@ fn now() -> Instant {
     Instant::now()
 }
 
-/// Looks for the sums of a compressed ledger, which have the lowest height and stand at the end of the file. In a large file
-/// without an index they are found when they are read.
+/// Fails if Bismuth has compressed the ledger, which replaces old rows with sums at the lowest
+/// height. A large file without an index is not searched: it fails when those rows are read.
 fn refuse_compressed(connection: &Connection) -> Result<(), LedgerFault> {
     if !can_read_by_height(connection)? {
         return Ok(());
@@ -130,10 +130,10 @@ fn refuse_compressed(connection: &Connection) -> Result<(), LedgerFault> {
         "SELECT 1 FROM (SELECT address FROM transactions WHERE block_height > 0 \
          ORDER BY block_height LIMIT {SLICE_ROWS}) WHERE address IN ('{first}', '{second}')"
     );
-    number(connection, &sql, [])?.map_or(Ok(()), |_| Err(LedgerFault::compressed()))
+    query_integer(connection, &sql, [])?.map_or(Ok(()), |_| Err(LedgerFault::compressed()))
 }
 
-/// What an error of SQLite says of the file. Its text may name what stands there: nothing of that may control a terminal.
+/// Classifies an SQLite error. Its text may quote the file, so control characters are escaped.
 fn fault(error: &rusqlite::Error) -> LedgerFault {
     let shown = |text: &str| text.escape_debug().to_string();
     // No such table, or no such column.
@@ -161,18 +161,21 @@ fn prepare<'a>(connection: &'a Connection, rest: &str) -> Result<Statement<'a>, 
     connection.prepare(&sql).map_err(|error| fault(&error))
 }
 
-/// Reads behind the row of a block in the order of the file.
-fn in_file_order(
+/// Reads the blocks after `tip` in the order of their row ids.
+fn read_in_file_order(
     connection: &Connection,
     tip: Option<PowBlockRef>,
     until: Instant,
-) -> Result<Found, LedgerFault> {
-    let anew = || Found { news: LedgerNews::Anew, order: Some(Order::Height { width: WIDTH }) };
+) -> Result<ReadResult, LedgerFault> {
+    let anew = || ReadResult {
+        news: LedgerNews::Anew,
+        order: Some(ReadOrder::Height { width: QUERY_HEIGHTS }),
+    };
     if let Some(tip) = tip {
-        if last_block(connection, tip.last_row)?.is_none_or(|found| found.id != tip.id) {
-            // The block of a summary shows by its id that it was read by height. So we go on in that way.
-            if can_read_by_height(connection)? && is_there_by_height(connection, tip)? {
-                return by_height(connection, Some(tip), WIDTH, until);
+        if block_ending_at(connection, tip.last_row)?.is_none_or(|found| found.id != tip.id) {
+            // The tip may come from a summary that was read by height, which gives other ids.
+            if can_read_by_height(connection)? && is_block_unchanged(connection, tip)? {
+                return read_by_height(connection, Some(tip), QUERY_HEIGHTS, until);
             }
             return Ok(LedgerNews::Gone { id: tip.id }.into());
         }
@@ -190,14 +193,14 @@ fn in_file_order(
             break;
         };
         let Some(raw) = Raw::read(row).map_err(|error| fault(&error))? else {
-            pass_over(&mut stray)?;
+            count_stray_row(&mut stray)?;
             continue;
         };
         stray = 0;
         let height = raw.height.unsigned_abs();
         if gather.height() != Some(height) {
             if highest == Some(height) && blocks.is_empty() && gather.height().is_none() {
-                // More rows of a block that was taken for whole.
+                // The tip has gained rows since it was read, so it must be read again.
                 let id = tip.expect("it has this height").id;
                 return Ok(LedgerNews::Gone { id }.into());
             }
@@ -208,23 +211,23 @@ fn in_file_order(
             blocks.extend(gather.finish());
             let is_over = count >= SLICE_ROWS || now() >= until;
             if is_over && !blocks.is_empty() {
-                return Ok(news(tip, blocks, false));
+                return Ok(blocks_result(tip, blocks, false));
             }
         }
         gather.push(raw)?;
         count += 1;
     }
-    Ok(news(tip, blocks, true))
+    Ok(blocks_result(tip, blocks, true))
 }
 
-fn news(tip: Option<PowBlockRef>, blocks: Vec<PowBlock>, end: bool) -> Found {
-    // Nothing counts behind damage: a reader that went on would come back to it at once, for ever.
+fn blocks_result(tip: Option<PowBlockRef>, blocks: Vec<PowBlock>, end: bool) -> ReadResult {
+    // A damaged block counts as the end. Otherwise the caller would reread it in a busy loop.
     let end = end || blocks.iter().any(|block| block.damage.is_some());
     LedgerNews::Blocks { after: tip.map(|tip| tip.id), blocks, end }.into()
 }
 
-/// Counts a row without a height.
-fn pass_over(stray: &mut usize) -> Result<(), LedgerFault> {
+/// Counts a row without a height, and fails if there are too many in a row.
+fn count_stray_row(stray: &mut usize) -> Result<(), LedgerFault> {
     *stray += 1;
     if *stray > STRAY_ROWS_MAX {
         let what = format!("more than {STRAY_ROWS_MAX} rows in a row have no height");
@@ -233,21 +236,24 @@ fn pass_over(stray: &mut usize) -> Result<(), LedgerFault> {
     Ok(())
 }
 
-/// The block whose last row in the file is this one.
-fn last_block(connection: &Connection, last_row: i64) -> Result<Option<PowBlock>, LedgerFault> {
+/// Reads the block that ends at the row id `last_row`, if there is one.
+fn block_ending_at(
+    connection: &Connection,
+    last_row: i64,
+) -> Result<Option<PowBlock>, LedgerFault> {
     let mut statement = prepare(connection, "WHERE rowid <= ?1 ORDER BY rowid DESC")?;
     let mut rows = statement.query(params![last_row]).map_err(|error| fault(&error))?;
     let (mut of_block, mut stray): (Vec<Raw>, usize) = (Vec::new(), 0);
     while let Some(row) = rows.next().map_err(|error| fault(&error))? {
         let Some(raw) = Raw::read(row).map_err(|error| fault(&error))? else {
-            pass_over(&mut stray)?;
+            count_stray_row(&mut stray)?;
             continue;
         };
         let height = raw.height.unsigned_abs();
         match of_block.first() {
             None if raw.row != last_row => return Ok(None),
             Some(first) if first.height.unsigned_abs() != height => break,
-            // It has grown beyond what a block may have: it is another one.
+            // The block that we read earlier cannot have had so many rows.
             Some(_) if of_block.len() == BLOCK_ROWS_MAX => return Ok(None),
             None | Some(_) => of_block.push(raw),
         }
@@ -257,25 +263,25 @@ fn last_block(connection: &Connection, last_row: i64) -> Result<Option<PowBlock>
     Ok(gather.finish())
 }
 
-/// Reads behind a height, whatever the order of the file.
-fn by_height(
+/// Reads the blocks after `tip` by height, whatever their order in the file.
+fn read_by_height(
     connection: &Connection,
     tip: Option<PowBlockRef>,
     width: u64,
     until: Instant,
-) -> Result<Found, LedgerFault> {
+) -> Result<ReadResult, LedgerFault> {
     if !can_read_by_height(connection)? {
         return Err(LedgerFault::Disordered);
     }
     let last_row = last_row(connection)?;
     if let Some(tip) = tip {
-        if !is_there_by_height(connection, tip)? {
+        if !is_block_unchanged(connection, tip)? {
             return Ok(LedgerNews::Gone { id: tip.id }.into());
         }
-        // Without the plus it would look at all rows of these heights, not at the new rows.
+        // The plus keeps SQLite off the index of heights, so that it scans only the new rows.
         let sql = "SELECT 1 FROM transactions WHERE rowid > ?1 AND +block_height BETWEEN -?2 AND ?2 \
                    AND typeof(block_height) = 'integer' LIMIT 1";
-        if number(connection, sql, [tip.last_row, bound(tip.height)])?.is_some() {
+        if query_integer(connection, sql, [tip.last_row, height_to_sql(tip.height)])?.is_some() {
             return Ok(LedgerNews::Anew.into());
         }
     }
@@ -283,40 +289,41 @@ fn by_height(
     let (mut width, mut blocks, mut count) = (width, Vec::new(), 0);
     let end = loop {
         let Some(next) = next_height(connection, from)? else { break true };
+        debug_assert!((1..=QUERY_HEIGHTS_MAX).contains(&width));
         let to = next.saturating_add(width - 1);
         let started = now();
-        let found = of_heights(connection, next, to, last_row)?;
+        let found = read_height_range(connection, next, to, last_row)?;
         let rows: usize = found.iter().map(|block| block.rows.len()).sum();
         count += rows;
         blocks.extend(found);
         from = to.saturating_add(1);
-        // Half as much next time when this was much, else twice as much.
-        let is_much = rows > SLICE_ROWS / 4 || now() - started > LOOK;
-        width = if is_much { (width / 2).max(1) } else { (width * 2).min(WIDTH_MAX) };
+        // Halve the range of heights after a large or slow query, and otherwise double it.
+        let is_expensive = rows > SLICE_ROWS / 4 || now() - started > QUERY_TIME_TARGET;
+        width = if is_expensive { (width / 2).max(1) } else { (width * 2).min(QUERY_HEIGHTS_MAX) };
         if now() >= until && !blocks.is_empty() || count >= SLICE_ROWS {
             break false;
         }
     };
-    let order = Some(Order::Height { width });
-    Ok(Found { order, ..news(tip, blocks, end) })
+    let order = Some(ReadOrder::Height { width });
+    Ok(ReadResult { order, ..blocks_result(tip, blocks, end) })
 }
 
 fn last_row(connection: &Connection) -> Result<i64, LedgerFault> {
-    Ok(number(connection, "SELECT max(rowid) FROM transactions", [])?.unwrap_or(0))
+    Ok(query_integer(connection, "SELECT max(rowid) FROM transactions", [])?.unwrap_or(0))
 }
 
-/// Whether a question for some heights is answered quickly.
+/// Whether queries by height are fast: the table is small, or has an index on heights.
 fn can_read_by_height(connection: &Connection) -> Result<bool, LedgerFault> {
-    Ok(last_row(connection)? <= UNINDEXED_ROWS || has_index(connection)?)
+    Ok(last_row(connection)? <= UNINDEXED_ROWS_MAX || has_index(connection)?)
 }
 
 /// Whether a block that was read by height is still the same.
-fn is_there_by_height(connection: &Connection, block: PowBlockRef) -> Result<bool, LedgerFault> {
-    let here = of_heights(connection, block.height, block.height, block.last_row)?;
+fn is_block_unchanged(connection: &Connection, block: PowBlockRef) -> Result<bool, LedgerFault> {
+    let here = read_height_range(connection, block.height, block.height, block.last_row)?;
     Ok(here.first().is_some_and(|found| found.id == block.id))
 }
 
-/// The lowest height from this one on that has rows, whatever their sign.
+/// The lowest absolute height, at or above `from`, that has rows.
 fn next_height(connection: &Connection, from: u64) -> Result<Option<u64>, LedgerFault> {
     let above = "SELECT block_height FROM transactions \
                  WHERE block_height BETWEEN ?1 AND 9223372036854775807 \
@@ -325,36 +332,37 @@ fn next_height(connection: &Connection, from: u64) -> Result<Option<u64>, Ledger
                  WHERE block_height BETWEEN -9223372036854775807 AND -?1 \
                  AND typeof(block_height) = 'integer' ORDER BY block_height DESC LIMIT 1";
     let Ok(from) = i64::try_from(from) else { return Ok(None) };
-    let (above, below) = (number(connection, above, [from])?, number(connection, below, [from])?);
+    let (above, below) =
+        (query_integer(connection, above, [from])?, query_integer(connection, below, [from])?);
     Ok(above.into_iter().chain(below).map(i64::unsigned_abs).min())
 }
 
-/// The one number that a question is answered with; nothing when there is none.
-fn number<const N: usize>(
+/// Runs a query and returns the integer in its first row, if there is one.
+fn query_integer<const N: usize>(
     connection: &Connection,
     sql: &str,
-    of: [i64; N],
+    parameters: [i64; N],
 ) -> Result<Option<i64>, LedgerFault> {
     let mut statement = connection.prepare(sql).map_err(|error| fault(&error))?;
-    let mut rows = statement.query(params_from_iter(of)).map_err(|error| fault(&error))?;
+    let mut rows = statement.query(params_from_iter(parameters)).map_err(|error| fault(&error))?;
     match rows.next().map_err(|error| fault(&error))? {
         Some(row) => row.get(0).map_err(|error| fault(&error)),
         None => Ok(None),
     }
 }
 
-fn bound(height: u64) -> i64 {
+fn height_to_sql(height: u64) -> i64 {
     i64::try_from(height).unwrap_or(i64::MAX)
 }
 
-/// The blocks of these heights, from rows up to one of the file; only the first of them when they have many rows.
-fn of_heights(
+/// Reads the blocks `from..=to`, ignoring rows after `last_row`. Stops at about `SLICE_ROWS` rows.
+fn read_height_range(
     connection: &Connection,
     from: u64,
     to: u64,
     last_row: i64,
 ) -> Result<Vec<PowBlock>, LedgerFault> {
-    // Two questions that the index answers in order. One for both signs would have SQLite sort all rows.
+    // The index answers each query in order. One query for both signs would sort all rows.
     let mut own = prepare(
         connection,
         "WHERE block_height BETWEEN ?1 AND ?2 AND +rowid <= ?3 ORDER BY block_height",
@@ -363,11 +371,11 @@ fn of_heights(
         connection,
         "WHERE block_height BETWEEN -?2 AND -max(?1, 1) AND +rowid <= ?3 ORDER BY block_height DESC",
     )?;
-    let bounds = params![bound(from), bound(to), last_row];
+    let bounds = params![height_to_sql(from), height_to_sql(to), last_row];
     let [own, mirrors] = [&mut own, &mut mirrors]
         .map(|statement| statement.query(bounds).map_err(|error| fault(&error)));
     let mut sides = [own?, mirrors?];
-    let mut heads = [next_raw(&mut sides[0])?, next_raw(&mut sides[1])?];
+    let mut heads = [next_block_row(&mut sides[0])?, next_block_row(&mut sides[1])?];
     let (mut gather, mut blocks, mut count) = (Gather::default(), Vec::new(), 0);
     while let Some(height) = heads
         .iter()
@@ -379,21 +387,21 @@ fn of_heights(
         for (head, side) in heads.iter_mut().zip(&mut sides) {
             while let Some(raw) = head.take_if(|raw| raw.height.unsigned_abs() == height) {
                 gather.push(raw)?;
-                (*head, count) = (next_raw(side)?, count + 1);
+                (*head, count) = (next_block_row(side)?, count + 1);
             }
         }
         blocks.extend(gather.finish());
     }
     for block in &mut blocks {
         block.last_row = last_row;
-        // Rows before that one may be of later blocks: a start must not go on from it in the order of the file.
+        // Later blocks may have rows before `last_row`. A distinct id keeps a restarted node from
+        // continuing in file order, which would skip them.
         block.id = hash("ledger-block-by-height", &[&block.id.0]);
     }
     Ok(blocks)
 }
 
-/// The next row that belongs to a block.
-fn next_raw(rows: &mut Rows<'_>) -> Result<Option<Raw>, LedgerFault> {
+fn next_block_row(rows: &mut Rows<'_>) -> Result<Option<Raw>, LedgerFault> {
     while let Some(row) = rows.next().map_err(|error| fault(&error))? {
         if let Some(raw) = Raw::read(row).map_err(|error| fault(&error))? {
             return Ok(Some(raw));
@@ -402,10 +410,10 @@ fn next_raw(rows: &mut Rows<'_>) -> Result<Option<Raw>, LedgerFault> {
     Ok(None)
 }
 
-/// Whether an index begins with the height.
+/// Whether `transactions` has an index whose first column is the height.
 fn has_index(connection: &Connection) -> Result<bool, LedgerFault> {
     let sql = "SELECT 1 FROM pragma_index_list('transactions') AS list, \
                pragma_index_info(list.name) AS info \
                WHERE info.seqno = 0 AND info.name = 'block_height' LIMIT 1";
-    Ok(number(connection, sql, [])?.is_some())
+    Ok(query_integer(connection, sql, [])?.is_some())
 }

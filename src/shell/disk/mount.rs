@@ -17,21 +17,20 @@ use std::path::{Path, PathBuf};
 use super::directory;
 
 /// The note in the directory of the sign state: the mount point, and `data_dir` as it was configured, a line each.
-const NOTE: &str = "data-disk";
+const MOUNT_POINT_FILE: &str = "data-disk";
 
 /// The disk with the database is not there.
 #[derive(Debug)]
 pub struct Unmounted {
-    /// Where it was.
+    /// Where the disk was mounted.
     point: PathBuf,
-    /// The note that says so.
+    /// The file that records the mount point.
     note: PathBuf,
 }
 
-/// Whether the disk that held the database is still there. Nothing is said of another `data_dir` than that of the note: its
-/// owner has moved it.
+/// Fails if the recorded disk of the database is not mounted. Passes if `data_dir` has changed.
 pub fn check(sign_dir: &Path, data_dir: &Path) -> Result<(), Unmounted> {
-    let note = sign_dir.join(NOTE);
+    let note = sign_dir.join(MOUNT_POINT_FILE);
     // Without a note, or with one that cannot be read, nothing is known.
     let Ok(text) = fs::read(&note) else { return Ok(()) };
     let mut lines = text.split(|byte| *byte == b'\n').map(OsStr::from_bytes).map(Path::new);
@@ -45,7 +44,7 @@ pub fn check(sign_dir: &Path, data_dir: &Path) -> Result<(), Unmounted> {
 
 /// Notes where the disk of the database is mounted; no note is kept when that is the disk of the system.
 pub fn remember(sign_dir: &Path, data_dir: &Path) {
-    let note = sign_dir.join(NOTE);
+    let note = sign_dir.join(MOUNT_POINT_FILE);
     let written = match mount_point(data_dir) {
         Some(point) => {
             let line = |path: &Path| [path.as_os_str().as_bytes(), b"\n"].concat();
@@ -65,7 +64,7 @@ pub fn remember(sign_dir: &Path, data_dir: &Path) {
     }
 }
 
-/// The highest directory of the file system that holds a path; nothing for that of the root.
+/// The mount point of the file system that holds `path`, or `None` for the root file system.
 pub(crate) fn mount_point(path: &Path) -> Option<PathBuf> {
     let path = path.canonicalize().ok()?;
     path.ancestors().find(|path| is_mounted(path)).map(Path::to_owned)
@@ -98,13 +97,13 @@ mod tests {
         let sign = tempfile::tempdir().expect("a folder");
         let data = tempfile::tempdir().expect("a folder");
         check(sign.path(), data.path()).expect("there is no note");
-        // A directory where a disk was.
+        // Record a mount point at which nothing is mounted.
         let note = format!("{0}\n{0}\n", data.path().display());
-        fs::write(sign.path().join(NOTE), &note).expect("it is ours");
+        fs::write(sign.path().join(MOUNT_POINT_FILE), &note).expect("it is ours");
         let error = check(sign.path(), data.path()).expect_err("nothing is mounted there");
         assert!(error.to_string().contains(&data.path().display().to_string()));
         check(sign.path(), &data.path().join("other")).expect("it was moved");
-        // The disk that holds it now is noted in its place, or none if that is the system's.
+        // Recording the current disk replaces the old mount point.
         remember(sign.path(), data.path());
         check(sign.path(), data.path()).expect("it is there");
     }

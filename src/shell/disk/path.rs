@@ -1,8 +1,8 @@
-//! What a path says by itself, without a look at the disk.
+//! Operations on paths that need no I/O.
 
 use std::path::Path;
 
-/// Where a path lies: the current directory for a name alone.
+/// The parent directory of `path`, or `.` for a bare file name.
 pub fn folder_of(path: &Path) -> &Path {
     path.parent().filter(|folder| !folder.as_os_str().is_empty()).unwrap_or(Path::new("."))
 }

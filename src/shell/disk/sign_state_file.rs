@@ -39,7 +39,7 @@ pub mod page;
 const FILE: &str = "sign-state";
 /// The process that uses the file holds this lock, so that no two processes sign from one file.
 const LOCK: &str = "sign-state.lock";
-/// So many copies of the page are in the file.
+/// The number of copies of the page in the file.
 const COPIES: usize = 2;
 const FILE_BYTES: usize = COPIES * PAGE_BYTES;
 
@@ -71,8 +71,8 @@ impl SignStateFile {
         SignStateFile::open_or_make(dir, network_id, public_key, Some(ProtectionState::New))
     }
 
-    /// The same for a key that was made just now. It cannot have signed anything, so a new file is *proven* at once, unless
-    /// there has been a file here before.
+    /// Like [`SignStateFile::open`], for a key that was just made and cannot have signed anything.
+    /// A new file is *proven* at once, unless there has been a file here before.
     pub fn begin(
         dir: &Path,
         network_id: Hash,
@@ -236,7 +236,7 @@ fn create(path: &Path, content: Content) -> io::Result<()> {
     })
 }
 
-/// The newest content that the bytes of a file hold, by those of its pages that are whole.
+/// Decodes the bytes of a sign-state file, and returns its newest intact page.
 pub fn newest(path: &Path, bytes: &[u8]) -> Result<Content, SignStateError> {
     let damaged = |what| SignStateError::Damaged { path: path.to_path_buf(), what };
     if bytes.len() != FILE_BYTES {
@@ -252,7 +252,7 @@ pub fn newest(path: &Path, bytes: &[u8]) -> Result<Content, SignStateError> {
             }
         };
         match newest {
-            Some(other) if !belong_together(&other, &content) => {
+            Some(other) if !are_consistent(&other, &content) => {
                 return Err(damaged("its two copies contradict each other"));
             }
             Some(other) if other.sequence >= content.sequence => {}
@@ -263,7 +263,7 @@ pub fn newest(path: &Path, bytes: &[u8]) -> Result<Content, SignStateError> {
 }
 
 /// Whether one file can hold these two contents: they have the same owner, and differ only if one is newer.
-fn belong_together(one: &Content, other: &Content) -> bool {
+fn are_consistent(one: &Content, other: &Content) -> bool {
     let same_owner = (one.network_id, one.public_key) == (other.network_id, other.public_key);
     same_owner && (one.sequence != other.sequence || one.state == other.state)
 }

@@ -13,7 +13,7 @@ use hypernode_core::types::sign::{BlockRecord, Gaps, SignState, VoteRecord};
 /// The checksum guards against damaged bytes: they could look like signatures that we never made, and a false alarm keeps the
 /// node from signing.
 const CHECKSUM_BYTES: usize = 8;
-/// More is not decoded. What we write has 450 bytes at most.
+/// The size limit for decoding a mirror. A valid one has at most 450 bytes.
 const BYTES_MAX: usize = 1024;
 
 type Content = (PublicKey, Option<BlockRecord>, Gaps, Option<VoteRecord>);

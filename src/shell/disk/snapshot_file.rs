@@ -13,7 +13,7 @@ pub fn length(data_dir: &Path, topic: &str, height: Height) -> Option<u64> {
     Some(open(data_dir, topic, height)?.metadata().ok()?.len())
 }
 
-/// Some bytes of one.
+/// Reads one part of a program's snapshot.
 pub fn part(data_dir: &Path, part: &SnapshotPart) -> Option<Vec<u8>> {
     let (mut file, mut bytes) = (open(data_dir, &part.topic, part.height)?, Vec::new());
     file.seek(SeekFrom::Start(u64::from(part.number) * PART_BYTES as u64)).ok()?;

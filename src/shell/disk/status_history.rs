@@ -1,7 +1,7 @@
 //! The history of a node's status: one row for each hour of the last year (`docs/internals/storage.md`).
 //!
-//! Each hour has its fixed place in one file, which so never grows beyond a year. Nothing is flushed: a power cut may take the
-//! newest row, and a checksum finds one that is torn.
+//! The file is a ring buffer with one entry for each hour. Nothing is flushed: a power cut may lose
+//! the newest row, and a checksum detects a torn one.
 
 use std::fs::{File, OpenOptions};
 use std::io::{self, ErrorKind};
@@ -21,31 +21,31 @@ pub const HOURS: u64 = 366 * 24;
 pub const HOUR_MS: u64 = 3_600_000;
 /// The file's name in the data directory.
 const FILE: &str = "status.history";
-/// A row's place: its checksum, the row, and zeros.
-const PLACE_BYTES: usize = 128;
+/// The size of an entry in the file: a checksum, the row, and padding.
+const ENTRY_BYTES: usize = 128;
 const CHECKSUM_BYTES: usize = 8;
 
-/// What a node did in some time.
+/// A node's statistics over one period.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Row {
-    /// When that time began.
+    /// When the period began.
     pub at: Timestamp,
-    /// How long the node ran in it, and how long it was healthy.
+    /// How long the node ran in the period.
     pub seconds: u64,
     pub healthy_seconds: u64,
     pub cpu_ms: u64,
-    /// The most that was seen.
+    /// The peak memory use in the period.
     pub memory_bytes: u64,
-    /// At the end.
+    /// The size of the database at the end of the period.
     pub database_bytes: u64,
     pub disk_free_bytes: u64,
     pub written_bytes: u64,
     pub received_bytes: u64,
     pub sent_bytes: u64,
-    /// Seals whose delay is known, and the mean time from the end of their rounds' last slots.
+    /// The number of seals whose delay, from the end of their round's last slot, is known.
     pub seals: u64,
     pub seal_delay_ms: Option<u64>,
-    /// Of our own slots.
+    /// The number of our own slots in which we forged a block.
     pub forged: u64,
     pub missed: u64,
 }
@@ -57,7 +57,7 @@ pub struct HistoryFile {
 }
 
 impl Row {
-    /// Adds the time that follows.
+    /// Extends this period by the one that follows it.
     pub fn add(&mut self, next: &Row) {
         let delays = |row: &Row| row.seal_delay_ms.unwrap_or(0).saturating_mul(row.seals);
         let seals = self.seals + next.seals;
@@ -83,16 +83,16 @@ impl Row {
 }
 
 impl HistoryFile {
-    /// That of the node with this data directory.
+    /// The history file in a node's data directory.
     pub fn of(data_dir: &Path) -> HistoryFile {
         HistoryFile { path: data_dir.join(FILE) }
     }
 
-    /// Puts the row of an hour in its place.
+    /// Writes the row of an hour, over any earlier row at its offset.
     pub fn write(&self, row: &Row) -> io::Result<()> {
         let mut bytes = codec::encode(row);
-        // No node counts so high that a row is longer. One that were would not be read back.
-        bytes.resize(PLACE_BYTES - CHECKSUM_BYTES, 0);
+        // Realistic counts always fit. A longer row would be cut off, and skipped when read.
+        bytes.resize(ENTRY_BYTES - CHECKSUM_BYTES, 0);
         let file = OpenOptions::new()
             .write(true)
             .create(true)
@@ -103,7 +103,7 @@ impl HistoryFile {
         file.write_all_at(&[&checksum(&bytes)[..], &bytes].concat(), offset(row.at.0 / HOUR_MS))
     }
 
-    /// The rows of so many hours up to the one of `last`, the oldest first.
+    /// Reads the rows of the `hours` hours that end with that of `last`, the oldest first.
     pub fn read(&self, last: Timestamp, hours: u64) -> io::Result<Vec<Row>> {
         let file = match File::open(&self.path) {
             Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
@@ -111,9 +111,9 @@ impl HistoryFile {
         };
         let next = last.0 / HOUR_MS + 1;
         let row = |hour: u64| {
-            let mut place = [0; PLACE_BYTES];
-            file.read_exact_at(&mut place, offset(hour)).ok()?;
-            let (sum, bytes) = place.split_at(CHECKSUM_BYTES);
+            let mut entry = [0; ENTRY_BYTES];
+            file.read_exact_at(&mut entry, offset(hour)).ok()?;
+            let (sum, bytes) = entry.split_at(CHECKSUM_BYTES);
             let row = codec::decode_start::<Row>(bytes).ok()?;
             (row.at.0 == hour * HOUR_MS && sum == checksum(bytes)).then_some(row)
         };
@@ -122,7 +122,7 @@ impl HistoryFile {
 }
 
 fn offset(hour: u64) -> u64 {
-    hour % HOURS * PLACE_BYTES as u64
+    hour % HOURS * ENTRY_BYTES as u64
 }
 
 fn checksum(bytes: &[u8]) -> [u8; CHECKSUM_BYTES] {

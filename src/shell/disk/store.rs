@@ -49,33 +49,33 @@ mod usage;
 mod value;
 mod walk;
 
-/// Pages that one write holds until it is on disk: an answer with bodies, twice, and what they change.
+/// The memory for one write's dirty pages: twice a response with bodies, and what they change.
 pub const MEMORY_BYTES: usize = 8 * 1024 * 1024;
-/// Maps are multiples of this: pages have up to 64 KiB on ARM.
+/// The map's size is a multiple of this, because memory pages have up to 64 KiB on ARM.
 const MAP_UNIT_BYTES: u64 = 64 * 1024;
-/// Room over what the file holds, for the first writes after opening.
-const MAP_ROOM_BYTES: u64 = 1024 * 1024;
-/// Largest map: what a 32-bit process finds in one piece, and more than any chain elsewhere.
+/// On opening, the map is at least this much larger than the file.
+const MAP_SPARE_BYTES: u64 = 1024 * 1024;
+/// The size limit of the memory map. A 32-bit process can map about 1 GiB in one piece.
 pub const MAP_MAX_BYTES: u64 = if cfg!(target_pointer_width = "32") { 1 << 30 } else { 1 << 40 };
-/// What a node that prunes may add to that, because deleting needs free pages too.
+/// How far a pruning node may exceed the map's limit, because deleting needs free pages too.
 const HEADROOM_BYTES: u64 = 64 * 1024 * 1024;
 
-/// Room that a file has left when more is added, for a few blocks.
-const RESERVE_MIN_BYTES: u64 = 128 * 1024;
-/// Zeros added then: what a hundred blocks take.
-const RESERVE_BYTES: u64 = 1024 * 1024;
-/// Zeros written at once. They are part of the binary, byte for byte.
+/// The file is extended when less than this much preallocated space is left.
+const PREALLOCATED_MIN_BYTES: u64 = 128 * 1024;
+/// How much space is preallocated at a time: enough for about a hundred blocks.
+const PREALLOCATE_BYTES: u64 = 1024 * 1024;
+/// The buffer for writing zeros. It is small because it adds to the size of the binary.
 static ZEROS: [u8; 16 * 1024] = [0; 16 * 1024];
 
 /// The file that LMDB keeps everything in.
 const DATA: &str = "data.mdb";
 
-/// Version of the layout and of what is in it.
+/// The version of the database's format.
 pub const FORMAT: u32 = 4;
 const FORMAT_NAME: &str = "format";
 const NETWORK_NAME: &str = "network";
 const CLEAN_NAME: &str = "clean";
-/// What the sign state held at the last write.
+/// The name of the metadata record that mirrors the sign state.
 const SIGNED_NAME: &str = "signed";
 
 type Tree = Database<Bytes, Bytes>;
@@ -88,9 +88,9 @@ pub struct Store {
     map_max_bytes: u64,
     headroom_bytes: u64,
     was_clean: bool,
-    /// What the sign state holds, until it is written.
+    /// A mirror of the sign state that waits to be written with the next batch.
     signed: Option<Vec<u8>>,
-    /// Nothing after an attempt to open it again has failed.
+    /// The LMDB environment. It is `None` after reopening has failed.
     open: Option<OpenStore>,
     _lock: Lock,
 }
@@ -109,8 +109,8 @@ impl Store {
         let dir = dir.join("chain");
         directory::make(&dir).map_err(|error| StoreError::io(&dir, "make", error))?;
         let lock = Lock::acquire(&dir.join("lock")).map_err(|e| StoreError::lock(&dir, e))?;
-        make::make_once(&dir, MAP_ROOM_BYTES)?;
-        // It only takes room.
+        make::make_once(&dir, MAP_SPARE_BYTES)?;
+        // The remains of an import only waste space, so a failure is ignored.
         let _ = replacement::delete_unfinished(&dir);
         let mut store = Store {
             dir,
@@ -123,32 +123,32 @@ impl Store {
             open: None,
             _lock: lock,
         };
-        store.was_clean = store.attach()?;
+        store.was_clean = store.open_environment()?;
         directory::sync(&store.dir).map_err(|error| StoreError::io(&store.dir, "open", error))?;
         Ok(store)
     }
 
-    /// Whether the database was new or closed in order when it was opened. If not, check what was written last.
+    /// Whether the database was new or cleanly closed. If not, check what was written last.
     pub fn was_clean(&self) -> bool {
         self.was_clean
     }
 
-    /// Takes down what the sign state holds now: it is written with the next batch, or when this closes.
+    /// Sets the mirror of the sign state. It is written with the next batch, or on closing.
     pub fn mirror_sign_state(&mut self, signed: Vec<u8>) {
         self.signed = Some(signed);
     }
 
-    /// What the sign state held when the database was written last; nothing when that was never said.
+    /// The mirror of the sign state that was written last, if any.
     pub fn mirrored_sign_state(&self) -> Result<Option<Vec<u8>>, StoreError> {
         self.opened()?.mark(SIGNED_NAME).map_err(|error| StoreError::heed(&self.dir, "read", error))
     }
 
-    /// Lets the map grow a little beyond its limit, or no longer.
+    /// Sets whether the map may grow by `HEADROOM_BYTES` beyond its limit.
     pub(crate) fn allow_headroom(&mut self, is_allowed: bool) {
         self.headroom_bytes = if is_allowed { HEADROOM_BYTES } else { 0 };
     }
 
-    /// Whether another process reads the database. One that has died no longer holds its pages after this.
+    /// Whether another process reads the database. Also frees the pages of readers that died.
     pub(crate) fn has_snapshot(&self) -> bool {
         self.opened().is_ok_and(|open| {
             // If it fails, the file grows until the next call.
@@ -157,7 +157,7 @@ impl Store {
         })
     }
 
-    /// Sets the largest map, which tests cannot fill otherwise.
+    /// Lowers the map's size limit, so that a test can fill it.
     #[cfg(test)]
     pub(crate) fn limit_map(&mut self, bytes: u64) {
         self.map_max_bytes = bytes;
@@ -172,7 +172,7 @@ impl Store {
             if !matches!(error, heed::Error::Mdb(MdbError::MapFull)) {
                 return Err(StoreError::heed(&self.dir, "write", error));
             }
-            // The transaction is dead, and with it all that was put: the batch is written again from its start.
+            // The transaction was aborted, so the whole batch is written again in a larger map.
             self.grow()?;
         }
         self.signed = None;
@@ -188,30 +188,30 @@ impl Store {
     /// Opens the database again, as after a start, without letting go of the directory. LMDB refuses everything
     /// once the last step of a write has failed.
     pub fn recover(&mut self) -> Result<(), StoreError> {
-        self.attach().map(|_| ())
+        self.open_environment().map(|_| ())
     }
 
-    /// Closes in order: the next start need not check anything. Dropping closes without that.
+    /// Closes the database and marks it as cleanly closed, which dropping does not do.
     pub fn close(self) -> Result<(), StoreError> {
         let open = self.opened()?;
         let mark = |open: &OpenStore| {
             let mut txn = open.env.write_txn()?;
             open.tree.put(&mut txn, &layout::meta(CLEAN_NAME), &[1])?;
-            open.put_signed(&mut txn, self.signed.as_deref())?;
+            open.put_mirror(&mut txn, self.signed.as_deref())?;
             txn.commit()
         };
         mark(open).map_err(|error| StoreError::heed(&self.dir, "write", error))
     }
 
-    /// Opens the file; whether it was new or closed in order.
-    fn attach(&mut self) -> Result<bool, StoreError> {
-        // Closed first: a file can be open only once.
+    /// Opens or reopens the environment. Returns whether it was new or cleanly closed.
+    fn open_environment(&mut self) -> Result<bool, StoreError> {
+        // Close first, because a process can have an environment open only once.
         self.open = None;
         let length = fs::metadata(self.dir.join(DATA)).map_or(0, |file| file.len());
-        let bytes = self.map_bytes.max(length.saturating_add(MAP_ROOM_BYTES));
+        let bytes = self.map_bytes.max(length.saturating_add(MAP_SPARE_BYTES));
         self.map_bytes = bytes.next_multiple_of(MAP_UNIT_BYTES);
         let open = OpenStore::open(&self.dir, self.map_bytes)?;
-        let was_clean = open.claim(&self.dir, self.network_id)?;
+        let was_clean = open.init_or_check_metadata(&self.dir, self.network_id)?;
         self.open = Some(open);
         Ok(was_clean)
     }
@@ -253,7 +253,7 @@ impl OpenStore {
         };
         let (tree, page_bytes, file) = begin().map_err(failed)?;
         let open = OpenStore { env, tree, page_bytes, file };
-        open.pad().map_err(|error| StoreError::io(dir, "open", error))?;
+        open.pad_truncated_file().map_err(|error| StoreError::io(dir, "open", error))?;
         Ok(open)
     }
 
@@ -268,12 +268,12 @@ impl OpenStore {
         last.saturating_add(1).saturating_mul(self.page_bytes)
     }
 
-    /// Makes a file that was cut off as long as its map says: a page that is not there ends the process when it is
-    /// read, a page of zeros is an error.
-    fn pad(&self) -> io::Result<()> {
+    /// Pads a truncated file with zeros up to its last page. Reading a mapped page beyond the end
+    /// of the file kills the process, while a page of zeros only gives an error.
+    fn pad_truncated_file(&self) -> io::Result<()> {
         let (used, length) = (self.used_bytes(), self.file.metadata()?.len());
         if length < used {
-            // Half a page looks whole to LMDB. The first two stay: it has read them.
+            // Drop a partial page, which LMDB would take as valid, but keep the two meta pages.
             let whole = length - length % self.page_bytes;
             self.file.set_len(whole.max(2 * self.page_bytes))?;
             self.file.set_len(used)?;
@@ -281,21 +281,21 @@ impl OpenStore {
         Ok(())
     }
 
-    /// Keeps written zeros behind the last page. A file that grows with each write costs a journal of the file system
-    /// twice the bytes of the write itself; and what is there can be written when the disk is full.
-    fn reserve(&self) -> io::Result<()> {
+    /// Preallocates zeros after the last page. Growing the file on each write would cost twice the
+    /// write's bytes in the file system's journal, and would fail as soon as the disk is full.
+    fn preallocate(&self) -> io::Result<()> {
         let (used, length) = (self.used_bytes(), self.file.metadata()?.len());
-        if length < used.saturating_add(RESERVE_MIN_BYTES) {
+        if length < used.saturating_add(PREALLOCATED_MIN_BYTES) {
             let start = length.max(used);
-            for at in (start..start.saturating_add(RESERVE_BYTES)).step_by(ZEROS.len()) {
+            for at in (start..start.saturating_add(PREALLOCATE_BYTES)).step_by(ZEROS.len()) {
                 self.file.write_all_at(&ZEROS, at)?;
             }
         }
         Ok(())
     }
 
-    /// Marks a new database as ours, and refuses what is not. Whether it was new or closed in order.
-    fn claim(&self, dir: &Path, network_id: Hash) -> Result<bool, StoreError> {
+    /// Writes or checks format and network. Returns whether the database was new or cleanly closed.
+    fn init_or_check_metadata(&self, dir: &Path, network_id: Hash) -> Result<bool, StoreError> {
         let failed = |error| StoreError::heed(dir, "open", error);
         let mut txn = self.env.write_txn().map_err(failed)?;
         let clean = layout::meta(CLEAN_NAME);
@@ -346,33 +346,33 @@ impl OpenStore {
     }
 
     fn write(&self, batch: &Batch, signed: Option<&[u8]>) -> heed::Result<()> {
-        // Without room the write itself will tell.
-        let _ = self.reserve();
+        // If the disk is full, the write itself reports that.
+        let _ = self.preallocate();
         let mut writes = BTreeMap::new();
         for ((table, key), value) in &batch.0 {
-            // Only a core that writes a key of the chain without its height could come to the error.
-            let place = Part::of(*table).place(key).ok_or(MdbError::BadValSize)?;
-            writes.insert(place, (*table, key, value));
+            // This fails only if the core has left the height out of a key of the chain.
+            let tree_key = Part::of(*table).tree_key(key).ok_or(MdbError::BadValSize)?;
+            writes.insert(tree_key, (*table, key, value));
         }
         let mut txn = self.env.write_txn()?;
-        self.put_signed(&mut txn, signed)?;
-        // In the order of the tree, or blocks written together would be inserted into each other.
-        for (place, (table, key, value)) in writes {
+        self.put_mirror(&mut txn, signed)?;
+        // Write in key order, so that a batch with several blocks can be appended.
+        for (tree_key, (table, key, value)) in writes {
             let Some(value) = value else {
-                self.tree.delete(&mut txn, &place)?;
+                self.tree.delete(&mut txn, &tree_key)?;
                 continue;
             };
             let stored = value::seal(table, key, value);
             // Appending fills pages whole, where inserting leaves them half empty.
-            let at_end = self.tree.last(&txn)?.is_none_or(|(last, _)| last < place.as_slice());
+            let at_end = self.tree.last(&txn)?.is_none_or(|(last, _)| last < tree_key.as_slice());
             let flags = if at_end { PutFlags::APPEND } else { PutFlags::empty() };
-            self.tree.put_with_flags(&mut txn, flags, &place, &stored)?;
+            self.tree.put_with_flags(&mut txn, flags, &tree_key, &stored)?;
         }
         crash::point();
         txn.commit()
     }
 
-    fn put_signed(&self, txn: &mut RwTxn<'_>, signed: Option<&[u8]>) -> heed::Result<()> {
+    fn put_mirror(&self, txn: &mut RwTxn<'_>, signed: Option<&[u8]>) -> heed::Result<()> {
         signed.map_or(Ok(()), |bytes| self.tree.put(txn, &layout::meta(SIGNED_NAME), bytes))
     }
 }

@@ -2,23 +2,24 @@
 
 use std::io::{self, ErrorKind};
 
-/// The text of a file, without the mark that says how it is encoded.
+/// Decodes UTF-8 or UTF-16, and removes the byte-order mark.
 pub fn decode(bytes: Vec<u8>) -> io::Result<String> {
     let is_zero = |at: usize| bytes.iter().skip(at).step_by(2).take(4).all(|byte| *byte == 0);
     let text = match bytes.as_slice() {
         [0xef, 0xbb, 0xbf, rest @ ..] => String::from_utf8(rest.to_vec()).ok(),
         [0xff, 0xfe, 0, 0, ..] => None,
-        [0xff, 0xfe, rest @ ..] => wide(rest, u16::from_le_bytes),
-        [0xfe, 0xff, rest @ ..] => wide(rest, u16::from_be_bytes),
+        [0xff, 0xfe, rest @ ..] => decode_utf16(rest, u16::from_le_bytes),
+        [0xfe, 0xff, rest @ ..] => decode_utf16(rest, u16::from_be_bytes),
         // Without a mark, UTF-16 shows by the zeros between its first letters.
-        all @ [1..=255, 0, 1..=255, ..] if is_zero(1) => wide(all, u16::from_le_bytes),
-        all @ [0, 1..=255, 0, ..] if is_zero(0) => wide(all, u16::from_be_bytes),
+        all @ [1..=255, 0, 1..=255, ..] if is_zero(1) => decode_utf16(all, u16::from_le_bytes),
+        all @ [0, 1..=255, 0, ..] if is_zero(0) => decode_utf16(all, u16::from_be_bytes),
         _ => String::from_utf8(bytes).ok(),
     };
     text.ok_or_else(|| io::Error::new(ErrorKind::InvalidData, "it is no text in UTF-8"))
 }
 
-/// The same for a text of which only the ASCII matters. Bytes of another encoding become U+FFFD, and a carriage return alone ends a line.
+/// Decodes a text of which only the ASCII matters. Invalid bytes become U+FFFD, and all line
+/// endings become line feeds.
 pub(crate) fn decode_leniently(bytes: &[u8]) -> String {
     let text =
         decode(bytes.to_vec()).unwrap_or_else(|_| String::from_utf8_lossy(bytes).into_owned());
@@ -27,7 +28,7 @@ pub(crate) fn decode_leniently(bytes: &[u8]) -> String {
     text.replace("\r\r\n", "\n").replace("\r\n", "\n").replace('\r', "\n")
 }
 
-fn wide(bytes: &[u8], number: fn([u8; 2]) -> u16) -> Option<String> {
+fn decode_utf16(bytes: &[u8], number: fn([u8; 2]) -> u16) -> Option<String> {
     let pairs = bytes.chunks(2).map(|pair| pair.try_into().ok().map(number));
     String::from_utf16(&pairs.collect::<Option<Vec<u16>>>()?).ok()
 }

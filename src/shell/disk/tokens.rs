@@ -28,11 +28,11 @@ pub struct Tokens {
     dir: PathBuf,
 }
 
-/// What may be known of a token.
+/// An access token's name and permissions, without its secret.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Token {
     pub name: String,
-    /// Whether it may do all in the member's name: write, vote and invite.
+    /// Whether the token may do everything in the member's name: write, vote and invite.
     pub write: bool,
     /// Whether it may write records and the store, although `write` is false. Release 0.2.0 ignores this, so there the token only reads.
     #[serde(default)]
@@ -40,7 +40,7 @@ pub struct Token {
     pub created: Timestamp,
 }
 
-/// A token as the file has it.
+/// An entry of `tokens.json`: a token and the hash of its secret.
 #[derive(Debug, Serialize, Deserialize)]
 struct Stored {
     #[serde(flatten)]
@@ -59,12 +59,12 @@ pub enum TokenError {
 }
 
 impl Tokens {
-    /// Those of the node with this data directory.
+    /// The token file in a node's data directory.
     pub fn of(data_dir: &Path) -> Tokens {
         Tokens { dir: data_dir.to_owned() }
     }
 
-    /// What stands for a token in the file. A token is random, so a quick hash is enough.
+    /// The hash under which a secret is stored. Secrets are random, so a fast hash is enough.
     pub fn digest(secret: &str) -> Hash {
         hash("token", &[Tokens::unquoted(secret).as_bytes()])
     }
@@ -74,7 +74,7 @@ impl Tokens {
         secret.trim_matches(|it: char| it.is_whitespace() || "\"'“”„‘’".contains(it))
     }
 
-    /// All of them, the oldest first.
+    /// All tokens, the oldest first.
     pub fn list(&self) -> Result<Vec<Token>, TokenError> {
         Ok(self.read()?.into_iter().map(|stored| stored.token).collect())
     }
@@ -91,7 +91,7 @@ impl Tokens {
             return Err(TokenError::BadName);
         }
         let bytes = random::bytes::<20>()
-            .map_err(|error| self.failed(io::Error::other(error.to_string())))?;
+            .map_err(|error| self.io_error(io::Error::other(error.to_string())))?;
         let secret = format!("{PREFIX}{}", hex::encode(&bytes));
         self.change(|all| {
             if all.iter().any(|it| it.token.name.eq_ignore_ascii_case(&token.name)) {
@@ -105,7 +105,7 @@ impl Tokens {
         })
     }
 
-    /// Ends the token with a name.
+    /// Deletes the token with this name, and returns it.
     pub fn revoke(&self, name: &str) -> Result<Token, TokenError> {
         self.change(|all| {
             let at = all.iter().position(|it| it.token.name.eq_ignore_ascii_case(name));
@@ -115,9 +115,11 @@ impl Tokens {
 
     fn read(&self) -> Result<Vec<Stored>, TokenError> {
         match fs::read(self.dir.join(FILE)) {
-            Ok(bytes) => serde_json::from_slice(&bytes).map_err(|error| self.failed(error.into())),
+            Ok(bytes) => {
+                serde_json::from_slice(&bytes).map_err(|error| self.io_error(error.into()))
+            }
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(Vec::new()),
-            Err(error) => Err(self.failed(error)),
+            Err(error) => Err(self.io_error(error)),
         }
     }
 
@@ -125,30 +127,30 @@ impl Tokens {
         &self,
         edit: impl FnOnce(&mut Vec<Stored>) -> Result<T, TokenError>,
     ) -> Result<T, TokenError> {
-        // Two commands at once must not undo each other. The node does not wait for one.
+        // Lock out concurrent edits. Do not wait for the lock, since that would block the node.
         let lock = || -> io::Result<File> {
             directory::make(&self.dir)?;
             let dir = File::open(&self.dir)?;
             flock(&dir, FlockOperation::NonBlockingLockExclusive)?;
             Ok(dir)
         };
-        let _lock = lock().map_err(|error| self.failed(error))?;
+        let _lock = lock().map_err(|error| self.io_error(error))?;
         let mut all = self.read()?;
         let result = edit(&mut all)?;
         let mut text = serde_json::to_vec_pretty(&all).expect("they are plain data");
         text.push(b'\n');
         directory::replace(&self.dir.join(FILE), |file| file.write_all(&text))
-            .map_err(|error| self.failed(error))?;
+            .map_err(|error| self.io_error(error))?;
         Ok(result)
     }
 
-    fn failed(&self, error: io::Error) -> TokenError {
+    fn io_error(&self, error: io::Error) -> TokenError {
         TokenError::Io(self.dir.join(FILE), error)
     }
 }
 
 impl TokenError {
-    /// Its name in JSON.
+    /// The error's code in JSON output.
     pub fn code(&self) -> &'static str {
         match self {
             TokenError::BadName => "bad_name",
@@ -159,7 +161,7 @@ impl TokenError {
         }
     }
 
-    /// What to do about it.
+    /// Advice on how to fix this error.
     pub fn action(&self) -> &'static str {
         match self {
             TokenError::BadName => "choose a name such as phone or backup-script",

@@ -17,41 +17,40 @@ use rustix::fs::{FlockOperation, fcntl_lock};
 
 use super::{fault, plain};
 
-/// Bytes that SQLite reads of a row: its two free texts, and the other cells, which have some hundred.
+/// SQLite's limit on the length of a row: enough for the two free texts and the other cells.
 const ROW_BYTES: i32 = 96 * 1024;
 /// Where a database's header says how it is journalled, and the value for WAL.
-const JOURNAL_AT: usize = 19;
+const JOURNAL_MODE_OFFSET: usize = 19;
 const WAL: u8 = 2;
 
-/// The way into a ledger's file.
+/// Opens the ledger's file anew for each read.
 pub struct Access {
     path: PathBuf,
-    /// Which file was read last: another one may be put in its place.
+    /// The device and inode of the file that was last read, to notice when it is replaced.
     inode: Option<(u64, u64)>,
 }
 
-/// What changes when a ledger is written: for the file and for its log the inode, size and time.
+/// The inode, size and modification time of the ledger and of its write-ahead log.
 pub type Stamp = [Option<(u64, u64, i64, i64)>; 2];
 
 impl Access {
-    /// To the ledger at a path.
     pub fn new(path: &Path) -> Access {
         Access { path: path.to_owned(), inode: None }
     }
 
-    /// Where it is.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Reads one state of the ledger. `look` is told whether it is another file than the last time.
+    /// Runs `query` in one read transaction. Its flag says whether the file is new since the last
+    /// read.
     pub fn read<T>(
         &mut self,
-        look: impl FnOnce(&Connection, bool) -> Result<T, LedgerFault>,
+        query: impl FnOnce(&Connection, bool) -> Result<T, LedgerFault>,
     ) -> Result<T, LedgerFault> {
         // SQLite looks for the other files beside the target of a link.
         let path = fs::canonicalize(&self.path).map_err(missing)?;
-        plain::check_journal(&beside(&path, "-journal"))?;
+        plain::check_journal(&suffixed(&path, "-journal"))?;
         let found = fs::metadata(&path).map_err(missing)?;
         if !found.is_file() {
             return Err(missing("it is no file"));
@@ -59,21 +58,21 @@ impl Access {
         let mut file = File::open(&path).map_err(missing)?;
         let is_wal = is_wal(&mut file).map_err(missing)?;
         if is_wal {
-            // With this lock the owner cannot delete its log between our look at it and SQLite's, which would create one.
+            // This lock keeps the owner from deleting its log, which SQLite would then create.
             fcntl_lock(&file, FlockOperation::NonBlockingLockShared)
                 .map_err(|_| LedgerFault::Locked)?;
         }
         let before = stamp(&path);
         let is_at_rest = is_wal && before[1].is_none_or(|(_, bytes, ..)| bytes == 0);
         if is_wal && !is_at_rest {
-            check_log(&path)?;
+            check_wal_readable(&path)?;
         }
         let inode = Some((found.dev(), found.ino()));
         let result = open(&path, is_at_rest).and_then(|connection| {
-            // One state of the file for all that is read: nobody changes the table after it was checked.
+            // In one transaction, nobody can change the table between the check and the read.
             let state = connection.unchecked_transaction().map_err(|error| fault(&error))?;
             plain::check_table(&state)?;
-            look(&state, inode != self.inode)
+            query(&state, inode != self.inode)
         });
         if is_at_rest && stamp(&path) != before {
             return Err(LedgerFault::Locked);
@@ -84,16 +83,16 @@ impl Access {
         result
     }
 
-    /// A value that stays the same while nobody writes.
+    /// A value that changes when the ledger is written.
     pub fn stamp(&self) -> Stamp {
         fs::canonicalize(&self.path).map(|path| stamp(&path)).unwrap_or_default()
     }
 }
 
-/// The file beside a ledger whose name has this ending more.
-fn beside(ledger: &Path, ending: &str) -> PathBuf {
+/// The ledger's path with `suffix` appended.
+fn suffixed(ledger: &Path, suffix: &str) -> PathBuf {
     let mut name = ledger.as_os_str().to_owned();
-    name.push(ending);
+    name.push(suffix);
     name.into()
 }
 
@@ -103,21 +102,21 @@ fn missing(why: impl ToString) -> LedgerFault {
 
 fn is_wal(file: &mut File) -> io::Result<bool> {
     let mut header = Vec::new();
-    file.take(JOURNAL_AT as u64 + 1).read_to_end(&mut header)?;
-    Ok(header.starts_with(b"SQLite format 3\0") && header.get(JOURNAL_AT) == Some(&WAL))
+    file.take(JOURNAL_MODE_OFFSET as u64 + 1).read_to_end(&mut header)?;
+    Ok(header.starts_with(b"SQLite format 3\0") && header.get(JOURNAL_MODE_OFFSET) == Some(&WAL))
 }
 
 fn stamp(ledger: &Path) -> Stamp {
     let of = |it: Metadata| (it.ino(), it.len(), it.mtime(), it.mtime_nsec());
-    [ledger.to_owned(), beside(ledger, "-wal")].map(|path| fs::metadata(path).ok().map(of))
+    [ledger.to_owned(), suffixed(ledger, "-wal")].map(|path| fs::metadata(path).ok().map(of))
 }
 
-/// The newest blocks are in the log, and reading that takes both files.
-fn check_log(ledger: &Path) -> Result<(), LedgerFault> {
-    ["-wal", "-shm"].into_iter().try_for_each(|ending| {
-        rustix::fs::access(beside(ledger, ending), rustix::fs::Access::READ_OK).map_err(|error| {
+/// Checks that we may read the files `-wal` and `-shm`, which the newest blocks need.
+fn check_wal_readable(ledger: &Path) -> Result<(), LedgerFault> {
+    ["-wal", "-shm"].into_iter().try_for_each(|suffix| {
+        rustix::fs::access(suffixed(ledger, suffix), rustix::fs::Access::READ_OK).map_err(|error| {
             missing(format!(
-                "it is in WAL mode, and needs its file {ending}, which a running PoW node has: {error}"
+                "it is in WAL mode, and needs its file {suffix}, which a running PoW node has: {error}"
             ))
         })
     })

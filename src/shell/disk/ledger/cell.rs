@@ -1,17 +1,17 @@
-//! Numbers in the cells of a ledger, which may be anything.
+//! Parses amounts and times from the ledger's cells, which may hold values of any type.
 
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::pow::{COIN, units_of_decimal, units_of_whole};
 use rusqlite::types::ValueRef;
 
-/// Characters of a bad cell that are shown.
+/// The most characters of an invalid cell that an error quotes.
 const SHOWN_MAX: usize = 40;
-/// Below this many units a number of at most 15 digits is behind a cell, and no other one of that length.
+/// Amounts of fewer units have at most 15 digits, so each maps to a different `f64`.
 const EXACT_MAX: f64 = 1e15;
-/// Units in a millisecond, where the number is one of seconds.
+/// Times in seconds are parsed like amounts. Dividing the result by this gives milliseconds.
 const UNITS_IN_MS: i128 = COIN / 1_000;
 
-/// The units in a cell that should hold an amount, or what it holds instead.
+/// Parses an amount of coins into units of 10^-8. The error describes what the cell holds.
 pub fn units(cell: ValueRef<'_>) -> Result<i128, String> {
     let units = match cell {
         ValueRef::Integer(coins) => units_of_whole(coins),
@@ -19,16 +19,16 @@ pub fn units(cell: ValueRef<'_>) -> Result<i128, String> {
         ValueRef::Text(text) => std::str::from_utf8(text).ok().and_then(units_of_decimal),
         ValueRef::Null | ValueRef::Blob(_) => None,
     };
-    units.ok_or_else(|| show(cell))
+    units.ok_or_else(|| describe(cell))
 }
 
-/// The shortest decimal that is read back as this number, times 10^8.
+/// Converts coins to units, using the shortest decimal that parses to this `f64`.
 fn units_of_real(coins: f64) -> Option<i128> {
     if !coins.is_finite() {
         return None;
     }
     let units = (coins * 1e8).round();
-    // A decimal of at most 15 digits, of which a double holds no two: it is the shortest one.
+    // Fast path: no two decimals of up to 15 digits share an `f64`, so this is the shortest.
     #[allow(clippy::cast_possible_truncation, reason = "a whole number below 10^15")]
     if units.abs() < EXACT_MAX && units / 1e8 == coins {
         return Some(i128::from(units as i64));
@@ -36,14 +36,14 @@ fn units_of_real(coins: f64) -> Option<i128> {
     units_of_decimal(&format!("{coins:e}"))
 }
 
-/// A time in seconds; nothing for what is none.
+/// Parses a cell that holds Unix seconds.
 pub fn time(cell: ValueRef<'_>) -> Option<Timestamp> {
     let ms = units(cell).ok()? / UNITS_IN_MS;
     u64::try_from(ms).ok().map(Timestamp)
 }
 
-/// Text of a cell as far as it can be shown.
-fn show(cell: ValueRef<'_>) -> String {
+/// Describes a cell's content for an error message.
+fn describe(cell: ValueRef<'_>) -> String {
     match cell {
         ValueRef::Null => "nothing".to_owned(),
         ValueRef::Integer(number) => number.to_string(),

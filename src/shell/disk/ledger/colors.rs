@@ -9,13 +9,13 @@ use rusqlite::limits::Limit;
 use super::access::Stamp;
 use super::{LedgerFile, fault, refuse_compressed};
 
-/// For each colour its items.
+/// The items of each coloured list, by the name of its colour.
 pub(crate) type Colors = BTreeMap<String, Vec<String>>;
 
 /// The longest list that is read. Bismuth takes 100,000 characters.
 const LIST_BYTES: i32 = 512 * 1024;
-/// Plugins expect these, also when they are empty.
-const KNOWN: [&str; 11] = [
+/// The colours that plugins expect, even if their lists are empty.
+const KNOWN_COLORS: [&str; 11] = [
     "white",
     "cloud",
     "brown",
@@ -34,18 +34,19 @@ impl LedgerFile {
     pub(crate) fn colors(&mut self, controller: &str) -> Result<Colors, LedgerFault> {
         self.access.read(|connection, _| {
             refuse_compressed(connection)?;
-            newest(connection, controller).map_err(|error| fault(&error))
+            read_newest_lists(connection, controller).map_err(|error| fault(&error))
         })
     }
 
-    /// A value that stays the same while nobody writes the ledger.
+    /// A value that changes when the ledger is written.
     pub(crate) fn stamp(&self) -> Stamp {
         self.access.stamp()
     }
 }
 
-fn newest(connection: &Connection, controller: &str) -> rusqlite::Result<Colors> {
-    let mut colors: Colors = KNOWN.iter().map(|name| ((*name).to_owned(), Vec::new())).collect();
+fn read_newest_lists(connection: &Connection, controller: &str) -> rusqlite::Result<Colors> {
+    let mut colors: Colors =
+        KNOWN_COLORS.iter().map(|name| ((*name).to_owned(), Vec::new())).collect();
     connection.set_limit(Limit::SQLITE_LIMIT_LENGTH, LIST_BYTES)?;
     // The plus keeps SQLite on Bismuth's index of senders.
     let sql = "SELECT substr(operation, 7), CAST(coalesce(openfield, '') AS TEXT) FROM transactions \

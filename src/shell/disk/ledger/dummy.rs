@@ -1,7 +1,7 @@
-//! A PoW ledger without proof of work, for private networks: the companion's table, written by whoever asks.
+//! A PoW ledger without proof of work, for private networks. It has the same table as Bismuth's.
 //!
-//! What is sent waits in a table beside it until a block is mined. Nothing is checked but that amounts are amounts: the
-//! rules of registration are tried on ledgers of all kinds.
+//! Transactions wait in a second table until a block is mined. They are not validated, so that the
+//! rules of registration can be tested on any ledger.
 
 use std::fmt;
 use std::path::Path;
@@ -14,11 +14,11 @@ use rusqlite::{Connection, ErrorCode, OpenFlags, Transaction, TransactionBehavio
 
 /// Coins for whoever mines a block.
 const REWARD: i64 = 15;
-/// Every so many blocks a mirror row below zero, as the companion writes it, pays whoever these coins are for.
+/// As in Bismuth, every tenth block has a payout in a mirror row, whose height is negative.
 const MIRROR_EVERY: i64 = 10;
 const MIRROR_COINS: i64 = 8;
-/// The companion may hold the lock for a moment, and on a slow disk for longer; so may another command.
-const BUSY: Duration = Duration::from_secs(60);
+/// How long to wait for SQLite's lock, which another process may hold.
+const BUSY_TIMEOUT: Duration = Duration::from_secs(60);
 
 const TABLES: &str = "
     CREATE TABLE transactions (block_height INTEGER, timestamp NUMERIC, address TEXT, recipient TEXT,
@@ -29,31 +29,31 @@ const TABLES: &str = "
     CREATE TABLE waiting (address TEXT, recipient TEXT, amount NUMERIC, fee NUMERIC, operation TEXT,
         openfield TEXT);";
 
-/// What waits for a block.
+/// A transaction for the next block of a dummy ledger.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Sent {
     pub sender: String,
     pub recipient: String,
-    /// In units.
+    /// The amount, in units of 10^-8 coins.
     pub amount: i128,
     pub fee: i128,
     pub operation: String,
     pub data: String,
 }
 
-/// A ledger to write to.
+/// A writable PoW ledger whose blocks need no proof of work.
 pub struct DummyLedger {
     connection: Connection,
 }
 
-/// Why it cannot be written.
+/// Why a dummy ledger cannot be created, opened or written.
 #[derive(Debug)]
 pub enum DummyError {
     /// There is something at this path already.
     Exists,
-    /// No file there.
+    /// The file does not exist.
     Missing,
-    /// A real ledger, or no ledger: it has no place for what waits.
+    /// The file is not a dummy ledger: it lacks the table `waiting` or `transactions`.
     Foreign,
     /// The disk is full, or fails.
     Disk(rusqlite::Error),
@@ -61,7 +61,7 @@ pub enum DummyError {
 }
 
 impl DummyLedger {
-    /// A new one, with block 1 mined at a time by nobody in particular.
+    /// Creates a ledger, and mines block 1 with the time `at`.
     pub fn create(path: &Path, at: Timestamp) -> Result<DummyLedger, DummyError> {
         if path.exists() {
             return Err(DummyError::Exists);
@@ -72,18 +72,18 @@ impl DummyLedger {
             ledger.mine("miner", at)?;
             Ok(ledger)
         };
-        // Half of one would keep the next attempt from its name.
+        // A half-made file would make the next attempt fail with `Exists`.
         begin().inspect_err(|_| drop(std::fs::remove_file(path)))
     }
 
-    /// One that stands there.
+    /// Opens an existing dummy ledger.
     pub fn open(path: &Path) -> Result<DummyLedger, DummyError> {
         if !path.exists() {
             return Err(DummyError::Missing);
         }
         let flags = OpenFlags::SQLITE_OPEN_READ_WRITE | OpenFlags::SQLITE_OPEN_NO_MUTEX;
         let connection = Connection::open_with_flags(path, flags)?;
-        connection.busy_timeout(BUSY)?;
+        connection.busy_timeout(BUSY_TIMEOUT)?;
         let sql = "SELECT count(*) FROM sqlite_master WHERE name IN ('transactions', 'waiting')";
         match connection.query_row(sql, [], |row| row.get::<_, i64>(0)) {
             Ok(2) => Ok(DummyLedger { connection }),
@@ -92,19 +92,19 @@ impl DummyLedger {
         }
     }
 
-    /// Of the newest block; 0 when there is none.
+    /// The height of the newest block, or 0 if there is none.
     pub fn height(&self) -> Result<i64, DummyError> {
-        Ok(newest(&self.connection)?)
+        Ok(tip_height(&self.connection)?)
     }
 
-    /// How much waits for a block.
+    /// The number of transactions that wait for the next block.
     pub fn waiting(&self) -> Result<u64, DummyError> {
         let sql = "SELECT count(*) FROM waiting";
         let count: i64 = self.connection.query_row(sql, [], |row| row.get(0))?;
         Ok(count.unsigned_abs())
     }
 
-    /// Lets something wait for the next block.
+    /// Queues a transaction for the next block.
     pub fn send(&self, sent: &Sent) -> Result<(), DummyError> {
         let Sent { sender, recipient, amount, fee, operation, data } = sent;
         let sql = "INSERT INTO waiting VALUES (?1, ?2, ?3, ?4, ?5, ?6)";
@@ -113,14 +113,14 @@ impl DummyLedger {
         Ok(())
     }
 
-    /// Puts all that waits into a block; its height.
+    /// Puts all waiting transactions into a new block, and returns its height.
     pub fn mine(&mut self, miner: &str, at: Timestamp) -> Result<i64, DummyError> {
-        // The right to write comes first. Whoever reads and then wants to write, while another writer waits for readers to go, is
-        // refused at once, since both would wait for ever.
+        // Take the write lock first. To avoid a deadlock, SQLite refuses at once to upgrade a read
+        // lock while another writer waits.
         let write = self.connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-        let height = newest(&write)? + 1;
+        let height = tip_height(&write)? + 1;
         let block = block_hash(&write, height, at, miner)?;
-        // Seconds with two decimals, as the companion has them.
+        // Bismuth stores times as seconds with two decimals.
         #[allow(
             clippy::cast_precision_loss,
             reason = "a time in milliseconds has less than 53 bits"
@@ -141,7 +141,7 @@ impl DummyLedger {
         Ok(height)
     }
 
-    /// Takes the newest blocks away; the height then. What was in them does not wait again.
+    /// Deletes the newest blocks with their transactions, and returns the new height.
     pub fn roll_back(&mut self, blocks: u64) -> Result<i64, DummyError> {
         let blocks = i64::try_from(blocks).unwrap_or(i64::MAX);
         let height = (self.height()? - blocks).max(0);
@@ -151,7 +151,7 @@ impl DummyLedger {
     }
 }
 
-/// Names the block before it, so that all blocks above one that changed are others too.
+/// The hash of a new block. It covers the previous hash, so a change alters all later blocks.
 fn block_hash(
     write: &Transaction,
     height: i64,
@@ -168,7 +168,7 @@ fn block_hash(
     Ok(hash("dummy-block", &parts).to_string())
 }
 
-fn newest(connection: &Connection) -> rusqlite::Result<i64> {
+fn tip_height(connection: &Connection) -> rusqlite::Result<i64> {
     let sql = "SELECT coalesce(max(block_height), 0) FROM transactions";
     connection.query_row(sql, [], |row| row.get(0))
 }

@@ -1,4 +1,4 @@
-//! Rows of a file, gathered into blocks.
+//! Parses the ledger's rows and groups them into blocks.
 
 use hypernode_core::contract::ledger_news::LedgerFault;
 use hypernode_core::types::clock::Timestamp;
@@ -11,42 +11,42 @@ use rusqlite::types::ValueRef;
 
 use super::cell;
 
-/// Rows of one block. The companion's blocks have a few hundred.
+/// The most rows in one block. Bismuth's blocks have a few hundred.
 pub const BLOCK_ROWS_MAX: usize = 100_000;
 /// When Bismuth compresses a ledger, it replaces the old rows with sums from these senders.
 pub const SUM_SENDERS: [&str; 2] = ["Hyperblock", "Hypoblock"];
-/// Bytes that most rows add to what a block's id is made of.
+/// About how many bytes a row adds to the input of its block's hash.
 const ROW_ID_BYTES: usize = 128;
-/// Bytes of a text that are kept: of one that is too long one more than it may have.
+/// Texts are cut to this length: one byte over the limit, so that a long one stays invalid.
 const TEXT_MAX: usize = DATA_MAX + 1;
 
 /// A row that belongs to a block.
 pub struct Raw {
-    /// Its position in the file.
+    /// SQLite's row id.
     pub row: i64,
-    /// Below zero in mirror rows.
+    /// The block's height, negated in mirror rows.
     pub height: i64,
     content: PowRow,
     damage: Option<String>,
-    mined: Option<Mined>,
+    mined: Option<MiningInfo>,
     /// Whether it stands for old rows that were deleted.
     is_sum: bool,
 }
 
-/// What a row with a reward says of its block.
-struct Mined {
+/// A block's time and hash, taken from the row with its mining reward.
+struct MiningInfo {
     at: Option<Timestamp>,
     hash: String,
 }
 
-/// The rows of one block so far.
+/// Collects the rows of one block. Invariant: all have the same absolute height.
 #[derive(Default)]
 pub struct Gather {
     rows: Vec<Raw>,
 }
 
 impl Raw {
-    /// Reads a row; nothing when it has no height and so belongs to no block.
+    /// Parses a row. Returns `None` if it has no height, and so belongs to no block.
     pub fn read(row: &Row<'_>) -> rusqlite::Result<Option<Raw>> {
         let ValueRef::Integer(height) = row.get_ref(1)? else { return Ok(None) };
         if height == i64::MIN {
@@ -67,14 +67,17 @@ impl Raw {
         let order = match kind {
             Some(kind) => Some(Box::new(Order {
                 height,
-                sender: lossy(row.get_ref(3)?),
+                sender: lossy_text(row.get_ref(3)?),
                 kind,
-                data: lossy(row.get_ref(10)?),
+                data: lossy_text(row.get_ref(10)?),
             })),
             None => None,
         };
         let mined = match reward > 0 && height > 0 {
-            true => Some(Mined { at: cell::time(row.get_ref(2)?), hash: lossy(row.get_ref(8)?) }),
+            true => Some(MiningInfo {
+                at: cell::time(row.get_ref(2)?),
+                hash: lossy_text(row.get_ref(8)?),
+            }),
             false => None,
         };
         let address = |column| -> rusqlite::Result<Option<PowAddress>> {
@@ -99,7 +102,7 @@ fn text(cell: ValueRef<'_>) -> Option<&str> {
     }
 }
 
-fn lossy(cell: ValueRef<'_>) -> String {
+fn lossy_text(cell: ValueRef<'_>) -> String {
     match cell {
         ValueRef::Text(bytes) | ValueRef::Blob(bytes) => {
             String::from_utf8_lossy(&bytes[..bytes.len().min(TEXT_MAX)]).into_owned()
@@ -126,11 +129,12 @@ impl Gather {
             let what = format!("block {height} has more than {BLOCK_ROWS_MAX} rows");
             return Err(LedgerFault::Damaged(what));
         }
+        debug_assert!(self.height().is_none_or(|height| height == raw.height.unsigned_abs()));
         self.rows.push(raw);
         Ok(())
     }
 
-    /// The block of the rows gathered; nothing when there are none.
+    /// Builds a block from the collected rows, if there are any, and empties the builder.
     pub fn finish(&mut self) -> Option<PowBlock> {
         let height = self.height()?;
         let next = Vec::with_capacity(self.rows.len());
@@ -140,7 +144,7 @@ impl Gather {
         let mut bytes = Vec::with_capacity(rows.len() * ROW_ID_BYTES);
         bytes.extend(height.to_be_bytes());
         for raw in &rows {
-            identify(raw, &mut bytes);
+            append_id_bytes(raw, &mut bytes);
         }
         let id = hash("ledger-block", &[&bytes]);
         let mined_at = rows.iter().find_map(|raw| raw.mined.as_ref()).and_then(|mined| mined.at);
@@ -150,10 +154,11 @@ impl Gather {
     }
 }
 
-/// Everything of a row that matters here, and what the ledger itself calls its block.
-fn identify(raw: &Raw, bytes: &mut Vec<u8>) {
+/// Appends the fields of a row that its block's id covers, including the ledger's own hash.
+fn append_id_bytes(raw: &Raw, bytes: &mut Vec<u8>) {
     let PowRow { sender, recipient, sent, received, order } = &raw.content;
-    // Nodes compare ids, also with those that do not know `Bis1` addresses. The ledger's own hash covers these.
+    // Leave out `Bis1` addresses, so that ids match those of nodes that do not know them. The
+    // ledger's own hash covers them.
     for address in [sender, recipient].map(|address| address.filter(|it| !it.is_digest())) {
         bytes.push(u8::from(address.is_some()));
         bytes.extend(address.iter().flat_map(|address| address.0));

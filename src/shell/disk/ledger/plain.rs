@@ -16,7 +16,7 @@ use super::{COLUMNS, fault};
 
 /// Instructions of SQLite's virtual machine that show that something is computed, not stored: a virtual table, or a function in
 /// a generated column.
-const COMPUTES: [&str; 3] = ["VOpen", "Function", "PureFunc"];
+const COMPUTING_OPCODES: [&str; 3] = ["VOpen", "Function", "PureFunc"];
 
 /// Has SQLite refuse views on this connection, also when the schema changes later.
 pub fn refuse_views(connection: &Connection) -> Result<(), LedgerFault> {
@@ -32,7 +32,7 @@ pub fn check_table(connection: &Connection) -> Result<(), LedgerFault> {
     let mut rows = statement.query([]).map_err(|error| fault(&error))?;
     while let Some(row) = rows.next().map_err(|error| fault(&error))? {
         let step: String = row.get("opcode").map_err(|error| fault(&error))?;
-        if COMPUTES.contains(&step.as_str()) {
+        if COMPUTING_OPCODES.contains(&step.as_str()) {
             return Err(LedgerFault::Foreign("its `transactions` is not a plain table".to_owned()));
         }
     }

@@ -1,7 +1,6 @@
-//! When the PoW ledger is looked at, and the summary that a start goes on from.
+//! Polls the PoW ledger, and stores a summary from which a restarted node continues.
 //!
-//! The summary lies beside the database. It is not needed, only quick: one that is lost or of another ledger costs a first
-//! read.
+//! The summary is only a cache. If it is lost or of another ledger, the whole ledger is read again.
 
 use std::fs::File;
 use std::io::{ErrorKind, Read, Write};
@@ -17,48 +16,48 @@ use super::{LedgerFile, now};
 use crate::shell::disk::directory;
 
 /// The name of the summary in the data directory.
-const SUMMARY: &str = "ledger.summary";
-/// Between two looks at a ledger that had nothing new.
+const SUMMARY_FILE: &str = "ledger.summary";
+/// The longest pause between two polls of a ledger that has nothing new.
 const PAUSE_MAX: Duration = Duration::from_secs(5);
-/// One look: the loop waits so long, and as long again for what is found.
-const SLICE: Duration = Duration::from_millis(5);
+/// The time budget of one read. Processing its result blocks the event loop as long again.
+const READ_BUDGET: Duration = Duration::from_millis(5);
 
-/// Looks at a ledger from time to time.
+/// Polls the PoW ledger.
 pub struct Watch {
     file: LedgerFile,
     summary: PathBuf,
     pause: Duration,
     due: Instant,
-    /// Whether the summary has been offered.
-    is_offered: bool,
+    /// Whether we have already tried to give the stored summary to the core.
+    has_offered_summary: bool,
 }
 
 impl Watch {
-    /// Looks at the ledger of a path, a few times in a slot.
+    /// Creates a poller that reads the ledger at `path` at least four times per slot.
     pub fn new(path: &Path, data_dir: &Path, slot_ms: u64) -> Watch {
         Watch {
             file: LedgerFile::new(path),
-            summary: data_dir.join(SUMMARY),
+            summary: data_dir.join(SUMMARY_FILE),
             pause: PAUSE_MAX.min(Duration::from_millis(slot_ms / 4)),
             due: now(),
-            is_offered: false,
+            has_offered_summary: false,
         }
     }
 
-    /// Until the next look.
+    /// Waits until the next poll is due.
     pub async fn wait(&self) {
         Timer::at(self.due).await;
     }
 
-    /// One look, for a follower that stands here.
+    /// Reads the blocks after the follower's tip. One without a tip first gets the summary.
     pub fn look(&mut self, follower: &LedgerFollower) -> Event {
-        if follower.tip().is_none() && !self.is_offered {
-            self.is_offered = true;
+        if follower.tip().is_none() && !self.has_offered_summary {
+            self.has_offered_summary = true;
             if let Some(bytes) = self.read_summary() {
                 return Event::LedgerSummary(bytes);
             }
         }
-        let news = self.file.read(follower.tip(), SLICE);
+        let news = self.file.read(follower.tip(), READ_BUDGET);
         let is_over = match &news {
             LedgerNews::Blocks { end, .. } => *end,
             LedgerNews::Gone { .. } | LedgerNews::Anew => false,
@@ -71,10 +70,10 @@ impl Watch {
         Event::Ledger(news)
     }
 
-    /// No look before the next pause is over.
+    /// Delays the next poll by one pause, and lets it offer the summary again.
     pub fn rest(&mut self) {
         self.due = now() + self.pause;
-        self.is_offered = false;
+        self.has_offered_summary = false;
     }
 
     fn read_summary(&self) -> Option<Vec<u8>> {
@@ -91,8 +90,8 @@ impl Watch {
         }
     }
 
-    /// Keeps the state for the next start. It takes a tenth of a second and more, in which the loop would stand still: for
-    /// the end of a node.
+    /// Saves the follower's state for the next start. This blocks for 100 ms or more, so call it
+    /// only at shutdown.
     pub fn keep_summary(&self, follower: &LedgerFollower) {
         let Some(bytes) = follower.summary() else { return };
         let written = directory::replace(&self.summary, |file| file.write_all(&bytes));

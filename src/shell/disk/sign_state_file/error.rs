@@ -13,12 +13,12 @@ use crate::shell::disk::file_permissions;
 /// Why the file cannot be used, or a record was not written to it.
 #[derive(Debug)]
 pub enum SignStateError {
-    /// The record conflicts with an earlier one, or the state is not proven. Nothing was written, and the guard can still be
-    /// used.
+    /// The record conflicts with an earlier one, or the state is not proven. Nothing was written,
+    /// and the file can still be used.
     Refused(Box<SignError>),
     /// There is no file.
     Missing { path: PathBuf },
-    /// Another process uses the file: `by` is its number, if it is known.
+    /// Another process uses the file. `by` is its process id, if known.
     Locked { path: PathBuf, by: Option<u32> },
     /// The file belongs to another key, `found`.
     OtherKey { path: PathBuf, found: PublicKey },
@@ -26,7 +26,7 @@ pub enum SignStateError {
     OtherNetwork { path: PathBuf, found: Hash },
     /// A later version of this software has written the file.
     NewerFormat { path: PathBuf, found: u32 },
-    /// The file no longer tells what was signed.
+    /// The file is damaged, so it is unknown what was signed.
     Damaged { path: PathBuf, what: &'static str },
     /// The operating system reported an error.
     Io { path: PathBuf, doing: &'static str, source: io::Error },
@@ -37,7 +37,7 @@ impl SignStateError {
         move |source| SignStateError::Io { path: path.to_path_buf(), doing, source }
     }
 
-    /// What the owner can do about it, as a sentence without its full stop.
+    /// Advice on how to fix this error, without a full stop.
     pub fn action(&self) -> &'static str {
         match self {
             SignStateError::Refused(error) => match **error {

@@ -26,14 +26,14 @@ use serde::{Deserialize, Serialize};
 /// `FS_IOC_GETVERSION` of Linux.
 const GENERATION: Opcode = opcode::read::<c_long>(b'v', 1);
 
-/// What the file system says about a file that no copy of it has.
+/// Metadata that distinguishes a file from every copy of it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Identity {
     /// The file was made at this nanosecond since 1970.
     Born(u64),
     /// The number and the generation of its inode.
     Inode(u64, u64),
-    /// The file system does not tell.
+    /// The file system reports neither a creation time nor an inode generation.
     Untold,
 }
 
@@ -44,12 +44,12 @@ pub enum Origin {
     Original,
     /// It is another file, so its content was copied.
     Copy,
-    /// The file system does not tell.
+    /// The file system gives no way to distinguish the file from a copy.
     Untold,
 }
 
 impl Identity {
-    /// Asks the file system.
+    /// Reads a file's identity from the file system.
     pub fn of(file: &File) -> io::Result<Identity> {
         let metadata = file.metadata()?;
         let born = metadata.created().ok().and_then(|born| born.duration_since(UNIX_EPOCH).ok());
@@ -72,18 +72,18 @@ impl Identity {
     }
 }
 
-/// Room for a C `long` of any machine.
+/// A buffer that fits a C `long` on any machine.
 #[repr(C, align(8))]
-struct Room([u32; 2]);
+struct LongBuffer([u32; 2]);
 
 /// The generation of a file's inode; nothing where the file system has none.
 fn generation(file: &File) -> Option<u64> {
-    let mut room = Room([0; 2]);
+    let mut buffer = LongBuffer([0; 2]);
     // SAFETY: this operation writes a `long`, or, on most file systems, only an `int`, to where the pointer says. There is room
     // for either, it is aligned, and it is initialised.
-    let asked = unsafe { ioctl(file, Updater::<GENERATION, Room>::new(&mut room)) };
+    let asked = unsafe { ioctl(file, Updater::<GENERATION, LongBuffer>::new(&mut buffer)) };
     asked.ok()?;
-    let Room([first, second]) = room;
+    let LongBuffer([first, second]) = buffer;
     Some(u64::from(second) << 32 | u64::from(first)).filter(|generation| *generation != 0)
 }
 

@@ -22,7 +22,7 @@ const MAGIC: &[u8; 8] = b"hn-sign\n";
 const HEAD_BYTES: usize = 16;
 const CHECKSUM_AT: usize = PAGE_BYTES - 32;
 
-/// What a page says.
+/// The content of one page of the sign-state file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Content {
     /// Grows by one with each change. The page with the higher number is the newer one.
@@ -30,11 +30,11 @@ pub struct Content {
     pub network_id: Hash,
     pub public_key: PublicKey,
     pub state: SignState,
-    /// The file that this was written to.
+    /// The identity of the file that this page was written to, by which a copy is detected.
     pub file: Option<Identity>,
 }
 
-/// What a page of format 3 said.
+/// The content of a page of format 3.
 #[derive(Serialize, Deserialize)]
 struct OldContent {
     sequence: u64,
@@ -52,11 +52,11 @@ struct OldContent {
 pub enum PageError {
     /// The write was torn, bits have changed, or it never was a page.
     Damaged,
-    /// It is whole, but in the format of a later version of this software.
+    /// The page is intact, but has the format of a later version of this software.
     Newer(u32),
 }
 
-/// The page that says `content`.
+/// Encodes `content` as a page with a checksum.
 pub fn encode(content: &Content) -> [u8; PAGE_BYTES] {
     let bytes = codec::encode(content);
     let length = u32::try_from(bytes.len()).expect("a content has about a hundred bytes");
@@ -70,7 +70,7 @@ pub fn encode(content: &Content) -> [u8; PAGE_BYTES] {
     page
 }
 
-/// What a page says, if it is whole.
+/// Verifies a page's checksum and decodes its content.
 pub fn decode(page: &[u8; PAGE_BYTES]) -> Result<Content, PageError> {
     let (body, checksum) = page.split_at(CHECKSUM_AT);
     if hash("sign-state", &[body]).0 != checksum || !body.starts_with(MAGIC) {

@@ -1,4 +1,4 @@
-//! What goes wrong with the database, told apart as far as an owner has to do different things.
+//! The database's errors, divided by what the owner has to do about them.
 
 use std::fmt;
 use std::io;
@@ -16,24 +16,24 @@ const FULL_BELOW_BYTES: u64 = 1024 * 1024;
 /// Why the database cannot be opened, read or written. Each names the directory.
 #[derive(Debug)]
 pub enum StoreError {
-    /// Another process uses it; its number as far as it is known.
+    /// Another process uses the database. `by` is its process id, if known.
     Locked { dir: PathBuf, by: Option<u32> },
-    /// It belongs to the network of this id.
+    /// The database belongs to another network, with the id `found`.
     OtherNetwork { dir: PathBuf, found: Hash },
-    /// A later version of this software wrote it.
+    /// A later version of this software wrote the database.
     NewerFormat { dir: PathBuf, found: u32 },
-    /// Its content is not what was written.
+    /// The database is corrupt.
     Damaged { dir: PathBuf, what: String },
-    /// No space is left, or no more of it for this user.
+    /// The disk is full, or the user's quota is used up.
     DiskFull { dir: PathBuf },
-    /// It is as large as it can be on this machine.
+    /// The memory map has reached its size limit on this machine.
     MapFull { dir: PathBuf, bytes: u64 },
-    /// The system refused.
+    /// The operating system reported an error.
     Io { dir: PathBuf, doing: &'static str, source: io::Error },
 }
 
 impl StoreError {
-    /// What the owner can do about it, as a sentence without its full stop.
+    /// Advice on how to fix this error, without a full stop.
     pub fn action(&self) -> &'static str {
         match self {
             StoreError::Locked { .. } => "stop the other node, or give this one its own directory",

@@ -1,6 +1,6 @@
-//! A database looked at without opening it: how much is in it, and whether it is what was written. It is only read, and
-//! no node may have it meanwhile: pages would change under the reader, and a reader known to LMDB keeps the node from using
-//! free pages again, which makes its file grow.
+//! Measures and checks a database by reading its file directly, without LMDB.
+//!
+//! The node must be stopped, because otherwise pages would change while they are read.
 
 use std::collections::BTreeMap;
 use std::fs::File;
@@ -20,15 +20,15 @@ use super::{
 use crate::shell::disk::directory::Lock;
 use crate::shell::disk::sign_state_mirror;
 
-/// Of records of our own.
+/// The table name under which flaws in the store's metadata records are reported.
 const MARKS: &str = "marks";
 
-/// What to look at.
+/// How thoroughly `inspect` checks a database.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Depth {
-    /// The pages.
+    /// Check only the structure of the pages.
     Pages,
-    /// Every record too.
+    /// Check the pages and the content of every record.
     Records,
 }
 
@@ -37,19 +37,19 @@ pub enum Depth {
 pub struct Inspection {
     pub file_bytes: u64,
     pub page_bytes: u64,
-    /// Of the map of the last write.
+    /// The size of the memory map at the last write.
     pub map_bytes: u64,
-    /// In pages, those not used again yet too.
+    /// The size of all allocated pages, including the free ones.
     pub used_bytes: u64,
-    /// In pages that the next writes use.
+    /// The size of the free pages, which later writes reuse.
     pub free_bytes: u64,
     pub network: Option<Hash>,
-    /// Whether it was closed in order.
+    /// Whether the database was cleanly closed.
     pub is_clean: bool,
     pub tables: BTreeMap<Table, Extent>,
-    /// Of the best chain; 0 without blocks.
+    /// The height of the best chain, or 0 without blocks.
     pub height: u64,
-    /// Of the newest seal: its index and height.
+    /// The index and the height of the newest seal.
     pub sealed: Option<(u64, u64)>,
     pub flaws: Flaws,
 }
@@ -58,12 +58,12 @@ pub struct Inspection {
 #[derive(Debug, Default, Clone, Copy)]
 pub struct Extent {
     pub entries: u64,
-    /// Of keys and values.
+    /// The total size of keys and values.
     pub bytes: u64,
 }
 
-/// Looks at the database in `<dir>/chain`, which is to be of `network` when that is known. `progress` is told of pages
-/// seen, and of all there are.
+/// Checks the database in `<dir>/chain`, which must belong to `network` if that is given.
+/// `progress` gets the number of pages visited and the total.
 pub fn inspect(
     dir: &Path,
     network: Option<Hash>,
@@ -75,10 +75,10 @@ pub fn inspect(
     let _lock =
         Lock::acquire_to_read(&dir.join("lock")).map_err(|error| StoreError::lock(&dir, error))?;
     let file = File::open(dir.join(super::DATA)).map_err(failed)?;
-    look(&file, network, depth, progress).map_err(failed)
+    inspect_file(&file, network, depth, progress).map_err(failed)
 }
 
-fn look(
+fn inspect_file(
     file: &File,
     network: Option<Hash>,
     depth: Depth,
@@ -88,7 +88,7 @@ fn look(
     let meta = match pages::meta(file) {
         Ok(meta) => meta,
         Err(PageError::Io(error)) => return Err(error),
-        Err(PageError::Wrong(why)) => {
+        Err(PageError::Corrupt(why)) => {
             found.flaws.add("metadata", None, why);
             return Ok(found);
         }
@@ -101,20 +101,20 @@ fn look(
     let mut marks = BTreeMap::new();
     let mut review = Review::default();
     let mut newest_seal = Vec::new();
-    walk.records(&mut flaws, &mut |place, stored, flaws| {
-        if let Some(name) = layout::parse_meta(place) {
+    walk.records(&mut flaws, &mut |tree_key, stored, flaws| {
+        if let Some(name) = layout::parse_meta(tree_key) {
             marks.insert(name.to_vec(), stored.to_vec());
-            // They come first: block 1 names the network.
-            review.of(hash_of(&marks));
+            // Metadata sorts first, so the network is known when block 1's parent is checked.
+            review.set_network(stored_network_id(&marks));
             return;
         }
-        let Some((table, key)) = layout::parse(place) else {
-            flaws.add("tree", Some(hex::encode(place)), "it belongs to no table");
+        let Some((table, key)) = layout::parse(tree_key) else {
+            flaws.add("tree", Some(hex::encode(tree_key)), "it belongs to no table");
             return;
         };
         let extent = found.tables.entry(table).or_default();
         extent.entries += 1;
-        extent.bytes += (place.len() + stored.len()) as u64;
+        extent.bytes += (tree_key.len() + stored.len()) as u64;
         match (table, key.as_slice().try_into().map(u64::from_be_bytes)) {
             (Table::Main, Ok(height)) => found.height = height,
             (Table::Seals, Ok(_)) => {
@@ -123,15 +123,15 @@ fn look(
             _ => {}
         }
         if depth == Depth::Records {
-            review.record(table, &key, stored, flaws);
+            review.check(table, &key, stored, flaws);
         }
     })?;
     if depth == Depth::Records {
         review.finish(&mut flaws);
     }
     found.free_bytes = bytes(walk.free_pages(&mut flaws)?);
-    check_marks(&marks, network, &mut flaws);
-    found.network = hash_of(&marks);
+    check_metadata(&marks, network, &mut flaws);
+    found.network = stored_network_id(&marks);
     found.is_clean = marks.get(CLEAN_NAME.as_bytes()).is_some_and(|mark| mark == &[1]);
     found.sealed = parse::<StoredSeal>(&newest_seal).map(|stored| {
         let checkpoint = stored.checkpoint();
@@ -141,12 +141,12 @@ fn look(
     Ok(found)
 }
 
-fn hash_of(marks: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Hash> {
+fn stored_network_id(marks: &BTreeMap<Vec<u8>, Vec<u8>>) -> Option<Hash> {
     marks.get(NETWORK_NAME.as_bytes())?.as_slice().try_into().ok().map(Hash)
 }
 
-/// Records of our own: three are one of few, the last has a checksum.
-fn check_marks(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, flaws: &mut Flaws) {
+/// Checks the metadata records: format, network, clean flag and mirror of the sign state.
+fn check_metadata(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, flaws: &mut Flaws) {
     let name = |name: &str| Some(name.to_owned());
     let mark = |name: &str| marks.get(name.as_bytes()).map(Vec::as_slice);
     match mark(FORMAT_NAME).and_then(|bytes| bytes.try_into().ok()).map(u32::from_be_bytes) {
@@ -158,10 +158,10 @@ fn check_marks(marks: &BTreeMap<Vec<u8>, Vec<u8>>, network: Option<Hash>, flaws:
         }
         None => flaws.add(MARKS, name(FORMAT_NAME), "there is no record of it"),
     }
-    match (hash_of(marks), network) {
+    match (stored_network_id(marks), network) {
         (None, _) => flaws.add(MARKS, name(NETWORK_NAME), "there is no record of it"),
-        (Some(found), Some(due)) if found != due => {
-            let why = format!("it is of network {found}, the configuration of {due}");
+        (Some(found), Some(expected)) if found != expected => {
+            let why = format!("it is of network {found}, the configuration of {expected}");
             flaws.add(MARKS, name(NETWORK_NAME), why);
         }
         (Some(_), _) => {}

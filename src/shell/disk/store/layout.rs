@@ -1,8 +1,10 @@
-//! Where a record lies. All tables share one tree of LMDB, and those that grow with the chain are ordered by height
-//! first: what a block brings is written side by side. A tree for each table would be simpler to read and would cost an
-//! SD card half as much again, because each write rewrites the pages from a leaf up to the root.
+//! Maps a table and a key to a *tree key*, the key in the one LMDB tree that all tables share.
 //!
-//! area (1), and behind it the key; in the area of the chain: height (8) ‖ kind (1) ‖ rest of the key.
+//! Tables that grow with the chain are ordered by height first, so a block's records are adjacent.
+//! A tree for each table would be simpler, but would write 50 % more to an SD card, because each
+//! write rewrites the pages from a leaf up to the root.
+//!
+//! A tree key is area (1) ‖ key, or for the chain: area (1) ‖ height (8) ‖ kind (1) ‖ rest of key.
 
 use hypernode_core::contract::tables::Table;
 
@@ -30,39 +32,39 @@ const CHAIN: u8 = 15;
 /// The part of the tree that a table is in.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Part {
-    /// An area of its own.
+    /// The table has all tree keys that begin with this byte.
     Area(u8),
-    /// Every record of this kind in the area of the chain.
+    /// The table shares the chain's area, and its tree keys have this byte after the height.
     Kind(u8),
 }
 
-/// Where to go on looking for the records of a kind.
+/// The result of one step in the search for a table's next or last record.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Step {
-    /// This is one: its key in the table.
+    /// The record belongs to the table, and has this key in it.
     Found(Vec<u8>),
-    /// Not before (or, downwards, not at or after) this place.
+    /// Continue at this tree key, or below it when searching backwards.
     Seek(Vec<u8>),
-    /// There is none.
+    /// The table has no further record.
     End,
 }
 
-/// The place of a record of our own about the database.
+/// The tree key of one of the store's metadata records.
 pub(super) fn meta(name: &str) -> Vec<u8> {
     [&[META], name.as_bytes()].concat()
 }
 
-/// Table and key of a place; nothing for a record of our own, and where no record can be.
-pub(super) fn parse(place: &[u8]) -> Option<(Table, Vec<u8>)> {
-    Table::ALL.into_iter().find_map(|table| match Part::of(table).look(place) {
-        Look::Ours(key) => Some((table, key)),
-        Look::Other { .. } | Look::Outside => None,
+/// Splits a tree key into table and key. Returns `None` for metadata and for invalid keys.
+pub(super) fn parse(tree_key: &[u8]) -> Option<(Table, Vec<u8>)> {
+    Table::ALL.into_iter().find_map(|table| match Part::of(table).match_key(tree_key) {
+        KeyMatch::ThisTable(key) => Some((table, key)),
+        KeyMatch::OtherTable { .. } | KeyMatch::OutsideArea => None,
     })
 }
 
-/// The name of a record of our own about the database.
-pub(super) fn parse_meta(place: &[u8]) -> Option<&[u8]> {
-    place.strip_prefix(&[META])
+/// The name of the metadata record with this tree key, if it is one.
+pub(super) fn parse_meta(tree_key: &[u8]) -> Option<&[u8]> {
+    tree_key.strip_prefix(&[META])
 }
 
 impl Part {
@@ -89,8 +91,8 @@ impl Part {
         }
     }
 
-    /// The place of a key; nothing for a key that no record of this table can have.
-    pub(super) fn place(self, key: &[u8]) -> Option<Vec<u8>> {
+    /// The tree key for `key`. Returns `None` if a key of the chain is shorter than a height.
+    pub(super) fn tree_key(self, key: &[u8]) -> Option<Vec<u8>> {
         match self {
             Part::Area(area) => Some([&[area], key].concat()),
             Part::Kind(kind) => {
@@ -100,16 +102,16 @@ impl Part {
         }
     }
 
-    /// A place that no record with this key or a later one is before.
+    /// An inclusive lower bound for the tree keys of the table's records from `from` on.
     pub(super) fn start(self, from: &[u8]) -> Vec<u8> {
         let mut padded = from.to_vec();
         if let Part::Kind(_) = self {
             padded.resize(from.len().max(HEIGHT_BYTES), 0);
         }
-        self.place(&padded).expect("it is as long as a height")
+        self.tree_key(&padded).expect("it is as long as a height")
     }
 
-    /// A place that all records of this part are before.
+    /// An exclusive upper bound for the tree keys of the table's records.
     pub(super) fn end(self) -> Vec<u8> {
         match self {
             Part::Area(area) => vec![area + 1],
@@ -117,26 +119,26 @@ impl Part {
         }
     }
 
-    /// Looks at the first record at or after a place of this part.
-    pub(super) fn up(self, found: &[u8]) -> Step {
-        let kind = match self.look(found) {
-            Look::Ours(key) => return Step::Found(key),
-            Look::Outside => return Step::End,
-            Look::Other { kind } => kind,
+    /// Decides how a forward search continues when it meets the tree key `found`.
+    pub(super) fn step_forward(self, found: &[u8]) -> Step {
+        let kind = match self.match_key(found) {
+            KeyMatch::ThisTable(key) => return Step::Found(key),
+            KeyMatch::OutsideArea => return Step::End,
+            KeyMatch::OtherTable { kind } => kind,
         };
         let Part::Kind(ours) = self else { return Step::End };
         let mut height = [0; HEIGHT_BYTES];
         height.copy_from_slice(&found[1..=HEIGHT_BYTES]);
-        let next = if kind < ours { Some(height) } else { above(height) };
+        let next = if kind < ours { Some(height) } else { next_height(height) };
         next.map_or(Step::End, |height| Step::Seek([&[CHAIN], height.as_slice(), &[ours]].concat()))
     }
 
-    /// Looks at the last record before a place.
-    pub(super) fn down(self, found: &[u8]) -> Step {
-        let kind = match self.look(found) {
-            Look::Ours(key) => return Step::Found(key),
-            Look::Outside => return Step::End,
-            Look::Other { kind } => kind,
+    /// Decides how a backward search continues when it meets the tree key `found`.
+    pub(super) fn step_backward(self, found: &[u8]) -> Step {
+        let kind = match self.match_key(found) {
+            KeyMatch::ThisTable(key) => return Step::Found(key),
+            KeyMatch::OutsideArea => return Step::End,
+            KeyMatch::OtherTable { kind } => kind,
         };
         let Part::Kind(ours) = self else { return Step::End };
         let mut bound = found[..=HEIGHT_BYTES].to_vec();
@@ -146,28 +148,30 @@ impl Part {
         Step::Seek(bound)
     }
 
-    fn look(self, found: &[u8]) -> Look {
+    fn match_key(self, found: &[u8]) -> KeyMatch {
         match (self, found) {
-            (Part::Area(area), [first, key @ ..]) if *first == area => Look::Ours(key.to_vec()),
+            (Part::Area(area), [first, key @ ..]) if *first == area => {
+                KeyMatch::ThisTable(key.to_vec())
+            }
             (Part::Kind(ours), [CHAIN, key @ ..]) => match key.split_at_checked(HEIGHT_BYTES) {
                 Some((height, [kind, rest @ ..])) if *kind == ours => {
-                    Look::Ours([height, rest].concat())
+                    KeyMatch::ThisTable([height, rest].concat())
                 }
-                Some((_, [kind, ..])) => Look::Other { kind: *kind },
-                _ => Look::Outside,
+                Some((_, [kind, ..])) => KeyMatch::OtherTable { kind: *kind },
+                _ => KeyMatch::OutsideArea,
             },
-            _ => Look::Outside,
+            _ => KeyMatch::OutsideArea,
         }
     }
 }
 
-enum Look {
-    Ours(Vec<u8>),
-    Other { kind: u8 },
-    Outside,
+enum KeyMatch {
+    ThisTable(Vec<u8>),
+    OtherTable { kind: u8 },
+    OutsideArea,
 }
 
-fn above(height: [u8; HEIGHT_BYTES]) -> Option<[u8; HEIGHT_BYTES]> {
+fn next_height(height: [u8; HEIGHT_BYTES]) -> Option<[u8; HEIGHT_BYTES]> {
     u64::from_be_bytes(height).checked_add(1).map(u64::to_be_bytes)
 }
 
@@ -178,21 +182,24 @@ mod tests {
     #[test]
     fn records_are_ordered_by_height_then_table() {
         let key = |height: u64, rest: &[u8]| [&height.to_be_bytes(), rest].concat();
-        let place = |table, key: &[u8]| Part::of(table).place(key).unwrap();
-        let places = [
+        let tree_key = |table, key: &[u8]| Part::of(table).tree_key(key).unwrap();
+        let tree_keys = [
             meta("format"),
-            place(Table::Pool, b"zz"),
-            place(Table::Duties, b"aa"),
-            place(Table::Main, &key(7, b"")),
-            place(Table::Headers, &key(7, b"a")),
-            place(Table::Headers, &key(7, b"b")),
-            place(Table::Bodies, &key(7, b"a")),
-            place(Table::Main, &key(8, b"")),
+            tree_key(Table::Pool, b"zz"),
+            tree_key(Table::Duties, b"aa"),
+            tree_key(Table::Main, &key(7, b"")),
+            tree_key(Table::Headers, &key(7, b"a")),
+            tree_key(Table::Headers, &key(7, b"b")),
+            tree_key(Table::Bodies, &key(7, b"a")),
+            tree_key(Table::Main, &key(8, b"")),
         ];
-        assert!(places.is_sorted(), "{places:?}");
-        assert_eq!(Part::of(Table::Main).place(&[0; 7]), None);
-        assert_eq!(parse(&places[4]), Some((Table::Headers, key(7, b"a"))));
-        assert_eq!((parse(&places[0]), parse_meta(&places[0])), (None, Some(b"format".as_slice())));
+        assert!(tree_keys.is_sorted(), "{tree_keys:?}");
+        assert_eq!(Part::of(Table::Main).tree_key(&[0; 7]), None);
+        assert_eq!(parse(&tree_keys[4]), Some((Table::Headers, key(7, b"a"))));
+        assert_eq!(
+            (parse(&tree_keys[0]), parse_meta(&tree_keys[0])),
+            (None, Some(b"format".as_slice()))
+        );
         assert_eq!(parse(&[CHAIN, 1, 2]), None);
     }
 }

@@ -10,40 +10,40 @@ use super::pages::{self, Page, PageError, Value};
 use super::walk::{Flaws, Walk};
 use super::{DATA, FORMAT_NAME, NETWORK_NAME, layout};
 
-/// What a database says of itself, as far as that can be read.
+/// The format and the network that a database records, each `None` if it cannot be read.
 #[derive(Debug, Default)]
 pub struct Marks {
     pub format: Option<u32>,
     pub network: Option<Hash>,
 }
 
-/// Takes the key and the value of a row.
+/// A callback that gets the key and the value of a row.
 pub type Visit<'a> = dyn FnMut(&[u8], &[u8]) -> io::Result<()> + 'a;
 
-/// The marks of the database in a directory. They come first in its tree, so this reads a few pages.
+/// Reads the format and the network of the database in `dir` from its first leaf page.
 pub fn marks(dir: &Path) -> io::Result<Marks> {
-    match first_leaf(&File::open(dir.join(DATA))?) {
+    match read_first_leaf(&File::open(dir.join(DATA))?) {
         Ok(marks) => Ok(marks),
-        Err(PageError::Wrong(_)) => Ok(Marks::default()),
+        Err(PageError::Corrupt(_)) => Ok(Marks::default()),
         Err(PageError::Io(error)) => Err(error),
     }
 }
 
-fn first_leaf(file: &File) -> Result<Marks, PageError> {
+fn read_first_leaf(file: &File) -> Result<Marks, PageError> {
     let (meta, mut marks) = (pages::meta(file)?, Marks::default());
     if meta.main.is_empty() || meta.main.is_too_deep() {
         return Ok(marks);
     }
     let mut number = meta.main.page;
     for _ in 1..meta.main.depth {
-        if let Value::Below(below) = Page::read(file, &meta, number, false)?.node(0, false)?.value {
+        if let Value::Child(below) = Page::read(file, &meta, number, false)?.node(0, false)?.value {
             number = below;
         }
     }
     let leaf = Page::read(file, &meta, number, true)?;
-    for at in 0..leaf.nodes() {
+    for at in 0..leaf.node_count() {
         let node = leaf.node(at, true)?;
-        let Value::Here(value) = node.value else { continue };
+        let Value::Inline(value) = node.value else { continue };
         if node.key == layout::meta(FORMAT_NAME) {
             marks.format = value.try_into().ok().map(u32::from_be_bytes);
         } else if node.key == layout::meta(NETWORK_NAME) {
@@ -53,8 +53,8 @@ fn first_leaf(file: &File) -> Result<Marks, PageError> {
     Ok(marks)
 }
 
-/// Shows every row in order, until `visit` fails, and returns what is wrong with the pages. The
-/// caller holds the lock of the directory. `progress` is told each new percentage.
+/// Calls `visit` on every row in order until it fails, and returns the flaws of the pages. The
+/// caller holds the lock of the directory. `progress` gets each new percentage.
 pub fn rows(
     dir: &Path,
     progress: &mut dyn FnMut(usize),
@@ -63,7 +63,7 @@ pub fn rows(
     let file = File::open(dir.join(DATA))?;
     let meta = pages::meta(&file).map_err(|error| match error {
         PageError::Io(error) => error,
-        PageError::Wrong(why) => io::Error::other(why),
+        PageError::Corrupt(why) => io::Error::other(why),
     })?;
     let mut shown = None;
     let mut count = |done: usize, all: usize| {

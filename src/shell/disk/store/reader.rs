@@ -1,7 +1,7 @@
 //! Reading the database: one transaction, so that all answers are of one moment.
 //!
-//! [`Reader`] has no room for errors. The first one is kept, the answer is "nothing", and
-//! [`StoreReader::finish`] tells.
+//! The methods of [`Reader`] cannot return errors. So a failed read returns `None`, and
+//! [`StoreReader::finish`] reports the first error.
 
 use std::cell::RefCell;
 use std::path::Path;
@@ -17,12 +17,12 @@ use crate::shell::disk::snapshot_file;
 /// The database as it was when the reader was made.
 pub struct StoreReader<'a> {
     dir: &'a Path,
-    /// Nothing when there was no beginning.
+    /// The read transaction. Invariant: if it is `None`, `failure` says why it could not begin.
     open: Option<(Tree, RoTxn<'a, WithoutTls>)>,
     failure: RefCell<Option<StoreError>>,
 }
 
-/// Key and value of a table.
+/// The key and the value of a record.
 type Entry = (Vec<u8>, Vec<u8>);
 
 impl<'a> StoreReader<'a> {
@@ -37,7 +37,7 @@ impl<'a> StoreReader<'a> {
         }
     }
 
-    /// Ends the view. An error here means that some answers were wrong: nothing that came of them may happen.
+    /// Ends the transaction. After an error, discard everything that was derived from its reads.
     pub fn finish(self) -> Result<(), StoreError> {
         self.failure.into_inner().map_or(Ok(()), Err)
     }
@@ -47,16 +47,19 @@ impl<'a> StoreReader<'a> {
         self.failure.borrow().is_some()
     }
 
-    fn read<T>(&self, ask: impl FnOnce(&Read<'_>) -> Result<Option<T>, ReadError>) -> Option<T> {
+    fn read<T>(
+        &self,
+        get: impl FnOnce(&TreeView<'_>) -> Result<Option<T>, ReadError>,
+    ) -> Option<T> {
         let (tree, txn) = self.open.as_ref()?;
-        ask(&Read { tree: *tree, txn }).unwrap_or_else(|error| {
+        get(&TreeView { tree: *tree, txn }).unwrap_or_else(|error| {
             let failure = match error {
                 ReadError::Heed(error) => StoreError::heed(self.dir, "read", error),
-                ReadError::Changed(table) => StoreError::damaged(
+                ReadError::BadChecksum(table) => StoreError::damaged(
                     self.dir,
                     format!("a value of table {} is not what was written", table.name()),
                 ),
-                ReadError::Disordered(table) => StoreError::damaged(
+                ReadError::OutOfOrder(table) => StoreError::damaged(
                     self.dir,
                     format!("the records of table {} are not in their order", table.name()),
                 ),
@@ -69,8 +72,8 @@ impl<'a> StoreReader<'a> {
 
 impl Reader for StoreReader<'_> {
     fn get(&self, table: Table, key: &[u8]) -> Option<Vec<u8>> {
-        let place = Part::of(table).place(key)?;
-        self.read(|read| match read.tree.get(read.txn, &place)? {
+        let tree_key = Part::of(table).tree_key(key)?;
+        self.read(|read| match read.tree.get(read.txn, &tree_key)? {
             Some(stored) => read.entry(table, key.to_vec(), stored).map(|entry| Some(entry.1)),
             None => Ok(None),
         })
@@ -91,8 +94,8 @@ impl Reader for StoreReader<'_> {
 
 enum ReadError {
     Heed(heed::Error),
-    Changed(Table),
-    Disordered(Table),
+    BadChecksum(Table),
+    OutOfOrder(Table),
 }
 
 impl From<heed::Error> for ReadError {
@@ -101,25 +104,25 @@ impl From<heed::Error> for ReadError {
     }
 }
 
-struct Read<'t> {
+struct TreeView<'t> {
     tree: Tree,
     txn: &'t RoTxn<'t, WithoutTls>,
 }
 
-impl Read<'_> {
+impl TreeView<'_> {
     fn next(&self, table: Table, from: &[u8]) -> Result<Option<Entry>, ReadError> {
         let part = Part::of(table);
-        let mut place = part.start(from);
+        let mut tree_key = part.start(from);
         while let Some((found, stored)) =
-            self.tree.get_greater_than_or_equal_to(self.txn, &place)?
+            self.tree.get_greater_than_or_equal_to(self.txn, &tree_key)?
         {
-            // A key with a wrong bit: who goes on from it would come here again and again.
-            if found < place.as_slice() {
-                return Err(ReadError::Disordered(table));
+            // A corrupt key can be out of order, and continuing from it would loop for ever.
+            if found < tree_key.as_slice() {
+                return Err(ReadError::OutOfOrder(table));
             }
-            match part.up(found) {
+            match part.step_forward(found) {
                 Step::Found(key) => return self.entry(table, key, stored).map(Some),
-                Step::Seek(next) => place = next,
+                Step::Seek(next) => tree_key = next,
                 Step::End => break,
             }
         }
@@ -131,9 +134,9 @@ impl Read<'_> {
         let mut bound = part.end();
         while let Some((found, stored)) = self.tree.get_lower_than(self.txn, &bound)? {
             if found >= bound.as_slice() {
-                return Err(ReadError::Disordered(table));
+                return Err(ReadError::OutOfOrder(table));
             }
-            match part.down(found) {
+            match part.step_backward(found) {
                 Step::Found(key) => return self.entry(table, key, stored).map(Some),
                 Step::Seek(next) => bound = next,
                 Step::End => break,
@@ -143,7 +146,7 @@ impl Read<'_> {
     }
 
     fn entry(&self, table: Table, key: Vec<u8>, stored: &[u8]) -> Result<Entry, ReadError> {
-        let value = value::unseal(table, &key, stored).ok_or(ReadError::Changed(table))?;
+        let value = value::unseal(table, &key, stored).ok_or(ReadError::BadChecksum(table))?;
         let value = value.to_vec();
         Ok((key, value))
     }

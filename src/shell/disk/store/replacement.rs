@@ -10,45 +10,45 @@ use super::{DATA, Store, StoreError, make};
 use crate::shell::disk::directory::{self, Lock};
 use crate::shell::host::crash;
 
-/// Where it is built, inside the directory of the database.
-const STAGE: &str = "incoming";
+/// The subdirectory of the database's directory in which the replacement is built.
+const STAGING_DIR: &str = "incoming";
 /// The name under which the old file stays.
 const REPLACED: &str = "replaced.mdb";
 
-/// It holds the lock of the node's database, and is deleted when it is dropped unfinished.
+/// A database that will replace the node's, whose lock it holds. Dropping it deletes it.
 pub struct Replacement {
     pub store: Store,
-    place: Place,
+    staging: StagingGuard,
 }
 
-struct Place {
+struct StagingGuard {
     dir: PathBuf,
     _lock: Lock,
 }
 
 impl Replacement {
-    /// An empty one for the database in `<dir>/chain`.
+    /// Creates an empty replacement for the database in `<dir>/chain`.
     pub fn begin(dir: &Path, network_id: Hash, map_bytes: u64) -> Result<Replacement, StoreError> {
         let dir = dir.join("chain");
         directory::make(&dir).map_err(|error| StoreError::io(&dir, "make", error))?;
         let lock = Lock::acquire(&dir.join("lock")).map_err(|e| StoreError::lock(&dir, e))?;
         delete_unfinished(&dir).map_err(|error| StoreError::io(&dir, "make", error))?;
-        let place = Place { dir, _lock: lock };
+        let staging = StagingGuard { dir, _lock: lock };
         Ok(Replacement {
-            store: Store::open(&place.dir.join(STAGE), network_id, map_bytes)?,
-            place,
+            store: Store::open(&staging.dir.join(STAGING_DIR), network_id, map_bytes)?,
+            staging,
         })
     }
 
-    /// Puts it in place. With `keep_old` the old file stays under the name that is returned.
+    /// Replaces the node's database. With `keep_old`, keeps the old file and returns its path.
     pub fn finish(self, keep_old: bool) -> Result<Option<PathBuf>, StoreError> {
-        let Replacement { store, place } = self;
-        let (new, dir) = (store.dir.join(DATA), &place.dir);
+        let Replacement { store, staging } = self;
+        let (new, dir) = (store.dir.join(DATA), &staging.dir);
         store.close()?;
         let replace = || {
             let kept = keep_old.then(|| set_aside(dir)).transpose()?;
-            // A snapshot of the old file may still use that table.
-            unless_missing(fs::remove_file(dir.join(make::READERS)))?;
+            // A reader of the old file may still use the table of readers, so do not reuse it.
+            ignore_not_found(fs::remove_file(dir.join(make::READERS)))?;
             crash::point();
             fs::rename(new, dir.join(DATA))?;
             crash::point();
@@ -58,16 +58,16 @@ impl Replacement {
     }
 }
 
-impl Drop for Place {
+impl Drop for StagingGuard {
     fn drop(&mut self) {
-        // It only takes room, and the node deletes it too.
+        // If this fails, the node deletes the remains at its next start.
         let _ = delete_unfinished(&self.dir);
     }
 }
 
 /// Deletes what an interrupted import has left. The caller holds the lock.
 pub(super) fn delete_unfinished(dir: &Path) -> io::Result<()> {
-    let stage = dir.join(STAGE);
+    let stage = dir.join(STAGING_DIR);
     if stage.exists() { fs::remove_dir_all(stage) } else { Ok(()) }
 }
 
@@ -79,6 +79,6 @@ fn set_aside(dir: &Path) -> io::Result<PathBuf> {
     fs::hard_link(&data, &name).or_else(|_| fs::rename(&data, &name)).map(|()| name)
 }
 
-fn unless_missing(result: io::Result<()>) -> io::Result<()> {
+fn ignore_not_found(result: io::Result<()>) -> io::Result<()> {
     result.or_else(|error| if error.kind() == ErrorKind::NotFound { Ok(()) } else { Err(error) })
 }

@@ -1,6 +1,7 @@
-//! Records one by one, in the order of the tree: whether each is what was written, can be read, and fits to the others.
-//! The chain: header hash, parent, messages; the seals: their numbers, what they bring, and the blocks that they seal.
-//! Signatures and rules are not checked again: what is stored has passed them, and hashes hold it together since.
+//! Checks each record of a database, in key order: its checksum, its encoding, and the hashes that
+//! link headers, bodies, seals and states.
+//!
+//! Signatures and rules are not checked again, since the records passed them when they were stored.
 
 use std::collections::BTreeMap;
 
@@ -33,163 +34,172 @@ use super::walk::Flaws;
 
 const UNREADABLE: &str = "it cannot be read";
 
-/// What is known of the records so far.
+/// Checks records in key order, and remembers what later records must match.
 #[derive(Debug, Default)]
 pub(super) struct Review {
     network: Option<Hash>,
-    /// The block of the best chain before those of `height`.
+    /// The last block of the best chain below `height`.
     tip: Option<Point>,
     height: u64,
     main: Option<BlockHash>,
-    headers: BTreeMap<BlockHash, Links>,
+    headers: BTreeMap<BlockHash, HeaderLinks>,
     bodies: BTreeMap<BlockHash, Hash>,
-    /// By index. 80 bytes each.
-    seals: Vec<Sealed>,
-    /// It comes after the seals, and before the blocks.
+    /// The seals read so far, ordered by index.
+    seals: Vec<SealSummary>,
+    /// Up to where the database is pruned. It is read after the seals and before the blocks.
     floor: Floor,
     registry_at: u64,
     voters_at: u64,
     /// The newest seal whose state is held: its block is on the best chain.
-    adopted: u64,
-    /// Seals below the block that is looked at.
-    passed: usize,
+    adopted_seal: u64,
+    /// How many of `seals` were compared with the chain. Invariant: at most `seals.len()`.
+    seals_compared: usize,
 }
 
-/// What a header says of others.
+/// The hashes by which a header refers to its parent and its body.
 #[derive(Debug)]
-struct Links {
+struct HeaderLinks {
     previous: BlockHash,
     messages_root: Hash,
 }
 
-/// What is kept of a seal.
+/// The fields of a seal that are compared with blocks and states.
 #[derive(Debug)]
-struct Sealed {
+struct SealSummary {
     index: u64,
     height: u64,
     block: BlockHash,
     state: Hash,
 }
 
-type Verdict = Result<(), String>;
+type CheckResult = Result<(), String>;
 
 impl Review {
-    /// Of a database of this network, as far as it is known.
-    pub(super) fn of(&mut self, network: Option<Hash>) {
+    pub(super) fn set_network(&mut self, network: Option<Hash>) {
         self.network = network;
     }
 
-    /// Looks at one record.
-    pub(super) fn record(&mut self, table: Table, key: &[u8], stored: &[u8], flaws: &mut Flaws) {
-        let verdict = match value::unseal(table, key, stored) {
+    /// Checks one record, and adds what is wrong with it to `flaws`.
+    pub(super) fn check(&mut self, table: Table, key: &[u8], stored: &[u8], flaws: &mut Flaws) {
+        let result = match value::unseal(table, key, stored) {
             None => Err("it is not what was written: its checksum differs".to_owned()),
-            Some(value) => self.look(table, key, value, flaws),
+            Some(value) => self.check_value(table, key, value, flaws),
         };
-        if let Err(why) = verdict {
-            flaws.add(table.name(), Some(name(table, key)), why);
+        if let Err(why) = result {
+            flaws.add(table.name(), Some(describe_key(table, key)), why);
         }
     }
 
-    /// Looks at what only the last record completes.
+    /// Runs the checks that need all records: those of the last height and of missing seals.
     pub(super) fn finish(&mut self, flaws: &mut Flaws) {
-        self.close(flaws);
+        self.finish_height(flaws);
         let tip = self.tip.map_or(0, |tip| tip.height.0);
-        let mut due = 1;
-        for &Sealed { index, height, .. } in &self.seals {
+        let mut expected = 1;
+        for &SealSummary { index, height, .. } in &self.seals {
             let mut add =
                 |why: String| flaws.add(Table::Seals.name(), Some(format!("index {index}")), why);
-            if index > due.max(self.floor.seal) {
-                add(format!("seal {} is missing before it", due.max(self.floor.seal)));
+            if index > expected.max(self.floor.seal) {
+                add(format!("seal {} is missing before it", expected.max(self.floor.seal)));
             }
-            if index <= self.adopted && height > tip {
+            if index <= self.adopted_seal && height > tip {
                 add(format!("its block is at height {height}, the chain ends at {tip}"));
             }
-            due = index + 1;
+            expected = index + 1;
         }
     }
 
-    fn look(&mut self, table: Table, key: &[u8], value: &[u8], flaws: &mut Flaws) -> Verdict {
+    fn check_value(
+        &mut self,
+        table: Table,
+        key: &[u8],
+        value: &[u8],
+        flaws: &mut Flaws,
+    ) -> CheckResult {
         match table {
             Table::Headers | Table::Bodies | Table::Main => {
                 let height = key.first_chunk().map(|height| u64::from_be_bytes(*height));
                 let height = height.ok_or("its key has no height")?;
                 if height != self.height {
-                    self.close(flaws);
+                    self.finish_height(flaws);
                     self.height = height;
                 }
-                self.block(table, key, value)
+                self.check_block(table, key, value)
             }
-            Table::Seals => self.seal(key, value),
-            Table::States => self.state(key, value),
+            Table::Seals => self.check_seal(key, value),
+            Table::States => self.check_state(key, value),
             Table::Pool => {
-                let tx: Tx = read(value)?;
-                same(pool_key(tx.round, &tx.id()), key)
+                let tx: Tx = decode(value)?;
+                check_key(pool_key(tx.round, &tx.id()), key)
             }
             Table::Duties => {
-                let _: DutyRecord = read(value)?;
+                let _: DutyRecord = decode(value)?;
                 let (round, slot) = parse_duty_key(key).ok_or("its key is no slot")?;
-                same(duty_key(round, slot), key)
+                check_key(duty_key(round, slot), key)
             }
             Table::Prepared => {
-                let quorum: Quorum = read(value)?;
-                same(index_key(quorum.checkpoint.index), key)
+                let quorum: Quorum = decode(value)?;
+                check_key(index_key(quorum.checkpoint.index), key)
             }
             Table::Evidence => match parse::<ConflictingCertificate>(value) {
-                Some(conflict) => same(conflict_key(conflict.certificate.checkpoint.index), key),
-                None => same(evidence_key(&read::<Evidence>(value)?.offence()), key),
+                Some(conflict) => {
+                    check_key(conflict_key(conflict.certificate.checkpoint.index), key)
+                }
+                None => check_key(evidence_key(&decode::<Evidence>(value)?.offence()), key),
             },
-            Table::Halt => read::<HaltRecord>(value).map(|_| ()),
-            Table::Ballot => read::<OwnBallot>(value).map(|_| ()),
+            Table::Halt => decode::<HaltRecord>(value).map(|_| ()),
+            Table::Ballot => decode::<OwnBallot>(value).map(|_| ()),
             Table::Endpoints => {
-                same(read::<address_book::Entry>(value)?.record.key.0.to_vec(), key)
+                check_key(decode::<address_book::Entry>(value)?.record.key.0.to_vec(), key)
             }
-            Table::JoinRequests => same(read::<Invited>(value)?.request.invitation.0.to_vec(), key),
-            Table::Outbox => read::<OrderedRecord>(value).map(|_| ()),
+            Table::JoinRequests => {
+                check_key(decode::<Invited>(value)?.request.invitation.0.to_vec(), key)
+            }
+            Table::Outbox => decode::<OrderedRecord>(value).map(|_| ()),
             Table::OwnRecords => {
                 self.floor = pruned::floor_in(key, value).unwrap_or(self.floor);
                 pruned::is_readable(key, value).then_some(()).ok_or_else(|| UNREADABLE.to_owned())
             }
-            Table::Watched => read::<Watched>(value).map(|_| ()),
-            Table::Figures => read::<Figures>(value).map(|_| ()),
-            Table::History => read::<Hash>(value).map(|_| ()),
+            Table::Watched => decode::<Watched>(value).map(|_| ()),
+            Table::Figures => decode::<Figures>(value).map(|_| ()),
+            Table::History => decode::<Hash>(value).map(|_| ()),
         }
     }
 
-    fn block(&mut self, table: Table, key: &[u8], value: &[u8]) -> Verdict {
+    fn check_block(&mut self, table: Table, key: &[u8], value: &[u8]) -> CheckResult {
         if table == Table::Main {
-            let record: MainRecord = read(value)?;
+            let record: MainRecord = decode(value)?;
             self.main = Some(record.hash);
-            return same(self.height.to_be_bytes().to_vec(), key);
+            return check_key(self.height.to_be_bytes().to_vec(), key);
         }
         let point = parse_point_key(key).ok_or("its key is no height and hash")?;
         if table == Table::Bodies {
-            let messages: Vec<Tx> = read(value)?;
+            let messages: Vec<Tx> = decode(value)?;
             let ids: Vec<TxId> = messages.iter().map(Tx::id).collect();
             self.bodies.insert(point.hash, messages_root(&ids));
             return Ok(());
         }
-        let stored: StoredHeader = read(value)?;
+        let stored: StoredHeader = decode(value)?;
         let header = &stored.header.header;
         if point_key(&stored.header.point()) != key {
             return Err("its hash or height is that of another header".to_owned());
         }
-        let links = Links { previous: header.previous, messages_root: header.messages_root };
+        let links = HeaderLinks { previous: header.previous, messages_root: header.messages_root };
         self.headers.insert(point.hash, links);
         Ok(())
     }
 
-    fn seal(&mut self, key: &[u8], value: &[u8]) -> Verdict {
-        let stored: StoredSeal = read(value)?;
+    fn check_seal(&mut self, key: &[u8], value: &[u8]) -> CheckResult {
+        let stored: StoredSeal = decode(value)?;
         let checkpoint = *stored.checkpoint();
-        same(index_key(checkpoint.index), key)?;
+        check_key(index_key(checkpoint.index), key)?;
         let index = checkpoint.index;
         if index != self.seals.last().map_or(1, |last| last.index + 1) {
-            // Whether seals may be missing here shows in the end.
+            // Seals before this one are missing. `finish` checks whether they were pruned.
             (self.registry_at, self.voters_at) = (stored.registry_at, stored.voters_at);
         }
         let (height, block, state) = (checkpoint.height.0, checkpoint.block, checkpoint.state);
         let is_lower = self.seals.last().is_some_and(|last| height < last.height);
-        self.seals.push(Sealed { index, height, block, state });
+        self.seals.push(SealSummary { index, height, block, state });
         if let Some(registry) = &stored.seal.registry {
             self.registry_at = index;
             if registry_digest(registry) != checkpoint.registry {
@@ -211,20 +221,20 @@ impl Review {
         Ok(())
     }
 
-    fn state(&mut self, key: &[u8], value: &[u8]) -> Verdict {
-        let state: SealedState = read(value)?;
+    fn check_state(&mut self, key: &[u8], value: &[u8]) -> CheckResult {
+        let state: SealedState = decode(value)?;
         let index = key.try_into().map(u64::from_be_bytes).map_err(|_| "its key is no index")?;
         let at = self.seals.binary_search_by_key(&index, |seal| seal.index).ok();
         let seal = at.and_then(|at| self.seals.get(at)).ok_or("there is no seal for it")?;
         if state.digest() != seal.state {
             return Err("it is not the state that its seal names".to_owned());
         }
-        self.adopted = index;
+        self.adopted_seal = index;
         Ok(())
     }
 
-    /// The records of a height are all there.
-    fn close(&mut self, flaws: &mut Flaws) {
+    /// Checks that the records of the current height fit together, once all are read.
+    fn finish_height(&mut self, flaws: &mut Flaws) {
         let headers = std::mem::take(&mut self.headers);
         let bodies = std::mem::take(&mut self.bodies);
         let at = |hash: BlockHash| Point { height: Height(self.height), hash };
@@ -237,15 +247,15 @@ impl Review {
                 Some(root) if *root != links.messages_root => "not the messages of its header",
                 Some(_) => continue,
             };
-            let key = name(Table::Bodies, &point_key(&at(*hash)));
+            let key = describe_key(Table::Bodies, &point_key(&at(*hash)));
             flaws.add(Table::Bodies.name(), Some(key), why);
         }
         let Some(hash) = self.main.take() else { return };
         let point = at(hash);
-        let key = || Some(name(Table::Main, &point.height.0.to_be_bytes()));
+        let key = || Some(describe_key(Table::Main, &point.height.0.to_be_bytes()));
         let genesis = self.network.map(|network| genesis_of(&network));
-        let due = self.tip.map_or(1, |tip| tip.height.0 + 1);
-        let first_lost = due.max(self.floor.height.0);
+        let expected = self.tip.map_or(1, |tip| tip.height.0 + 1);
+        let first_lost = expected.max(self.floor.height.0);
         if self.height > first_lost {
             flaws.add(
                 Table::Main.name(),
@@ -256,7 +266,7 @@ impl Review {
             match headers.get(&hash) {
                 None => flaws.add(Table::Main.name(), key(), "its header is missing"),
                 Some(links) => {
-                    let parent = self.tip.or(genesis).filter(|_| self.height == due);
+                    let parent = self.tip.or(genesis).filter(|_| self.height == expected);
                     if parent.is_some_and(|parent| parent.hash != links.previous) {
                         let why = "its parent is not the block before it";
                         flaws.add(Table::Main.name(), key(), why);
@@ -269,8 +279,8 @@ impl Review {
     }
 
     fn compare_with_seals(&mut self, point: Point, flaws: &mut Flaws) {
-        while let Some(seal) = self.seals.get(self.passed) {
-            if seal.height > point.height.0 || seal.index > self.adopted {
+        while let Some(seal) = self.seals.get(self.seals_compared) {
+            if seal.height > point.height.0 || seal.index > self.adopted_seal {
                 break;
             }
             if seal.height == point.height.0 && seal.block != point.hash {
@@ -278,21 +288,21 @@ impl Review {
                 let why = format!("it seals another block than that of height {}", seal.height);
                 flaws.add(Table::Seals.name(), Some(key), why);
             }
-            self.passed += 1;
+            self.seals_compared += 1;
         }
     }
 }
 
-fn read<T: serde::Serialize + serde::de::DeserializeOwned>(value: &[u8]) -> Result<T, String> {
+fn decode<T: serde::Serialize + serde::de::DeserializeOwned>(value: &[u8]) -> Result<T, String> {
     parse(value).ok_or_else(|| UNREADABLE.to_owned())
 }
 
-fn same(due: Vec<u8>, key: &[u8]) -> Verdict {
-    if due == key { Ok(()) } else { Err("its key is that of another record".to_owned()) }
+fn check_key(expected: Vec<u8>, key: &[u8]) -> CheckResult {
+    if expected == key { Ok(()) } else { Err("its key is that of another record".to_owned()) }
 }
 
-/// A key as people speak of it.
-fn name(table: Table, key: &[u8]) -> String {
+/// Describes a key for a message, such as "height 7".
+fn describe_key(table: Table, key: &[u8]) -> String {
     let Some((number, rest)) = key.split_first_chunk() else { return hex::encode(key) };
     let (number, rest) = (u64::from_be_bytes(*number), hex::encode(rest));
     match table {

@@ -15,7 +15,7 @@ use super::{
 };
 use crate::shell::disk::directory::Lock;
 
-/// By so much the database may grow while it is open here. A transaction cannot begin once it has outgrown the map.
+/// How much the database may grow while it is open here. Beyond that, no transaction can begin.
 const GROWTH_BYTES_MAX: u64 = if cfg!(target_pointer_width = "32") { 1 << 28 } else { 1 << 32 };
 
 /// A database that is open for reading.

@@ -10,20 +10,20 @@ use hypernode_core::retention::policy::Room;
 
 use super::{Store, StoreError};
 
-/// A disk with so much left is not short, however large it is.
+/// A disk with this much free space never counts as short of space, however large it is.
 const PLENTY_BYTES: u64 = 8 << 30;
-/// Room counts as exhausted below this, unless the database is smaller than what is left.
+/// Free space counts as exhausted below this, unless the database is smaller than what is left.
 const EXHAUSTED_BYTES: u64 = 128 << 20;
 /// The reserve is an eighth of the disk or of the map, and at most this.
 const RESERVE_BYTES_MAX: u64 = 512 << 20;
 
-/// The sizes at one moment.
+/// The sizes of the database and of its disk at one moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Usage {
-    /// Of the pages that hold rows.
+    /// The size of the pages that hold rows.
     pub used_bytes: u64,
     pub file_bytes: u64,
-    /// Of the states and snapshots that programs keep beside the database.
+    /// The size of the states and snapshots that programs keep beside the database.
     pub program_bytes: u64,
     pub map_max_bytes: u64,
     pub disk_bytes: u64,
@@ -59,7 +59,7 @@ impl Usage {
         }
     }
 
-    /// What that means for pruning.
+    /// How scarce space is, which decides how much is pruned.
     pub fn room(&self) -> Room {
         let (map, disk) = (self.map_room(), self.disk_room());
         if map.min(disk) < EXHAUSTED_BYTES.min(self.map_max_bytes / 8).min(self.used_bytes) {
@@ -90,7 +90,7 @@ impl Usage {
         self.map_max_bytes.saturating_sub(self.used_bytes)
     }
 
-    /// Free pages of the file count. Some file systems tell no size at all.
+    /// The free bytes of the disk and inside the file. Unlimited if the disk reports no size.
     pub fn disk_room(&self) -> u64 {
         let free = if self.disk_bytes == 0 { u64::MAX } else { self.disk_free_bytes };
         free.saturating_add(self.file_bytes.saturating_sub(self.used_bytes))

@@ -1,15 +1,15 @@
-//! Values as the database holds them: with a checksum behind, because LMDB has none.
+//! Appends a checksum to each stored value, because LMDB has none.
 //!
-//! Flash cards lose bits and pages. A block that comes back changed is refused by its hash, an undo record is refused by
-//! nobody, and would part this node from the others.
+//! Flash cards lose bits and pages. A corrupt block would fail its hash, but a corrupt undo record
+//! would go unnoticed, and make this node diverge from the others.
 
 use hypernode_core::contract::tables::Table;
 use hypernode_core::types::hash::hash;
 
-/// Enough against accidents; against people the directory is closed.
+/// Eight bytes detect accidental damage. The directory's permissions prevent tampering.
 const CHECKSUM_BYTES: usize = 8;
 
-/// The stored form of a value.
+/// Returns `value` followed by a checksum of the table, the key and the value.
 pub(super) fn seal(table: Table, key: &[u8], value: &[u8]) -> Vec<u8> {
     let mut stored = Vec::with_capacity(value.len() + CHECKSUM_BYTES);
     stored.extend_from_slice(value);
@@ -17,7 +17,7 @@ pub(super) fn seal(table: Table, key: &[u8], value: &[u8]) -> Vec<u8> {
     stored
 }
 
-/// The value of a stored form; nothing when it is not what was written under this key.
+/// Returns the value without its checksum, or `None` if the checksum does not match.
 pub(super) fn unseal<'a>(table: Table, key: &[u8], stored: &'a [u8]) -> Option<&'a [u8]> {
     let (value, sum) = stored.split_at_checked(stored.len().checked_sub(CHECKSUM_BYTES)?)?;
     (sum == checksum(table, key, value)).then_some(value)

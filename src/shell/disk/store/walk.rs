@@ -1,5 +1,5 @@
-//! Every page of the file, each once: the tree of our records in order, the tree of free pages, and whether both
-//! together are all there is. What is wrong is noted, and the walk goes on beside it.
+//! Visits each page of the tree of records and of the tree of free pages, and checks that they
+//! account for the whole file. A damaged page is reported and skipped.
 
 use std::cmp::Ordering;
 use std::fs::File;
@@ -8,42 +8,42 @@ use std::io;
 use super::layout;
 use super::pages::{self, Meta, Page, PageError, Root, Value};
 
-/// Flaws kept: more say nothing new.
+/// The most flaws that are listed. Further ones are only counted.
 const FLAWS_MAX: usize = 100;
 
-/// Something that is not as it was written.
+/// One piece of damage that was found in a database.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Flaw {
-    /// Of the tables; or what belongs to none of them: `metadata`, `marks`, `tree`, `free pages`.
+    /// The name of the damaged table, or one of `metadata`, `marks`, `tree` and `free pages`.
     pub table: &'static str,
-    /// For people; nothing when it is not about one record.
+    /// A readable form of the record's key, if the flaw concerns one record.
     pub key: Option<String>,
     pub why: String,
 }
 
-/// What is wrong, as far as it is kept.
+/// The first hundred flaws that were found, and the count of all.
 #[derive(Debug, Default)]
 pub struct Flaws {
     pub kept: Vec<Flaw>,
     pub count: usize,
 }
 
-/// A walk under way.
+/// A traversal of all pages of a database file.
 pub(super) struct Walk<'a> {
     file: &'a File,
     meta: Meta,
-    /// Pages met, of those that the file has.
-    met: Vec<bool>,
+    /// For each page of the file, whether it was visited.
+    visited: Vec<bool>,
     pages: usize,
     free: usize,
     progress: &'a mut dyn FnMut(usize, usize),
 }
 
-/// Takes a key, its value and where flaws are noted.
+/// A callback that gets a record's key and value, and the list to which it adds flaws.
 type Visit<'v> = dyn FnMut(&[u8], &[u8], &mut Flaws) + 'v;
 
-/// The tree that is walked.
-struct Course<'c, 'v> {
+/// The traversal of one tree: its key order, its callback, and the counts so far.
+struct TreeWalk<'c, 'v> {
     name: &'static str,
     compare: fn(&[u8], &[u8]) -> Ordering,
     visit: &'c mut Visit<'v>,
@@ -53,15 +53,15 @@ struct Course<'c, 'v> {
     entries: usize,
 }
 
-/// Keys below a page are at or after the first and before the second.
+/// The range `low..high` in which all keys of a subtree must lie. `None` is unbounded.
 #[derive(Clone, Copy)]
-struct Bounds<'k> {
+struct KeyRange<'k> {
     low: Option<&'k [u8]>,
     high: Option<&'k [u8]>,
 }
 
 impl Flaws {
-    /// Notes one more.
+    /// Counts a flaw, and lists it unless the list is full.
     pub fn add(&mut self, table: &'static str, key: Option<String>, why: impl Into<String>) {
         self.count += 1;
         if self.kept.len() < FLAWS_MAX {
@@ -71,7 +71,7 @@ impl Flaws {
 }
 
 impl<'a> Walk<'a> {
-    /// Nothing met yet. `progress` is told of pages met, and of all there are.
+    /// Begins a traversal. `progress` gets the number of pages visited and the total.
     pub(super) fn new(
         file: &'a File,
         meta: Meta,
@@ -79,21 +79,21 @@ impl<'a> Walk<'a> {
     ) -> io::Result<Walk<'a>> {
         let pages = file.metadata()?.len() / meta.page_bytes as u64;
         let pages = usize::try_from(pages).unwrap_or(usize::MAX).min(meta.last_page + 1);
-        Ok(Walk { file, meta, met: vec![false; pages], pages: 2, free: 0, progress })
+        Ok(Walk { file, meta, visited: vec![false; pages], pages: 2, free: 0, progress })
     }
 
-    /// Shows every record, in order.
+    /// Calls `visit` on every record, in key order.
     pub(super) fn records(&mut self, flaws: &mut Flaws, visit: &mut Visit<'_>) -> io::Result<()> {
-        self.tree("tree", self.meta.main, |a, b| a.cmp(b), flaws, visit)
+        self.walk_tree("tree", self.meta.main, |a, b| a.cmp(b), flaws, visit)
     }
 
-    /// Walks the tree of free pages, after the other one; how many are free.
+    /// Checks the tree of free pages, and returns how many are free. Call `records` first.
     pub(super) fn free_pages(&mut self, flaws: &mut Flaws) -> io::Result<usize> {
         const NAME: &str = "free pages";
         let by_number = |a: &[u8], b: &[u8]| pages::transaction(a).cmp(&pages::transaction(b));
         let mut lists = Vec::new();
         let newest = self.meta.transaction;
-        self.tree(NAME, self.meta.free, by_number, flaws, &mut |key, value, flaws| {
+        self.walk_tree(NAME, self.meta.free, by_number, flaws, &mut |key, value, flaws| {
             let at = pages::transaction(key).filter(|at| *at <= newest);
             match (at, pages::free_pages(value)) {
                 (Some(_), Some(list)) => lists.push(list),
@@ -101,7 +101,7 @@ impl<'a> Walk<'a> {
             }
         })?;
         for page in lists.into_iter().flatten() {
-            if page < 2 || page > self.meta.last_page || !self.meet(page) {
+            if page < 2 || page > self.meta.last_page || !self.mark_visited(page) {
                 flaws.add(NAME, None, format!("page {page} is free, and in use"));
             }
             self.free += 1;
@@ -113,7 +113,7 @@ impl<'a> Walk<'a> {
         Ok(self.free)
     }
 
-    fn tree(
+    fn walk_tree(
         &mut self,
         name: &'static str,
         root: Root,
@@ -121,16 +121,16 @@ impl<'a> Walk<'a> {
         flaws: &mut Flaws,
         visit: &mut Visit<'_>,
     ) -> io::Result<()> {
-        let mut course =
-            Course { name, compare, visit, branches: 0, leaves: 0, overflow: 0, entries: 0 };
+        let mut tree =
+            TreeWalk { name, compare, visit, branches: 0, leaves: 0, overflow: 0, entries: 0 };
         let before = flaws.count;
         if root.is_too_deep() || (root.depth == 0) != root.is_empty() {
             flaws.add(name, None, format!("a depth of {} is wrong", root.depth));
         } else if !root.is_empty() {
-            let bounds = Bounds { low: None, high: None };
-            self.descend(&mut course, root.page, root.depth, bounds, flaws)?;
+            let bounds = KeyRange { low: None, high: None };
+            self.descend(&mut tree, root.page, root.depth, bounds, flaws)?;
         }
-        let found = [course.branches, course.leaves, course.overflow, course.entries];
+        let found = [tree.branches, tree.leaves, tree.overflow, tree.entries];
         let named = [root.branches, root.leaves, root.overflow, root.entries];
         if flaws.count == before && found != named {
             let why = format!(
@@ -143,49 +143,51 @@ impl<'a> Walk<'a> {
 
     fn descend(
         &mut self,
-        course: &mut Course<'_, '_>,
+        tree: &mut TreeWalk<'_, '_>,
         number: usize,
         depth: u16,
-        bounds: Bounds<'_>,
+        bounds: KeyRange<'_>,
         flaws: &mut Flaws,
     ) -> io::Result<()> {
         let is_leaf = depth == 1;
-        let read = match self.meet(number) {
+        let read = match self.mark_visited(number) {
             true => Page::read(self.file, &self.meta, number, is_leaf),
-            false => Err(PageError::Wrong("it is used twice, or there is no such page".to_owned())),
+            false => {
+                Err(PageError::Corrupt("it is used twice, or there is no such page".to_owned()))
+            }
         };
         let page = match read {
             Ok(page) => page,
             Err(PageError::Io(error)) => return Err(error),
-            Err(PageError::Wrong(why)) => {
-                course.flaw(flaws, bounds.low, format!("page {number}: {why}"));
+            Err(PageError::Corrupt(why)) => {
+                tree.report(flaws, bounds.low, format!("page {number}: {why}"));
                 return Ok(());
             }
         };
         self.pages += 1;
         if is_leaf {
-            course.leaves += 1;
-            return self.leaf(course, &page, bounds, flaws);
+            tree.leaves += 1;
+            return self.walk_leaf(tree, &page, bounds, flaws);
         }
-        course.branches += 1;
-        self.branch(course, &page, depth, bounds, flaws)
+        tree.branches += 1;
+        self.walk_branch(tree, &page, depth, bounds, flaws)
     }
 
-    fn branch(
+    fn walk_branch(
         &mut self,
-        course: &mut Course<'_, '_>,
+        tree: &mut TreeWalk<'_, '_>,
         page: &Page,
         depth: u16,
-        bounds: Bounds<'_>,
+        bounds: KeyRange<'_>,
         flaws: &mut Flaws,
     ) -> io::Result<()> {
-        let mut below = Vec::with_capacity(page.nodes());
-        for number in 0..page.nodes() {
+        let mut below = Vec::with_capacity(page.node_count());
+        for number in 0..page.node_count() {
             match page.node(number, false) {
                 Ok(node) => below.push(node),
                 Err(PageError::Io(error)) => return Err(error),
-                Err(PageError::Wrong(why)) => {
-                    course.flaw(flaws, bounds.low, format!("page {}: {why}", page.number));
+                Err(PageError::Corrupt(why)) => {
+                    tree.report(flaws, bounds.low, format!("page {}: {why}", page.number));
                     return Ok(());
                 }
             }
@@ -194,89 +196,90 @@ impl<'a> Walk<'a> {
             // The first key of a branch is never read.
             let low = if number == 0 { bounds.low } else { Some(node.key) };
             let high = below.get(number + 1).map_or(bounds.high, |next| Some(next.key));
-            let apart = |low, high| (course.compare)(low, high) == Ordering::Less;
+            let apart = |low, high| (tree.compare)(low, high) == Ordering::Less;
             if !low.zip(high).is_none_or(|(low, high)| apart(low, high)) {
-                course.flaw(flaws, low, format!("page {}: its keys are not in order", page.number));
+                tree.report(flaws, low, format!("page {}: its keys are not in order", page.number));
                 continue;
             }
-            if let Value::Below(child) = node.value {
-                self.descend(course, child, depth - 1, Bounds { low, high }, flaws)?;
+            if let Value::Child(child) = node.value {
+                self.descend(tree, child, depth - 1, KeyRange { low, high }, flaws)?;
             }
         }
         Ok(())
     }
 
-    fn leaf(
+    fn walk_leaf(
         &mut self,
-        course: &mut Course<'_, '_>,
+        tree: &mut TreeWalk<'_, '_>,
         page: &Page,
-        bounds: Bounds<'_>,
+        bounds: KeyRange<'_>,
         flaws: &mut Flaws,
     ) -> io::Result<()> {
         let mut before: Option<Vec<u8>> = None;
-        for number in 0..page.nodes() {
+        for number in 0..page.node_count() {
             let at = before.as_deref().or(bounds.low);
             let node = match page.node(number, true) {
                 Ok(node) => node,
                 Err(PageError::Io(error)) => return Err(error),
-                Err(PageError::Wrong(why)) => {
-                    course.flaw(flaws, at, format!("page {}: {why}", page.number));
+                Err(PageError::Corrupt(why)) => {
+                    tree.report(flaws, at, format!("page {}: {why}", page.number));
                     continue;
                 }
             };
-            let order = |other: &[u8]| (course.compare)(node.key, other);
-            let late = before.as_deref().is_none_or(|before| order(before) == Ordering::Greater)
-                && bounds.low.is_none_or(|low| order(low) != Ordering::Less);
-            let early = bounds.high.is_none_or(|high| order(high) == Ordering::Less);
-            if !late || !early {
-                course.flaw(flaws, at, format!("page {}: its keys are not in order", page.number));
+            let order = |other: &[u8]| (tree.compare)(node.key, other);
+            let is_above_low =
+                before.as_deref().is_none_or(|before| order(before) == Ordering::Greater)
+                    && bounds.low.is_none_or(|low| order(low) != Ordering::Less);
+            let is_below_high = bounds.high.is_none_or(|high| order(high) == Ordering::Less);
+            if !is_above_low || !is_below_high {
+                tree.report(flaws, at, format!("page {}: its keys are not in order", page.number));
                 continue;
             }
-            course.entries += 1;
+            tree.entries += 1;
             match node.value {
-                Value::Here(value) => (course.visit)(node.key, value, flaws),
-                Value::Run { page, bytes } => match self.run(course, page, bytes) {
-                    Ok(value) => (course.visit)(node.key, &value, flaws),
+                Value::Inline(value) => (tree.visit)(node.key, value, flaws),
+                Value::Overflow { page, bytes } => match self.read_overflow(tree, page, bytes) {
+                    Ok(value) => (tree.visit)(node.key, &value, flaws),
                     Err(PageError::Io(error)) => return Err(error),
-                    Err(PageError::Wrong(why)) => course.flaw(flaws, Some(node.key), why),
+                    Err(PageError::Corrupt(why)) => tree.report(flaws, Some(node.key), why),
                 },
-                Value::Below(_) => {}
+                Value::Child(_) => {}
             }
             before = Some(node.key.to_vec());
         }
         Ok(())
     }
 
-    fn run(
+    fn read_overflow(
         &mut self,
-        course: &mut Course<'_, '_>,
+        tree: &mut TreeWalk<'_, '_>,
         first: usize,
         bytes: usize,
     ) -> Result<Vec<u8>, PageError> {
-        let (value, pages) = pages::run(self.file, &self.meta, first, bytes)?;
+        let (value, pages) = pages::read_overflow(self.file, &self.meta, first, bytes)?;
         for page in first..first + pages {
-            if !self.meet(page) {
-                return Err(PageError::Wrong(format!("page {page} is used twice")));
+            if !self.mark_visited(page) {
+                return Err(PageError::Corrupt(format!("page {page} is used twice")));
             }
         }
         self.pages += pages;
-        course.overflow += pages;
+        tree.overflow += pages;
         Ok(value)
     }
 
-    /// Notes that a page is used; whether that is the first time. A free page may be behind the end of the file.
-    fn meet(&mut self, page: usize) -> bool {
+    /// Returns whether this is the page's first visit. A free page may lie beyond the file's end.
+    fn mark_visited(&mut self, page: usize) -> bool {
         (self.progress)(self.pages + self.free, self.meta.last_page + 1);
-        match self.met.get_mut(page) {
-            Some(met) => !std::mem::replace(met, true),
+        match self.visited.get_mut(page) {
+            Some(visited) => !std::mem::replace(visited, true),
             None => page <= self.meta.last_page,
         }
     }
 }
 
-impl Course<'_, '_> {
-    /// What is wrong below or behind a key belongs to its table.
-    fn flaw(&self, flaws: &mut Flaws, at: Option<&[u8]>, why: String) {
+impl TreeWalk<'_, '_> {
+    /// Reports a flaw under the table of the nearby key `at`, or else under the tree's name.
+    fn report(&self, flaws: &mut Flaws, at: Option<&[u8]>, why: String) {
         let table = match at.filter(|_| self.name == "tree").and_then(layout::parse) {
             Some((table, _)) => table.name(),
             None => self.name,
