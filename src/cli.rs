@@ -1,31 +1,30 @@
 //! The commands: arguments in, data on standard output, messages on standard error, an exit code back.
 //!
-//! No rule of the protocol lives here. Each group of the help is a folder, and each command a file
-//! in it. They share how they read (`input`), write (`text`) and fail (`failure`, `exit`).
+//! Each group of the help is a folder, and each command a file in it. Rules of the protocol are in
+//! the core, and jobs that run unattended are in `services`.
 //!
-//! May import: `shell`, `hypernode_sim`.
+//! May import: `shell`, `base`, `services`, `hypernode_sim`.
 
 use std::ffi::OsString;
 
 use argh::{ArgsInfo, EarlyExit, FromArgs};
 
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::home;
+use crate::base::text::output::{Output, note};
 use command_line::CommandLine;
-pub use exit::Exit;
-use failure::{Failure, Outcome};
-use maintain::migrate::way_on;
-use text::output::{Output, note};
+use maintain::migrate;
+
+pub use crate::base::exit::Exit;
 
 mod chain;
 mod command_line;
-mod exit;
-mod failure;
 mod health;
 pub mod input;
 pub mod maintain;
 mod members;
 mod records;
 mod start;
-mod text;
 mod tools;
 
 // The paths of release 0.1.0, for programs that were written against it. Our own code uses the
@@ -106,15 +105,15 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
         note("hypernode: arguments are text in UTF-8");
         return Exit::Usage;
     };
-    let arguments = with_home(arguments);
+    let arguments = expand_home(arguments);
     let mut words: Vec<&str> = arguments.iter().map(String::as_str).collect();
-    // What everybody tries first.
+    // People expect these options to work, although `version` is a command here.
     if let Some(first @ &mut ("--version" | "-V")) = words.first_mut() {
         *first = "version";
     }
     let line = CommandLine::read(Arguments::get_args_info(), &words);
     let parse = |words: &[&str]| Arguments::from_args(&["hypernode"], words);
-    // What argh takes as it is typed keeps its meaning.
+    // The words are reordered only if argh does not accept them as typed.
     let parsed = parse(&words).or_else(|early| match early.status {
         Ok(()) if !line.has_help_as_argument() => Err(early),
         Ok(()) | Err(()) => parse(&line.words()),
@@ -122,17 +121,18 @@ pub fn run(arguments: impl Iterator<Item = OsString>) -> Exit {
     let mut out = Output::stdout();
     let (json, outcome) = match parsed {
         Ok(Arguments { command }) => {
-            (command.json(), way_on::check(&line).and_then(|()| command.run(&mut out)))
+            let (json, job) = command.into_job();
+            (json, migrate::refuse_old_files(&line).and_then(|()| job(&mut out)))
         }
-        Err(early) => (line.wants_json, without_command(&early, &line, &mut out)),
+        Err(early) => (line.wants_json, help_or_usage_error(&early, &line, &mut out)),
     };
     // What was written before a failure is data too.
     let outcome = outcome.and_then(|exit| out.flush().map(|()| exit));
-    outcome.unwrap_or_else(|failure| tell(&failure, json, &mut out))
+    outcome.unwrap_or_else(|failure| report_failure(&failure, json, &mut out))
 }
 
-/// Puts the home directory in the place of `~`, but not into the text of a record, a key or a value.
-fn with_home(mut arguments: Vec<String>) -> Vec<String> {
+/// Expands `~` in the arguments, except in the text of a record, a key or a value.
+fn expand_home(mut arguments: Vec<String>) -> Vec<String> {
     let words: Vec<&str> = arguments.iter().map(String::as_str).collect();
     if !words.iter().any(|word| word.contains("~/")) {
         return arguments;
@@ -147,7 +147,7 @@ fn with_home(mut arguments: Vec<String>) -> Vec<String> {
             || names_node(&arguments[at])
             || at > 0 && matches!(&*arguments[at - 1], "--config" | "--api")
         {
-            if let Some(word) = input::home::in_argument(&arguments[at]) {
+            if let Some(word) = home::expand_argument(&arguments[at]) {
                 arguments[at] = word;
             }
         }
@@ -155,8 +155,8 @@ fn with_home(mut arguments: Vec<String>) -> Vec<String> {
     arguments
 }
 
-/// Help was asked for, or the arguments make no sense.
-fn without_command(early: &EarlyExit, line: &CommandLine<'_>, out: &mut Output) -> Outcome {
+/// Prints the help, or reports a usage error, when argh has not returned a command.
+fn help_or_usage_error(early: &EarlyExit, line: &CommandLine<'_>, out: &mut Output) -> Outcome {
     let (text, command) = (early.output.trim_end(), line.command());
     if early.status.is_ok() {
         let text = if command.is_empty() { &tools::help::text() } else { text };
@@ -175,13 +175,13 @@ fn without_command(early: &EarlyExit, line: &CommandLine<'_>, out: &mut Output) 
     };
     let message = match command.is_empty() && line.last_argument().is_none() {
         true => "expected a command".to_owned(),
-        false => complaint(text),
+        false => reword_usage_error(text),
     };
     Err(Failure::new(Exit::Usage, "usage", message).action(help))
 }
 
-/// What argh complains about, in our words where its own go round in circles.
-fn complaint(text: &str) -> String {
+/// Shortens an error message of argh, and puts it into the style of our own.
+fn reword_usage_error(text: &str) -> String {
     let invalid = text.strip_prefix("Error parsing ").and_then(|rest| {
         let (kind, rest) = rest.split_once(" '")?;
         let (name, why) = rest.split_once('\'')?;
@@ -199,7 +199,7 @@ fn complaint(text: &str) -> String {
     })
 }
 
-fn tell(failure: &Failure, json: bool, out: &mut Output) -> Exit {
+fn report_failure(failure: &Failure, json: bool, out: &mut Output) -> Exit {
     let exit = failure.exit();
     if exit == Exit::Done {
         return exit;
@@ -214,113 +214,62 @@ fn tell(failure: &Failure, json: bool, out: &mut Output) -> Exit {
     exit
 }
 
-impl Command {
-    /// Whether the command answers in JSON, errors too.
-    fn json(&self) -> bool {
-        match self {
-            Command::Devnet(devnet) => devnet.json,
-            Command::Invite(invite) => invite.json,
-            Command::Join(join) => join.json,
-            Command::Init(init) => init.json,
-            Command::Run(_)
-            | Command::Gateway(_)
-            | Command::FirstBoot(_)
-            | Command::Man(_)
-            | Command::Completions(_) => false,
-            Command::Status(status) => status.json,
-            Command::Duties(duties) => duties.json,
-            Command::Replay(replay) => replay.json,
-            Command::Round(round) => round.json,
-            Command::Members(members) => members.json,
-            Command::Outages(outages) => outages.json,
-            Command::Watch(watch) => watch.json,
-            Command::Page(page) => page.json,
-            Command::Token(token) => token.json(),
-            Command::Rewards(rewards) => rewards.json,
-            Command::Write(write) => write.json,
-            Command::Read(read) => read.json,
-            Command::Stamp(stamp) => stamp.json,
-            Command::Verify(verify) => verify.json,
-            Command::Kv(kv) => kv.json(),
-            Command::Peers(peers) => peers.json,
-            Command::Heights(heights) => heights.json,
-            Command::Block(block) => block.json,
-            Command::Blocks(blocks) => blocks.json,
-            Command::Headers(headers) => headers.json,
-            Command::Seal(seal) => seal.json,
-            Command::Mempool(mempool) => mempool.json,
-            Command::Tx(tx) => tx.json,
-            Command::Follow(_) => true,
-            Command::Ping(ping) => ping.json,
-            Command::Check(check) => check.json,
-            Command::Registry(registry) => registry.json(),
-            Command::PowLedger(pow_ledger) => pow_ledger.json(),
-            Command::Address(address) => address.json,
-            Command::Clock(clock) => clock.json,
-            Command::Key(key) => key.json(),
-            Command::Network(network) => network.json(),
-            Command::Config(config) => config.json(),
-            Command::Db(db) => db.json(),
-            Command::Archive(archive) => archive.json(),
-            Command::SignState(sign_state) => sign_state.json(),
-            Command::Halt(halt) => halt.json(),
-            Command::Update(update) => update.json(),
-            Command::Sim(sim) => sim.json,
-            Command::Version(version) => version.json,
-        }
-    }
+/// A command that is ready to run.
+type Job = Box<dyn FnOnce(&mut Output) -> Outcome>;
 
-    fn run(self, out: &mut Output) -> Outcome {
+impl Command {
+    /// Returns whether the command prints JSON, for errors too, and the function that runs it.
+    fn into_job(self) -> (bool, Job) {
         match self {
-            Command::Devnet(devnet) => devnet.run(out),
-            Command::Invite(invite) => invite.run(out),
-            Command::Join(join) => join.run(out),
-            Command::Init(init) => init.run(out),
-            Command::Run(run) => run.run(),
-            Command::Status(status) => status.run(out),
-            Command::Duties(duties) => duties.run(out),
-            Command::Replay(replay) => replay.run(out),
-            Command::Round(round) => round.run(out),
-            Command::Members(members) => members.run(out),
-            Command::Outages(outages) => outages.run(out),
-            Command::Watch(watch) => watch.run(out),
-            Command::Page(page) => page.run(out),
-            Command::Token(token) => token.run(out),
-            Command::Rewards(rewards) => rewards.run(out),
-            Command::Write(write) => write.run(out),
-            Command::Read(read) => read.run(out),
-            Command::Stamp(stamp) => stamp.run(out),
-            Command::Verify(verify) => verify.run(out),
-            Command::Kv(kv) => kv.run(out),
-            Command::Gateway(gateway) => gateway.run(),
-            Command::Peers(peers) => peers.run(out),
-            Command::Heights(heights) => heights.run(out),
-            Command::Block(block) => block.run(out),
-            Command::Blocks(blocks) => blocks.run(out),
-            Command::Headers(headers) => headers.run(out),
-            Command::Seal(seal) => seal.run(out),
-            Command::Mempool(mempool) => mempool.run(out),
-            Command::Tx(tx) => tx.run(out),
-            Command::Follow(follow) => follow.run(out),
-            Command::Ping(ping) => ping.run(out),
-            Command::Check(check) => check.run(out),
-            Command::Registry(registry) => registry.run(out),
-            Command::PowLedger(pow_ledger) => pow_ledger.run(out),
-            Command::Address(address) => address.run(out),
-            Command::Clock(clock) => clock.run(out),
-            Command::Key(key) => key.run(out),
-            Command::Network(network) => network.run(out),
-            Command::Config(config) => config.run(out),
-            Command::Db(db) => db.run(out),
-            Command::Archive(archive) => archive.run(out),
-            Command::SignState(sign_state) => sign_state.run(out),
-            Command::Halt(halt) => halt.run(out),
-            Command::Update(update) => update.run(out),
-            Command::FirstBoot(first_boot) => first_boot.run(out),
-            Command::Sim(sim) => sim.run(out),
-            Command::Man(man) => man.run(out),
-            Command::Completions(completions) => completions.run(out),
-            Command::Version(version) => version.run(out),
+            Command::Devnet(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Invite(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Join(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Init(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Run(it) => (false, Box::new(|_| it.run())),
+            Command::Status(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Duties(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Replay(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Round(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Members(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Outages(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Watch(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Page(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Token(it) => (it.json(), Box::new(|out| it.run(out))),
+            Command::Rewards(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Write(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Read(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Stamp(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Verify(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Kv(it) => (it.json(), Box::new(|out| it.run(out))),
+            Command::Gateway(it) => (false, Box::new(|_| it.run())),
+            Command::Peers(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Heights(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Block(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Blocks(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Headers(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Seal(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Mempool(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Tx(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Follow(it) => (true, Box::new(|out| it.run(out))),
+            Command::Ping(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Check(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Registry(it) => (it.json(), Box::new(|out| it.run(out))),
+            Command::PowLedger(it) => (it.json(), Box::new(|out| it.run(out))),
+            Command::Address(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Clock(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Key(it) => (it.json(), Box::new(|out| it.run(out))),
+            Command::Network(it) => (it.json(), Box::new(|out| it.run(out))),
+            Command::Config(it) => (it.json(), Box::new(|out| it.run(out))),
+            Command::Db(it) => (it.json(), Box::new(|out| it.run(out))),
+            Command::Archive(it) => (it.json(), Box::new(|out| it.run(out))),
+            Command::SignState(it) => (it.json(), Box::new(|out| it.run(out))),
+            Command::Halt(it) => (it.json(), Box::new(|out| it.run(out))),
+            Command::Update(it) => (it.json(), Box::new(|out| it.run(out))),
+            Command::FirstBoot(it) => (false, Box::new(|out| it.run(out))),
+            Command::Sim(it) => (it.json, Box::new(|out| it.run(out))),
+            Command::Man(it) => (false, Box::new(|out| it.run(out))),
+            Command::Completions(it) => (false, Box::new(|out| it.run(out))),
+            Command::Version(it) => (it.json, Box::new(|out| it.run(out))),
         }
     }
 }

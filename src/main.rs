@@ -8,8 +8,8 @@ use hypernode::shell::telemetry::nonblocking_writer;
 
 #[allow(clippy::disallowed_methods, reason = "here is where arguments are read")]
 fn main() -> ExitCode {
-    // What has happened is said as ever; what is left to tell the caller is that it is our bug. It is told from here, as
-    // boards run a binary that is built without unwinding.
+    // A panic prints its usual message and exits with the code for a bug. The hook itself exits,
+    // because the binary for boards is built without unwinding.
     let say = std::panic::take_hook();
     std::panic::set_hook(Box::new(move |what| {
         // A reader who has stopped reading must not keep a broken node from ending.

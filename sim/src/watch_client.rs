@@ -1,6 +1,6 @@
 //! What `hypernode watch` remembers on a simulated host, and when it sends. `world/watch.rs` runs it.
 //!
-//! It follows `src/cli/health/watch/line.rs`: while its node reaches hardly anybody, it calls a member away only after its own line
+//! It follows `src/services/watch/uplink.rs`: while its node reaches hardly anybody, it calls a member away only after its own line
 //! has worked for a while. Otherwise the message would leave in the moment in which a dead line comes back.
 
 use std::collections::{BTreeMap, BTreeSet};

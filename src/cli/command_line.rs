@@ -10,7 +10,7 @@ use std::path::Path;
 use argh::{CommandInfoWithArgs, FlagInfoKind};
 
 /// The options that may stand anywhere, and whether each takes a value.
-const MOVABLE: [(&str, bool); 3] = [("--config", true), ("--api", true), ("--json", false)];
+const GLOBAL_OPTIONS: [(&str, bool); 3] = [("--config", true), ("--api", true), ("--json", false)];
 
 /// The words of a command line, by the command that they belong to.
 pub struct CommandLine<'a> {
@@ -29,7 +29,7 @@ struct Level<'a> {
 }
 
 impl<'a> CommandLine<'a> {
-    /// Never fails: what makes no sense is kept, for argh to complain about.
+    /// Splits the words by command. Invalid words are kept, so that argh reports them.
     pub fn read(program: CommandInfoWithArgs, words: &[&'a str]) -> CommandLine<'a> {
         let mut levels = Vec::new();
         let mut level = Level::new(None, program);
@@ -37,7 +37,7 @@ impl<'a> CommandLine<'a> {
         let mut words = words.iter().copied();
         while let Some(word) = words.next() {
             let (name, joined) = word.split_once('=').map_or((word, None), |(a, b)| (a, Some(b)));
-            let is_movable = MOVABLE.iter().any(|(it, _)| *it == name);
+            let is_movable = GLOBAL_OPTIONS.iter().any(|(it, _)| *it == name);
             let option = match (level.takes_value(name), joined) {
                 (Some(true), Some("")) => None,
                 (Some(true), _) => joined.or_else(|| words.next()).map(|it| (name, Some(it))),
@@ -50,7 +50,8 @@ impl<'a> CommandLine<'a> {
                 let below = Level::new(Some(word), below.command.clone());
                 levels.push(std::mem::replace(&mut level, below));
             } else if word == "-" && levels.last().is_some_and(|it| it.name == Some("db")) {
-                // It means standard input or output, as no file does. argh would take it for an option.
+                // `-` is dropped: like no file at all it means standard input or output, and argh
+                // would take it for an option.
             } else if word == "--" {
                 level.rest.push(word);
                 level.rest.extend(&mut words);
@@ -88,7 +89,8 @@ impl<'a> CommandLine<'a> {
         words
     }
 
-    /// Whether the word `help` is a text or a name here, where argh would take it for a question.
+    /// Whether the word `help` is an ordinary argument here, which argh would take for a request
+    /// for help.
     pub fn has_help_as_argument(&self) -> bool {
         self.levels.last().is_some_and(Level::has_help_as_argument)
     }
@@ -125,7 +127,8 @@ impl<'a> Level<'a> {
         Level { name, info, options: Vec::new(), rest: Vec::new() }
     }
 
-    /// `help` alone stays a question, unless the command takes any word, or a file has that name.
+    /// Whether `help` is an argument. On its own it asks for help, unless the command takes free
+    /// text or a file has that name.
     fn has_help_as_argument(&self) -> bool {
         let takes_words = self.info.commands.is_empty() && !self.info.positionals.is_empty();
         let takes_any = matches!(
@@ -141,10 +144,11 @@ impl<'a> Level<'a> {
         self.info.flags.iter().any(|flag| flag.long == option)
     }
 
-    /// Nothing if the word is no option here.
+    /// Whether an option takes a value. `None` if the word is not an option of this command.
     fn takes_value(&self, word: &str) -> Option<bool> {
         let own = self.info.flags.iter().find(|flag| flag.long == word && word != "--help");
-        let movable = MOVABLE.iter().find(|(name, _)| *name == word).map(|(_, takes)| *takes);
+        let movable =
+            GLOBAL_OPTIONS.iter().find(|(name, _)| *name == word).map(|(_, takes)| *takes);
         own.map(|flag| matches!(flag.kind, FlagInfoKind::Option { .. })).or(movable)
     }
 }

@@ -1,18 +1,9 @@
-//! What commands are given. It owns the configuration, the choice of a network and of a node to
-//! ask, files, keys, host names and invitations.
+//! Input that only commands read: the location of an archive, a cold key, and answers from peers.
 //!
-//! May import: `exit`, `failure`, `text`.
+//! May import: nothing else of the commands.
 
-pub(super) mod api;
 pub(super) mod archive_url;
-pub(super) mod choice;
 pub(super) mod cold_file;
-pub mod config;
-pub(super) mod file;
-pub(super) mod home;
-pub(super) mod host_name;
-pub(super) mod invitation;
-pub(super) mod parent;
-pub(super) mod secret;
-pub(super) mod toml_text;
-pub(super) mod visitor;
+pub(super) mod peer_client;
+
+pub use crate::base::input::config;

@@ -1,6 +1,6 @@
 //! The commands of the group "Records". They write and read texts, make and verify proofs, and use or serve the key-value store.
 //!
-//! May import: `exit`, `failure`, `text`, `input`.
+//! May import: nothing else of the commands.
 
 pub(super) mod gateway;
 pub(super) mod kv;

@@ -5,7 +5,7 @@
 //!
 //! - It must not reach into the home of who sends: `https://192.168.1.1/reboot` would be the router there. So only names that can be
 //!   public are taken, and no IP addresses. A public name can still lead to a private address: the sender looks at that again
-//!   (`src/cli/health/watch/tell.rs`).
+//!   (`src/services/watch/notifier.rs`).
 //! - It must not be anything else than a contact for a shell, a mail program or `curl`. So only a few characters are allowed.
 //!
 //! The first rule protects others, so it does not hold for the owner's own board: that may write to a server at home, or to another port

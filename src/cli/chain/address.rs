@@ -4,18 +4,19 @@ use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::address::Address as Parsed;
+use hypernode_core::types::clock::Height;
 use hypernode_core::types::hex;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
-use crate::cli::input::choice;
-use crate::cli::text::number::whole;
-use crate::cli::text::output::Output;
-
-pub mod chain;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::input::network_file;
+use crate::base::text::number::whole;
+use crate::base::text::output::{Output, note};
+use crate::base::text::table::Table;
+use crate::shell::http::document::AccountDocument;
 
 /// Show what a node's chain says of an address; or, with --network, print the address of a public key or check one.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -57,12 +58,12 @@ struct Report {
 }
 
 impl Address {
-    /// Prints what the chain says; the address alone; or nothing but the verdict.
+    /// Asks a node about an address. With `--network`, derives or validates an address offline.
     pub fn run(self, out: &mut Output) -> Outcome {
         let Some(network) = &self.network else { return self.ask(out) };
-        let network = choice::load(network)?;
+        let network = network_file::load(network)?;
         let (address, verdict) = match (&self.subject, &self.check) {
-            (Some(key), None) => (of_key(key, &network)?, None),
+            (Some(key), None) => (address_of_key(key, &network)?, None),
             (None, Some(text)) => (check(text, &network)?, Some("valid")),
             _ => {
                 let message = "expected either a public key or --check with an address";
@@ -76,9 +77,7 @@ impl Address {
         }
         Ok(Exit::Done)
     }
-}
 
-impl Address {
     fn ask(&self, out: &mut Output) -> Outcome {
         let (Some(address), None) = (&self.subject, &self.check) else {
             let message = "expected an address, or --network with a public key or --check";
@@ -94,11 +93,11 @@ impl Address {
                 .action("an address has letters and digits only"));
         }
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
-        chain::show(&api, address, self.from, self.json, out)
+        show(&api, address, self.from, self.json, out)
     }
 }
 
-fn of_key(key: &str, network: &Network) -> Result<String, Failure> {
+fn address_of_key(key: &str, network: &Network) -> Result<String, Failure> {
     let wrong = |why: String| {
         Failure::new(Exit::Failed, "public_key", why)
             .action("`hypernode key show` prints that of a key file")
@@ -114,11 +113,87 @@ fn of_key(key: &str, network: &Network) -> Result<String, Failure> {
 
 fn check(text: &str, network: &Network) -> Result<String, Failure> {
     let address = Parsed::parse(text, network.prefix()).map_err(|error| {
-        // The code is part of the line: it is the answer to the question.
+        // The message includes the error code, because that is what `--check` was asked for.
         let message = format!("not an address of network {}: {}", network.name, error.code());
         Failure::new(Exit::Failed, error.code(), message)
             .because(&error)
             .action("compare it with where it comes from, and --network with its network")
     })?;
     Ok(address.to_string())
+}
+
+/// Asks for all blocks from a height on, and prints them as one answer.
+fn show(api: &Api, address: &str, from: Option<u64>, json: bool, out: &mut Output) -> Outcome {
+    let ask = |from: Option<Height>| -> Result<AccountDocument, Failure> {
+        let query = from.map(|from| format!("?from={from}")).unwrap_or_default();
+        api.value(&format!("/v1/addresses/{address}{query}"))
+    };
+    let mut whole = ask(from.map(Height))?;
+    while let Some(next) = whole.searched.next {
+        let more = ask(Some(next))?;
+        whole.blocks.extend(more.blocks);
+        whole.messages.extend(more.messages);
+        whole.searched.to = more.searched.to;
+        whole.searched.next = more.searched.next;
+    }
+    if let Some(floor) = whole.searched.pruned_below {
+        note(format_args!("below {floor} this node has only blocks with records"));
+    }
+    if json {
+        out.json("account", &whole)?;
+    } else {
+        print(&whole, out)?;
+    }
+    Ok(Exit::Done)
+}
+
+fn print(account: &AccountDocument, out: &mut Output) -> Result<(), Failure> {
+    out.line(format_args!("address     {}", account.address))?;
+    if let Some(name) = account.name {
+        out.line(format_args!("name        {name}"))?;
+    }
+    let standing = match (&account.registered, account.active, account.penalised) {
+        (None, _, _) if account.votes => {
+            "not registered any more, and still needed: keep it running until it votes no more"
+        }
+        (None, _, _) => "not registered",
+        (Some(_), _, true) => "registered; it signed twice and draws no slots for now",
+        (Some(_), true, false) => "registered and active: it draws slots",
+        (Some(_), false, false) => "registered, not active: it has not been heard of lately",
+    };
+    out.line(format_args!("member      {standing}"))?;
+    out.line(format_args!("votes       {}", if account.votes { "yes" } else { "no" }))?;
+    if let Some(hn) = &account.registered {
+        out.line(format_args!("endpoint    {}, weight {}", hn.endpoint, hn.weight))?;
+        if hn.since > 0 {
+            out.line(format_args!("owner       {}", hn.owner))?;
+            out.line(format_args!("reward      {}", hn.reward))?;
+            out.line(format_args!("since       block {} of the PoW ledger", hn.since))?;
+        }
+    }
+    let (from, to) = (account.searched.from, account.searched.to);
+    let (blocks, messages) = (account.blocks.len(), account.messages.len());
+    out.line(format_args!(
+        "chain       {blocks} blocks forged, {messages} messages sent in blocks {from} to {to}"
+    ))?;
+    let mut table = Table::new(&[">height", "what", ">round", "id"]);
+    let mut rows: Vec<(Height, [String; 3])> = Vec::new();
+    for block in &account.blocks {
+        let what = format!("forged slot {}", block.slot);
+        rows.push((block.height, [what, block.round.to_string(), block.hash.0.short()]));
+    }
+    for sent in &account.messages {
+        let message = &sent.message;
+        let cells = [message.kind.clone(), message.round.to_string(), message.id.to_string()];
+        rows.push((sent.height.unwrap_or_default(), cells));
+    }
+    rows.sort_by_key(|(height, _)| *height);
+    for (height, [what, round, id]) in rows {
+        table.row(vec![height.to_string(), what, round, id]);
+    }
+    if blocks + messages > 0 {
+        out.line("")?;
+        out.line(table.text())?;
+    }
+    Ok(())
 }

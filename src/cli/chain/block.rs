@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::name::title;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
-use crate::cli::text::number::{positive, whole};
-use crate::cli::text::output::Output;
-use crate::cli::text::table::Table;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::text::number::{positive, whole};
+use crate::base::text::output::Output;
+use crate::base::text::table::Table;
 use crate::shell::http::document::{
     BlockDocument, BlocksDocument, HeaderDocument, HeadersDocument,
 };
@@ -87,7 +87,6 @@ pub struct Headers {
 }
 
 impl Block {
-    /// Prints it.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let path = format!("/v1/blocks/{}", self.height);
@@ -112,22 +111,21 @@ impl Block {
 }
 
 impl Blocks {
-    /// Prints them, oldest first.
+    /// Prints the blocks, oldest first.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
-        let path = list("/v1/blocks", self.height, self.count);
+        let path = list_path("/v1/blocks", self.height, self.count);
         if self.json {
             return api.print(&path, out);
         }
         let answer: BlocksDocument = api.value(&path)?;
         let mut table = Table::new(&[">height", ">round", ">slot", "hash", ">messages", "forger"]);
         for BlockDocument { header, messages } in answer.blocks {
-            let number = |value: Option<String>| value.unwrap_or_default();
             table.row(vec![
                 header.height.to_string(),
-                number(header.round.map(|round| round.to_string())),
-                number(header.slot.map(|slot| slot.to_string())),
-                number(header.hash.map(|hash| hash.0.short())),
+                header.round.map(|round| round.to_string()).unwrap_or_default(),
+                header.slot.map(|slot| slot.to_string()).unwrap_or_default(),
+                header.hash.map(|hash| hash.0.short()).unwrap_or_default(),
                 messages.len().to_string(),
                 forger(&header).unwrap_or_else(|| "genesis".to_owned()),
             ]);
@@ -140,8 +138,8 @@ impl Blocks {
     }
 }
 
-/// The path of a list with what was asked for.
-fn list(path: &str, start: Option<u64>, count: Option<u64>) -> String {
+/// Appends `start` and `count` to an API path, if they are given.
+fn list_path(path: &str, start: Option<u64>, count: Option<u64>) -> String {
     let start = start.map(|start| format!("start={start}"));
     let count = count.map(|count| format!("count={count}"));
     let query: Vec<String> = [start, count].into_iter().flatten().collect();
@@ -152,10 +150,10 @@ fn list(path: &str, start: Option<u64>, count: Option<u64>) -> String {
 }
 
 impl Headers {
-    /// Prints them, oldest first.
+    /// Prints the headers, oldest first.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
-        let path = list("/v1/headers", self.start, self.count);
+        let path = list_path("/v1/headers", self.start, self.count);
         if self.json {
             return api.print(&path, out);
         }

@@ -4,12 +4,12 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::choice;
-use crate::cli::text::duration::words;
-use crate::cli::text::number::unix_ms;
-use crate::cli::text::output::Output;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::network_file;
+use crate::base::text::duration::words;
+use crate::base::text::number::unix_ms;
+use crate::base::text::output::Output;
 use crate::shell::host::clock::SystemClock;
 
 /// Print the round and slot of a network, now or at another time.
@@ -35,15 +35,15 @@ struct Report {
     round: u64,
     slot: u32,
     seal_slot: bool,
-    /// Of the slot, in unix seconds.
+    /// The start of the slot, in Unix seconds.
     starts_at: u64,
     ends_at: u64,
 }
 
 impl Clock {
-    /// Prints it; before the network's origin that is an error.
+    /// Prints round and slot. Fails for a time before the network's origin.
     pub fn run(self, out: &mut Output) -> Outcome {
-        let network = choice::load(&self.network)?;
+        let network = network_file::load(&self.network)?;
         let clock = network.clock;
         let time = self.at.map_or_else(|| SystemClock::start().now().wall, Timestamp);
         let (round, slot) = clock.at(time).ok_or_else(|| {

@@ -9,18 +9,17 @@ use hypernode_core::types::point::Point;
 use serde::Serialize;
 use smol::Timer;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
-use crate::cli::text::number::whole;
-use crate::cli::text::output::{Output, note};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::text::number::whole;
+use crate::base::text::output::{Output, note};
 use crate::shell::http::document::{BlockDocument, BlocksDocument};
 
-/// Between two looks.
-const PAUSE: Duration = Duration::from_millis(500);
-/// Blocks asked for at once.
-const BLOCKS: usize = 16;
-/// Blocks remembered, to tell how far a better chain goes back.
+/// The time between two polls of the node.
+const POLL_INTERVAL: Duration = Duration::from_millis(500);
+const BLOCKS_PER_REQUEST: usize = 16;
+/// How many printed blocks are remembered, to find the fork point after a reorganisation.
 const REMEMBERED: usize = 1_024;
 
 /// Print one JSON line for each block of the best chain as it comes, until Ctrl-C.
@@ -47,10 +46,10 @@ struct RolledBack {
     height: Height,
 }
 
-/// What was printed of the chain.
+/// The blocks that have been printed, and the next height to print.
 #[derive(Debug, Default)]
 struct Printed {
-    /// The newest last.
+    /// Consecutive blocks, oldest first. There are at most `REMEMBERED`.
     points: Vec<Point>,
     next: Height,
 }
@@ -67,53 +66,54 @@ impl Follow {
         let follow = async {
             let mut is_gone = false;
             loop {
-                match printed.look(&api, out) {
+                match printed.print_new(&api, out) {
                     Ok(true) => is_gone = false,
                     Ok(false) => {
                         is_gone = false;
-                        Timer::after(PAUSE).await;
+                        Timer::after(POLL_INTERVAL).await;
                     }
-                    // A node that was there may be starting again.
+                    // The node may be restarting.
                     Err(failure) if failure.exit() == Exit::Unreachable => {
                         if !is_gone {
                             note(format_args!("{}; waiting for it", failure.line()));
                         }
                         is_gone = true;
-                        Timer::after(PAUSE).await;
+                        Timer::after(POLL_INTERVAL).await;
                     }
                     Err(failure) => return Err(failure),
                 }
             }
         };
-        // No signal is caught: one that comes while nobody reads the output ends it too.
+        // No signal handler is installed, so Ctrl-C works even while the output is blocked.
         smol::block_on(follow)
     }
 }
 
 impl Printed {
-    /// Prints what is new; whether there may be more.
-    fn look(&mut self, api: &Api, out: &mut Output) -> Result<bool, Failure> {
+    /// Prints new blocks. Returns whether more may be available at once.
+    fn print_new(&mut self, api: &Api, out: &mut Output) -> Result<bool, Failure> {
         let counts = |point: &Point| Ok(api.point_at(point.height)? == Some(*point));
-        if let Some(rolled_back) = self.go_back(counts)? {
+        if let Some(rolled_back) = self.roll_back(counts)? {
             out.json("rolled_back", &rolled_back)?;
             out.flush()?;
         }
-        let path = format!("/v1/blocks?start={}&count={BLOCKS}", self.next);
+        let path = format!("/v1/blocks?start={}&count={BLOCKS_PER_REQUEST}", self.next);
         let answer: BlocksDocument = api.value(&path)?;
         let count = answer.blocks.len();
         for block in answer.blocks {
-            if !self.take(&block) {
-                // The chain changed since the look before.
+            if !self.push(&block) {
+                // The chain was reorganised since the previous request.
                 return Ok(true);
             }
             out.json("block", &block)?;
         }
         out.flush()?;
-        Ok(count == BLOCKS || answer.next.is_some())
+        Ok(count == BLOCKS_PER_REQUEST || answer.next.is_some())
     }
 
-    /// Forgets what does not count any more, and says so.
-    fn go_back(
+    /// Forgets printed blocks that have left the best chain. Returns the rollback to report, if
+    /// any.
+    fn roll_back(
         &mut self,
         mut counts: impl FnMut(&Point) -> Result<bool, Failure>,
     ) -> Result<Option<RolledBack>, Failure> {
@@ -129,8 +129,8 @@ impl Printed {
         Ok((self.points.len() < before).then_some(RolledBack { height }))
     }
 
-    /// Takes the next block; false when it does not stand on the last one.
-    fn take(&mut self, block: &BlockDocument) -> bool {
+    /// Remembers the next block. Returns false if it is not a child of the last one.
+    fn push(&mut self, block: &BlockDocument) -> bool {
         let header = &block.header;
         let Some(hash) = header.hash else { return false };
         let last = self.points.last();
@@ -164,14 +164,14 @@ mod tests {
     #[test]
     fn follow_takes_back_printed_blocks_when_chain_changes() {
         let mut printed = Printed { points: Vec::new(), next: Height(5) };
-        assert!([block(5, 5, 4), block(6, 6, 5), block(7, 7, 6)].iter().all(|it| printed.take(it)));
+        assert!([block(5, 5, 4), block(6, 6, 5), block(7, 7, 6)].iter().all(|it| printed.push(it)));
         assert_eq!(printed.next, Height(8));
-        assert!(!printed.take(&block(8, 18, 17)), "it stands on another block");
+        assert!(!printed.push(&block(8, 18, 17)), "it stands on another block");
         let stays = |point: &Point| Ok(point.height <= Height(5));
-        let rolled_back = printed.go_back(stays).expect("it is known");
+        let rolled_back = printed.roll_back(stays).expect("it is known");
         assert_eq!(rolled_back, Some(RolledBack { height: Height(5) }));
         assert_eq!(printed.next, Height(6));
-        assert!(printed.take(&block(6, 16, 5)));
-        assert_eq!(printed.go_back(|_| Ok(true)).expect("it is known"), None);
+        assert!(printed.push(&block(6, 16, 5)));
+        assert_eq!(printed.roll_back(|_| Ok(true)).expect("it is known"), None);
     }
 }

@@ -9,12 +9,12 @@ use hypernode_core::types::clock::Height;
 use hypernode_core::types::point::Point;
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
-use crate::cli::text::number::count;
-use crate::cli::text::output::Output;
-use crate::cli::text::table::Table;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::text::number::count;
+use crate::base::text::output::Output;
+use crate::base::text::table::Table;
 use crate::shell::http::document::PeersDocument;
 
 /// Show how many chains are out there: the tips of a node and of its peers, and whether they lie on one chain.
@@ -34,14 +34,13 @@ pub struct Heights {
     pub json: bool,
 }
 
-/// The answer.
 #[derive(Serialize)]
 struct Answer {
-    /// Ours, and each that a peer is on and that is not ours as far as we know it.
+    /// The number of chains: ours, and one for each tip that is known to be on a fork.
     chains: usize,
-    /// The highest first.
+    /// The distinct tips, highest first.
     tips: Vec<Tip>,
-    /// Peers that have not said where they are.
+    /// How many peers have not announced a tip.
     unknown: usize,
 }
 
@@ -60,7 +59,7 @@ struct Tip {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "snake_case")]
 enum Place {
-    /// It is our tip.
+    /// The tip is the same as ours.
     Tip,
     /// A block below our tip.
     Behind,
@@ -73,11 +72,11 @@ enum Place {
 }
 
 impl Heights {
-    /// Prints them.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let peers: PeersDocument = api.value("/v1/peers")?;
-        // Asked afterwards, so that a block that came in between is not taken for a fork.
+        // Our tip is fetched after the peers', so that a block that arrives in between is not taken
+        // for a fork.
         let own = api.status()?.tip.point;
         let answer = Answer::new(own, &peers.peers, |height| api.point_at(height))?;
         if self.json {

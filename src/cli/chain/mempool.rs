@@ -5,11 +5,11 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::name::title;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::Outcome;
-use crate::cli::input::api::Api;
-use crate::cli::text::output::Output;
-use crate::cli::text::table::Table;
+use crate::base::exit::Exit;
+use crate::base::failure::Outcome;
+use crate::base::input::api::Api;
+use crate::base::text::output::Output;
+use crate::base::text::table::Table;
 use crate::shell::http::document::MempoolDocument;
 
 /// List the messages that wait for a block.
@@ -30,7 +30,6 @@ pub struct Mempool {
 }
 
 impl Mempool {
-    /// Prints them.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         if self.json {

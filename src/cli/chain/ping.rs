@@ -1,4 +1,4 @@
-//! `ping`: speaks the peer protocol with a node, as an observer that nobody knows.
+//! `ping`: measures a node over the peer protocol, as an anonymous observer.
 
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
@@ -13,16 +13,16 @@ use hypernode_core::types::version;
 use serde::Serialize;
 use smol::Timer;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::choice;
-use crate::cli::input::config::Layers;
-use crate::cli::input::visitor::{Visitor, visit};
-use crate::cli::text::number::positive;
-use crate::cli::text::output::Output;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::config::Layers;
+use crate::base::input::network_file;
+use crate::base::text::number::positive;
+use crate::base::text::output::Output;
+use crate::cli::input::peer_client::{PeerClient, with_peer};
 use crate::shell::host::clock::SystemClock;
 
-/// Between two pings.
+/// The time between two pings.
 const PAUSE: Duration = Duration::from_millis(100);
 const COUNT_DEFAULT: u64 = 5;
 /// More would look like a flood to the node.
@@ -53,7 +53,6 @@ pub struct Ping {
     pub node: String,
 }
 
-/// The answer.
 #[derive(Serialize)]
 struct Answer {
     endpoint: String,
@@ -62,22 +61,21 @@ struct Answer {
     public_key: PublicKey,
     height: Option<u64>,
     seal: Option<u64>,
-    /// Of each ping that was answered.
+    /// The round-trip time of each answered ping.
     round_trip_us: Vec<u64>,
-    /// Its clock minus ours, by the fastest ping.
+    /// The node's clock minus ours, measured by the fastest ping.
     clock_offset_ms: Option<i64>,
 }
 
 /// What a node has said since its greeting.
 #[derive(Default)]
-struct Said {
+struct Replies {
     tip: Option<Tip>,
-    /// Time there and back, and its clock minus ours.
+    /// For each pong: the round-trip time, and the node's clock minus ours in milliseconds.
     pongs: Vec<(Duration, i64)>,
 }
 
 impl Ping {
-    /// Prints it.
     pub fn run(self, out: &mut Output) -> Outcome {
         let count = self.count.unwrap_or(COUNT_DEFAULT);
         if count > COUNT_MAX {
@@ -89,18 +87,18 @@ impl Ping {
                 let message = "--network and --config exclude each other";
                 return Err(Failure::usage(message));
             }
-            (Some(network), None) => choice::load(network)?,
+            (Some(network), None) => network_file::load(network)?,
             (None, config) => Layers::read(config.as_deref())?.network()?,
         };
         let host = self.node.parse::<HostPort>().map_err(|error| {
             Failure::new(Exit::Usage, "endpoint", format!("{} is no HOST:PORT", self.node))
                 .action(error.to_string())
         })?;
-        let ping = async |visitor: &mut Visitor<'_>| {
-            let said = converse(visitor, count).await?;
-            Ok(Answer::new(&network, visitor.endpoint, &visitor.hello, &said))
+        let ping = async |client: &mut PeerClient<'_>| {
+            let replies = send_pings(client, count).await?;
+            Ok(Answer::new(&network, client.endpoint, &client.hello, &replies))
         };
-        let answer = visit(network.id(), &host, ping)?;
+        let answer = with_peer(network.id(), &host, ping)?;
         if self.json {
             out.json("ping", &answer)?;
         } else {
@@ -110,23 +108,23 @@ impl Ping {
     }
 }
 
-/// Pings a node so many times.
-async fn converse(visitor: &mut Visitor<'_>, count: u64) -> Result<Said, Failure> {
-    let (clock, mut said) = (SystemClock::start(), Said::default());
+/// Pings a node `count` times.
+async fn send_pings(client: &mut PeerClient<'_>, count: u64) -> Result<Replies, Failure> {
+    let (clock, mut replies) = (SystemClock::start(), Replies::default());
     for nonce in 1..=count {
         if nonce > 1 {
             Timer::after(PAUSE).await;
         }
         let asked = now();
-        visitor.send(&Message::Ping { nonce });
+        client.send(&Message::Ping { nonce });
         loop {
-            let message = visitor.hear().await?;
-            if said.hear(&message, clock.now().wall.0, asked.elapsed()) {
+            let message = client.receive().await?;
+            if replies.receive(&message, clock.now().wall.0, asked.elapsed()) {
                 break;
             }
         }
     }
-    Ok(said)
+    Ok(replies)
 }
 
 #[allow(clippy::disallowed_methods, reason = "a round trip is measured")]
@@ -134,9 +132,9 @@ fn now() -> Instant {
     Instant::now()
 }
 
-impl Said {
+impl Replies {
     /// Takes in a message. Returns whether it answers a ping. Other things that a node says to its peers are ignored.
-    fn hear(&mut self, message: &Message, wall: u64, elapsed: Duration) -> bool {
+    fn receive(&mut self, message: &Message, wall: u64, elapsed: Duration) -> bool {
         if let Message::Tip(tip) = message {
             self.tip = Some(*tip);
         }
@@ -149,17 +147,17 @@ impl Said {
 }
 
 impl Answer {
-    fn new(network: &Network, endpoint: Endpoint, hello: &Hello, said: &Said) -> Answer {
-        let fastest = said.pongs.iter().min_by_key(|(elapsed, _)| *elapsed);
+    fn new(network: &Network, endpoint: Endpoint, hello: &Hello, replies: &Replies) -> Answer {
+        let fastest = replies.pongs.iter().min_by_key(|(elapsed, _)| *elapsed);
         let us = |elapsed: &Duration| u64::try_from(elapsed.as_micros()).unwrap_or(u64::MAX);
         Answer {
             endpoint: endpoint.to_string(),
             version: version::text(hello.version),
             address: network.address_of(&hello.key).to_string(),
             public_key: hello.key,
-            height: said.tip.map(|tip| tip.point.height.0),
-            seal: said.tip.map(|tip| tip.seal.index),
-            round_trip_us: said.pongs.iter().map(|(elapsed, _)| us(elapsed)).collect(),
+            height: replies.tip.map(|tip| tip.point.height.0),
+            seal: replies.tip.map(|tip| tip.seal.index),
+            round_trip_us: replies.pongs.iter().map(|(elapsed, _)| us(elapsed)).collect(),
             clock_offset_ms: fastest.map(|(_, offset)| *offset),
         }
     }
@@ -200,7 +198,7 @@ mod tests {
 
     #[test]
     fn clock_offset_is_taken_from_the_fastest_ping() {
-        let (network, mut said) = (Network::test(), Said::default());
+        let (network, mut replies) = (Network::test(), Replies::default());
         let (key, channel) = (SecretKey::from_seed([3; 32]), Hash([4; 32]));
         let hello = Hello::sign(&key, &network.id(), (&channel, false), &Verifier::default());
         let pong = |clock| Message::Pong { nonce: 1, clock: Timestamp(clock) };
@@ -210,9 +208,9 @@ mod tests {
             (Message::Bye(ByeReason::Full), 0, 0),
         ] {
             let is_pong = matches!(message, Message::Pong { .. });
-            assert_eq!(said.hear(&message, wall, Duration::from_millis(ms)), is_pong);
+            assert_eq!(replies.receive(&message, wall, Duration::from_millis(ms)), is_pong);
         }
-        let answer = Answer::new(&network, "127.0.0.1:1".parse().unwrap(), &hello, &said);
+        let answer = Answer::new(&network, "127.0.0.1:1".parse().unwrap(), &hello, &replies);
         assert_eq!(answer.clock_offset_ms, Some(-50));
         assert_eq!(answer.round_trip_us, [900_000, 4_000]);
         assert!(answer.text(&network).contains("round trip  900.000 ms median, 4.000 ms to"));

@@ -5,13 +5,13 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::Outcome;
-use crate::cli::input::api::Api;
-use crate::cli::text::duration::words;
-use crate::cli::text::number::{count, whole};
-use crate::cli::text::output::Output;
-use crate::cli::text::table::Table;
+use crate::base::exit::Exit;
+use crate::base::failure::Outcome;
+use crate::base::input::api::Api;
+use crate::base::text::duration::words;
+use crate::base::text::number::{count, whole};
+use crate::base::text::output::Output;
+use crate::base::text::table::Table;
 use crate::shell::http::document::{
     JudgedRound, JudgedSlot, SlotDocument, SlotOutcome, StatusDocument,
 };
@@ -38,7 +38,6 @@ pub struct Round {
 }
 
 impl Round {
-    /// Prints it.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let path = match self.round {
@@ -51,7 +50,7 @@ impl Round {
         let document: JudgedRound = api.value(&path)?;
         let status: StatusDocument = api.value("/v1/status")?;
         let now = status.status.map_or(document.ends_at, |status| status.time);
-        out.line(head(&document, now))?;
+        out.line(headline(&document, now))?;
         out.line("")?;
         let text = slots(&document, out);
         out.line(text)?;
@@ -64,8 +63,9 @@ impl Round {
     }
 }
 
-/// Where it stands.
-fn head(document: &JudgedRound, now: Timestamp) -> String {
+/// The first line about a round: its phase, the seal that its jurors were drawn from, and its
+/// result.
+fn headline(document: &JudgedRound, now: Timestamp) -> String {
     let JudgedRound { round, starts_at, forged_until, ends_at, drawn_from, .. } = document;
     let is_voting =
         now >= document.voting_starts_at.unwrap_or(*forged_until) && !document.is_idle();
@@ -83,7 +83,7 @@ fn head(document: &JudgedRound, now: Timestamp) -> String {
     format!("round {round} {phase}; {drawn}; {}", result(document))
 }
 
-/// Its blocks, and whether they are final.
+/// Describes how many blocks a round has, and whether they are final.
 fn result(document: &JudgedRound) -> String {
     let has = |outcome| document.all_slots().any(|slot| slot.outcome() == outcome);
     if document.blocks == 0 && document.missed == 0 {
@@ -143,7 +143,7 @@ fn notes(slot: &JudgedSlot) -> String {
 mod tests {
     use super::*;
 
-    /// As a node of 0.2.0 answers.
+    /// A round as a node of 0.2.0 reports it.
     fn round() -> JudgedRound {
         let json = r#"{"round": 7, "starts_at": 10000, "forged_until": 20000, "ends_at": 24000,
             "drawn_from": 5, "sealed": false, "blocks": 3, "missed": 1, "slots": []}"#;
@@ -160,10 +160,10 @@ mod tests {
             (20_000, "is being sealed, ends in 4 s"),
             (24_500, "ended 500 ms ago"),
         ] {
-            assert_eq!(head(&document, Timestamp(now)), format!("round 7 {phase}{rest}"));
+            assert_eq!(headline(&document, Timestamp(now)), format!("round 7 {phase}{rest}"));
         }
         (document.drawn_from, document.sealed) = (None, true);
-        let text = head(&document, Timestamp(30_000));
+        let text = headline(&document, Timestamp(30_000));
         assert!(text.contains("not kept any more") && text.ends_with("; sealed"), "{text}");
     }
 
@@ -171,6 +171,6 @@ mod tests {
     fn idle_round_is_not_being_sealed() {
         let document = JudgedRound { beat: Some(false), blocks: 0, missed: 0, ..round() };
         let said = "round 7 ends in 4 s; drawn from seal 5; idle: nothing to forge or seal";
-        assert_eq!(head(&document, Timestamp(20_000)), said);
+        assert_eq!(headline(&document, Timestamp(20_000)), said);
     }
 }

@@ -4,17 +4,15 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::contract::status::OpenSeal;
 use hypernode_core::types::name::{Name, title};
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::Outcome;
-use crate::cli::input::api::Api;
-use crate::cli::text::date;
-use crate::cli::text::duration::words;
-use crate::cli::text::number::whole;
-use crate::cli::text::output::Output;
-use crate::cli::text::table::Table;
+use crate::base::exit::Exit;
+use crate::base::failure::Outcome;
+use crate::base::input::api::Api;
+use crate::base::text::date;
+use crate::base::text::number::whole;
+use crate::base::text::output::Output;
+use crate::base::text::table::Table;
 use crate::shell::http::document::{SealDocument, VoterDocument};
 
 /// Show a seal, the newest round seal by default: its block, who signed it, who votes on the next one.
@@ -39,7 +37,6 @@ pub struct Seal {
 }
 
 impl Seal {
-    /// Prints it.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let path = match self.index {
@@ -71,41 +68,6 @@ impl Seal {
         out.line("")?;
         out.line(voters(&seal))?;
         Ok(Exit::Done)
-    }
-}
-
-/// Why a seal is late: how much of the weight has voted, and for how long it is due.
-pub fn waiting(open: &OpenSeal) -> String {
-    format!("{}; {}", turnout(open), since(open))
-}
-
-fn turnout(open: &OpenSeal) -> String {
-    let OpenSeal { voted_percent, needed_percent, missing_count, .. } = open;
-    match missing_count {
-        0 => "all voters are there, but have not agreed yet".to_owned(),
-        1.. => format!("sealing needs {needed_percent} %, has {voted_percent} %"),
-    }
-}
-
-fn since(open: &OpenSeal) -> String {
-    format!("seal {}, view {}, for {}", open.index, open.view, words(open.open_ms))
-}
-
-/// Who has not voted, by as many names as are given; nothing when all have.
-pub fn missing(open: &OpenSeal, names: &[String]) -> Option<String> {
-    let named = u32::try_from(names.len()).unwrap_or(u32::MAX);
-    let more = match open.missing_count.saturating_sub(named) {
-        0 => String::new(),
-        more => format!(" and {more} more"),
-    };
-    (open.missing_count > 0).then(|| format!("missing: {}{more}", names.join(", ")))
-}
-
-/// Both in one line, of which the beginning matters most.
-pub fn waiting_for(open: &OpenSeal, names: &[String]) -> String {
-    match missing(open, names) {
-        Some(missing) => format!("{}, {missing}; {}", turnout(open), since(open)),
-        None => waiting(open),
     }
 }
 
@@ -147,41 +109,4 @@ fn voters(seal: &SealDocument) -> String {
         table.row(vec![title(name, address), weight, signed, next]);
     }
     table.text()
-}
-
-#[cfg(test)]
-mod tests {
-    use hypernode_core::types::seal::Step;
-
-    use super::*;
-
-    #[test]
-    fn late_seal_is_shown_with_needed_and_missing_votes() {
-        let mut open = OpenSeal {
-            index: 7,
-            view: 2,
-            step: Step::Prepare,
-            open_ms: 48_000,
-            late: true,
-            voted_percent: 55,
-            needed_percent: 67,
-            missing: Vec::new(),
-            missing_names: Vec::new(),
-            prepared_round: None,
-            missing_count: 3,
-        };
-        let names = ["a".to_owned(), "b".to_owned()];
-        assert_eq!(waiting(&open), "sealing needs 67 %, has 55 %; seal 7, view 2, for 48 s");
-        assert_eq!(missing(&open, &names).as_deref(), Some("missing: a, b and 1 more"));
-        assert_eq!(
-            waiting_for(&open, &names),
-            "sealing needs 67 %, has 55 %, missing: a, b and 1 more; seal 7, view 2, for 48 s"
-        );
-        (open.voted_percent, open.missing_count) = (100, 0);
-        assert_eq!(
-            waiting(&open),
-            "all voters are there, but have not agreed yet; seal 7, view 2, for 48 s"
-        );
-        assert_eq!(missing(&open, &[]), None);
-    }
 }

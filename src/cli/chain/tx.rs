@@ -5,18 +5,19 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
+use hypernode_core::types::name::title;
+use hypernode_core::types::text::plain;
 use serde::{Deserialize, Serialize};
 
-use super::address::chain::print_message;
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
-use crate::cli::text::date::to_millisecond;
-use crate::cli::text::number::whole;
-use crate::cli::text::output::Output;
-use crate::cli::text::progress::Progress;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::text::date::to_millisecond;
+use crate::base::text::number::whole;
+use crate::base::text::output::Output;
+use crate::base::text::progress::Progress;
 use crate::shell::engine::trace::{Stage, TraceStep};
-use crate::shell::http::document::FoundDocument;
+use crate::shell::http::document::{FoundDocument, SentDocument};
 
 /// How many blocks the search goes back at a time.
 const STEP_BLOCKS: u64 = 4_096;
@@ -57,7 +58,6 @@ struct Traced {
 }
 
 impl Tx {
-    /// Prints it.
     pub fn run(self, out: &mut Output) -> Outcome {
         if self.trace && self.from.is_some() {
             return Err(Failure::usage("--trace searches no blocks, so it takes no --from"));
@@ -71,7 +71,7 @@ impl Tx {
         while answer.found.is_none() && self.from.is_none() && answer.searched.from > Height(1) {
             let end = answer.searched.from;
             progress.show(format_args!("searching: {end} blocks left"));
-            // Few blocks are left below a pruned one.
+            // The pruned range has few blocks, so it is searched in one step.
             let step = if answer.searched.pruned_below.is_some() { end.0 } else { STEP_BLOCKS };
             answer = self.search(&api, Some(Height(end.0.saturating_sub(step))), end)?;
         }
@@ -146,4 +146,25 @@ impl Tx {
             }
         }
     }
+}
+
+/// Prints a message's fields, one on each line.
+fn print_message(sent: &SentDocument, out: &mut Output) -> Result<(), Failure> {
+    let message = &sent.message;
+    let place = match sent.height {
+        Some(height) => format!("block {height}"),
+        None => "waits for a block".to_owned(),
+    };
+    let body = serde_json::to_string(&message.body).expect("messages are plain data");
+    for (name, value) in [
+        ("id", message.id.to_string()),
+        ("where", place),
+        ("kind", message.kind.clone()),
+        ("round", message.round.to_string()),
+        ("sender", title(message.sender_name, &message.sender_address)),
+        ("says", plain(&body).into_owned()),
+    ] {
+        out.line(format_args!("{name:<7} {value}"))?;
+    }
+    Ok(())
 }

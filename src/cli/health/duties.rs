@@ -10,20 +10,20 @@ use hypernode_core::monitor::health::{idle_ms, why_unsigned};
 use hypernode_core::types::clock::{Round, Slot, Timestamp};
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
-use crate::cli::text::duration::words;
-use crate::cli::text::output::Output;
-use crate::cli::text::style::Style;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::text::duration::words;
+use crate::base::text::output::Output;
+use crate::base::text::style::Style;
 use crate::shell::http::document::{JudgedRound, SlotOutcome};
 
-/// Pause between two looks while waiting.
-const PAUSE: Duration = Duration::from_secs(1);
-/// Rounds before this one in which slots are looked for that passed while the node did not run.
+/// The time between two polls with `--wait`.
+const POLL_INTERVAL: Duration = Duration::from_secs(1);
+/// How many past rounds are searched for slots that the node missed while it was not running.
 const ROUNDS_BACK: u64 = 2;
-/// For how many slots a gap is waited for.
-const PATIENCE: u64 = 2;
+/// How many slots `--wait` waits at most.
+const WAIT_SLOTS_MAX: u64 = 2;
 
 /// Show the slots of a node: which it will forge, which it forged, which it missed and why.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -46,53 +46,51 @@ pub struct Duties {
     pub json: bool,
 }
 
-/// What a node says at one moment.
-struct Look {
+/// A node's status, with the rounds around the current one.
+struct Schedule {
     status: Status,
     /// From two rounds ago to the next one; none before the network begins.
     rounds: Vec<JudgedRound>,
 }
 
-/// A slot of ours to come, or running.
+/// A current or future slot of this node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
 struct ToCome {
     round: Round,
     slot: Slot,
     starts_at: Timestamp,
-    /// Whether it needs a block in any case. Between beats it does only if a message waits.
+    /// Whether the slot needs a block in any case. Between beats it does only if a message waits.
     beat: bool,
 }
 
-/// The answer.
 #[derive(Serialize)]
 struct Answer {
     masternode: bool,
-    /// In this round and the next one, by the seals known.
+    /// The node's slots in this round and the next, as far as the known seals determine them.
     will_forge: Vec<ToCome>,
-    /// Since the process started.
+    /// The slots forged since the process started.
     forged: u64,
     missed: u64,
     /// The newest slots that are over, oldest first.
     recent: Vec<Duty>,
-    /// What keeps it from signing anything now.
+    /// Why the node cannot sign at present, if so.
     why_unsigned: Option<String>,
     /// While the network is idle: the time to the next beat.
     idle_ms: Option<u64>,
 }
 
 impl Duties {
-    /// Prints them.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
-        let look = match self.wait {
+        let schedule = match self.wait {
             true => wait_for_gap(&api)?,
-            false => Look::at(&api)?,
+            false => Schedule::fetch(&api)?,
         };
-        let will_forge = look.rounds.iter().flat_map(to_come).collect();
-        let Status { masternode, time, .. } = look.status;
-        let (why_unsigned, idle_ms) = (why_unsigned(&look.status), idle_ms(&look.status));
-        let Report { forged, missed, mut recent, .. } = look.status.duties;
-        recent.extend(look.rounds.iter().flat_map(unrecorded));
+        let will_forge = schedule.rounds.iter().flat_map(upcoming_slots).collect();
+        let Status { masternode, time, .. } = schedule.status;
+        let (why_unsigned, idle_ms) = (why_unsigned(&schedule.status), idle_ms(&schedule.status));
+        let Report { forged, missed, mut recent, .. } = schedule.status.duties;
+        recent.extend(schedule.rounds.iter().flat_map(missed_while_stopped));
         recent.sort_by_key(|duty| (duty.round, duty.slot));
         recent.dedup_by_key(|duty| (duty.round, duty.slot));
         let answer =
@@ -107,15 +105,15 @@ impl Duties {
     }
 }
 
-impl Look {
-    fn at(api: &Api) -> Result<Look, Failure> {
+impl Schedule {
+    fn fetch(api: &Api) -> Result<Schedule, Failure> {
         let status = api.status()?;
         let around = |Round(now): Round| now.saturating_sub(ROUNDS_BACK)..=now.saturating_add(1);
         let rounds = status.round.into_iter().flat_map(around).map(Round);
         let document = |round: Round| api.value(&format!("/v1/round?round={round}"));
         let is_here = |it: &Result<_, Failure>| !it.as_ref().is_err_and(|it| it.is("pruned"));
         let rounds = rounds.map(document).filter(is_here).collect::<Result<_, _>>()?;
-        Ok(Look { status, rounds })
+        Ok(Schedule { status, rounds })
     }
 
     fn is_busy(&self) -> bool {
@@ -124,21 +122,21 @@ impl Look {
     }
 }
 
-/// The first look at which nothing is missed by a restart.
-fn wait_for_gap(api: &Api) -> Result<Look, Failure> {
-    let mut look = Look::at(api)?;
-    let patience = PATIENCE * look.rounds.first().map_or(0, slot_ms);
-    let until = look.status.time.plus(patience);
-    while look.is_busy() {
-        if look.status.time >= until {
+/// Polls until the node could be restarted without missing a slot or a vote.
+fn wait_for_gap(api: &Api) -> Result<Schedule, Failure> {
+    let mut schedule = Schedule::fetch(api)?;
+    let patience = WAIT_SLOTS_MAX * schedule.rounds.first().map_or(0, slot_ms);
+    let until = schedule.status.time.plus(patience);
+    while schedule.is_busy() {
+        if schedule.status.time >= until {
             let message = format!("no gap between the node's slots in {}", words(patience));
             return Err(Failure::new(Exit::Later, "no_gap", message)
                 .action("`hypernode duties` shows when one comes"));
         }
-        smol::block_on(smol::Timer::after(PAUSE));
-        look = Look::at(api)?;
+        smol::block_on(smol::Timer::after(POLL_INTERVAL));
+        schedule = Schedule::fetch(api)?;
     }
-    Ok(look)
+    Ok(schedule)
 }
 
 /// Whether a slot of ours, or the vote on a seal, runs or begins within half a slot, which is the time to start again. While the
@@ -149,11 +147,11 @@ fn is_busy(rounds: &[JudgedRound], now: Timestamp, is_idle: bool) -> bool {
         let from = round.voting_starts_at.unwrap_or(round.forged_until);
         let until = from.plus(round.ends_at.since(round.forged_until));
         let votes = !round.sealed && is_near(from) && now < until;
-        votes || to_come(round).any(|slot| is_near(slot.starts_at))
+        votes || upcoming_slots(round).any(|slot| is_near(slot.starts_at))
     })
 }
 
-/// A node of 0.2.0 does not say, and then any round may be one.
+/// Whether a round is a beat. A node of 0.2.0 does not say, so each of its rounds counts as one.
 fn is_beat(round: &JudgedRound) -> bool {
     round.beat != Some(false)
 }
@@ -164,7 +162,7 @@ fn slot_ms(round: &JudgedRound) -> u64 {
 }
 
 /// Our forging slots of a round that are not over.
-fn to_come(document: &JudgedRound) -> impl Iterator<Item = ToCome> {
+fn upcoming_slots(document: &JudgedRound) -> impl Iterator<Item = ToCome> {
     let (round, beat) = (document.round, is_beat(document));
     let open = document.slots.iter();
     let open = open.filter(|slot| matches!(slot.outcome(), SlotOutcome::Now | SlotOutcome::ToCome));
@@ -173,7 +171,7 @@ fn to_come(document: &JudgedRound) -> impl Iterator<Item = ToCome> {
 }
 
 /// Our slots of a round that needed a block and passed without the node, which has no record of them.
-fn unrecorded(document: &JudgedRound) -> impl Iterator<Item = Duty> {
+fn missed_while_stopped(document: &JudgedRound) -> impl Iterator<Item = Duty> {
     let slots = document.all_slots().map(|slot| &slot.facts);
     let missed = slots.filter(|slot| slot.why == Some(MissReason::NotRunning));
     missed.map(|slot| Duty {
@@ -244,7 +242,7 @@ mod tests {
             forged: forged.map(|byte| BlockHash(Hash([byte; 32]))),
             missed,
         };
-        let to_come = |slot, at| ToCome {
+        let upcoming_slots = |slot, at| ToCome {
             round: Round(5),
             slot: Slot(slot),
             starts_at: Timestamp(at),
@@ -252,7 +250,7 @@ mod tests {
         };
         let mut answer = Answer {
             masternode: true,
-            will_forge: vec![to_come(1, 90), to_come(3, 4_100)],
+            will_forge: vec![upcoming_slots(1, 90), upcoming_slots(3, 4_100)],
             forged: 1,
             missed: 1,
             recent: vec![duty(0, Some(0xab), None), duty(2, None, Some(MissReason::Peers))],

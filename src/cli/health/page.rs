@@ -7,15 +7,15 @@ use hypernode_core::types::endpoint::{Endpoint, Family};
 use qrcodegen::{QrCode, QrCodeEcc};
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::maintain::token::{Keeper, NO_PORT};
-use crate::cli::text::output::{Output, note};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::text::output::{Output, note};
+use crate::cli::maintain::token::{NO_PORT, TokenStore};
 use crate::shell::net::discovery::route;
 
-/// What the names of its tokens begin with, before a number.
-const NAME: &str = "page-";
-/// So many links work at a time. The oldest then stops.
+/// The prefix of the names of the tokens in links. A number follows it.
+const TOKEN_PREFIX: &str = "page-";
+/// The most links that work at once. A further one revokes the oldest.
 const LINKS_MAX: usize = 32;
 /// The light border around a QR code, in its squares.
 const BORDER: i32 = 2;
@@ -48,7 +48,7 @@ pub struct Page {
 #[derive(Serialize)]
 struct Report {
     link: String,
-    /// Of its token, for `token revoke`.
+    /// The name of the link's token, for `token revoke`.
     name: String,
     write: bool,
 }
@@ -56,13 +56,13 @@ struct Report {
 impl Page {
     /// Makes a token, and prints the link with it.
     pub fn run(self, out: &mut Output) -> Outcome {
-        let keeper = Keeper::choose(self.api.as_deref(), self.config.as_deref())?;
+        let store = TokenStore::choose(self.api.as_deref(), self.config.as_deref())?;
         let is_url =
             |url: &str| ["http://", "https://"].iter().any(|it| url.trim().starts_with(it));
         if !self.url.as_deref().is_none_or(is_url) {
             return Err(Failure::usage("--url begins with https:// or http://"));
         }
-        let known = keeper.list()?;
+        let known = store.list()?;
         let at = known.http.ok_or_else(|| {
             Failure::new(
                 Exit::Configuration,
@@ -71,21 +71,21 @@ impl Page {
             )
             .action(NO_PORT)
         })?;
-        let number = |name: &str| name.strip_prefix(NAME)?.parse::<u32>().ok();
+        let number = |name: &str| name.strip_prefix(TOKEN_PREFIX)?.parse::<u32>().ok();
         let links: Vec<u32> = known.tokens.iter().filter_map(|token| number(&token.name)).collect();
         let next = links.iter().max().map_or(1, |last| u64::from(*last) + 1);
-        let made = keeper.add(&format!("{NAME}{next}"), !self.read_only, false)?;
+        let made = store.add(&format!("{TOKEN_PREFIX}{next}"), !self.read_only, false)?;
         if let Some(oldest) = links.first().filter(|_| links.len() >= LINKS_MAX) {
-            keeper.revoke(&format!("{NAME}{oldest}"))?;
-            note(format_args!("the oldest link, {NAME}{oldest}, no longer works"));
+            store.revoke(&format!("{TOKEN_PREFIX}{oldest}"))?;
+            note(format_args!("the oldest link, {TOKEN_PREFIX}{oldest}, no longer works"));
         }
         // A browser does not send what follows the #, so no log has the token.
-        let link = format!("{}/#token={}", self.site(at), made.token);
+        let link = format!("{}/#token={}", self.base_url(at), made.token);
         let report = Report { link, name: made.known.name, write: made.known.write };
         if self.json {
             return out.json("page", &report).map(|()| Exit::Done);
         }
-        if matches!(keeper, Keeper::File(..)) {
+        if matches!(store, TokenStore::File(..)) {
             note("the node is not running: the link works once it is");
         }
         if at.ip.is_loopback() && self.url.is_none() {
@@ -96,15 +96,15 @@ impl Page {
         }
         note(format_args!("keep it secret; `hypernode token revoke {}` ends it", report.name));
         let code = QrCode::encode_text(&report.link, QrCodeEcc::Low).ok();
-        code.iter().flat_map(rows).try_for_each(|row| out.line(row))?;
+        code.iter().flat_map(qr_lines).try_for_each(|row| out.line(row))?;
         out.line(report.link).map(|()| Exit::Done)
     }
 
-    fn site(&self, at: Endpoint) -> String {
+    fn base_url(&self, at: Endpoint) -> String {
         match self.url.as_deref().map(|url| url.trim().trim_end_matches('/')) {
             Some(url) => url.to_owned(),
             None => {
-                // Not all phones find NAME.local, and all find an address.
+                // Use an IP address, since some phones cannot resolve NAME.local.
                 let own = || {
                     [Family::V4, Family::V6]
                         .into_iter()
@@ -115,15 +115,15 @@ impl Page {
                 } else {
                     at.ip
                 };
-                let site = format!("http://{}", Endpoint { ip, ..at });
-                site.strip_suffix(":80").unwrap_or(&site).to_owned()
+                let base_url = format!("http://{}", Endpoint { ip, ..at });
+                base_url.strip_suffix(":80").unwrap_or(&base_url).to_owned()
             }
         }
     }
 }
 
 /// A QR code as text, two squares in each character. The ink is the light part, as most terminals are dark.
-fn rows(code: &QrCode) -> Vec<String> {
+fn qr_lines(code: &QrCode) -> Vec<String> {
     let all = -BORDER..code.size() + BORDER;
     let sign = |x, y| match (code.get_module(x, y), code.get_module(x, y + 1)) {
         (false, false) => '█',

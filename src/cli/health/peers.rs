@@ -8,15 +8,15 @@ use hypernode_core::contract::status::{BannedPeer, EndedPeer, UnreachedMember};
 use hypernode_core::types::text::plain;
 
 use super::status::reach;
-use crate::cli::exit::Exit;
-use crate::cli::failure::Outcome;
-use crate::cli::input::api::Api;
-use crate::cli::text::duration::words;
-use crate::cli::text::output::Output;
-use crate::cli::text::table::Table;
+use crate::base::exit::Exit;
+use crate::base::failure::Outcome;
+use crate::base::input::api::Api;
+use crate::base::text::duration::words;
+use crate::base::text::output::Output;
+use crate::base::text::table::Table;
 use crate::shell::http::document::{PeersDocument, WithReach};
 
-/// The hash of the tip and the version: the first to go where there is no room.
+/// The columns for tip hash and version, which are left out on a narrow terminal.
 const WIDE_COLUMNS: Range<usize> = 4..6;
 
 /// List the connections of a node, and why others ended.
@@ -37,7 +37,6 @@ pub struct Peers {
 }
 
 impl Peers {
-    /// Prints them.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         if self.json {
@@ -110,7 +109,7 @@ fn unreached(list: &[UnreachedMember], out: &Output) -> String {
     table.text()
 }
 
-/// Connections that are over, and why.
+/// A table of closed connections, with the reason for each.
 fn ended(list: &[EndedPeer], out: &Output) -> String {
     let mut table = Table::new(&["ended", "", "who", ">times", ">ago", "by", "why"]);
     for end in list {
@@ -127,7 +126,7 @@ fn ended(list: &[EndedPeer], out: &Output) -> String {
     table.text()
 }
 
-/// Who is banned, and why.
+/// A table of banned peers, with the reason for each.
 fn banned(list: &[BannedPeer], out: &Output) -> String {
     let mut table = Table::new(&["banned", "who", ">for", "why"]);
     for peer in list {

@@ -11,13 +11,13 @@ use hypernode_core::types::text::plain;
 use serde_json::json;
 
 use super::status::screen;
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::text::date::to_millisecond;
-use crate::cli::text::duration::precise;
-use crate::cli::text::number::{count, positive};
-use crate::cli::text::output::{Output, note, shown};
-use crate::cli::text::progress::Progress;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::text::date::to_millisecond;
+use crate::base::text::duration::precise;
+use crate::base::text::number::{count, positive};
+use crate::base::text::output::{Output, note, shown};
+use crate::base::text::progress::Progress;
 use crate::shell::engine::recording::{self, Difference, ReplayError};
 use crate::shell::http::document::StatusDocument;
 
@@ -78,7 +78,7 @@ impl Replay {
             note(format_args!("the recording ends before that, at {}", to_millisecond(at)));
         }
         let status = StatusDocument {
-            // They would be of this process.
+            // These two would describe the replaying process, not the recorded one.
             open_files_max: None,
             bytes_written: None,
             ..StatusDocument::new(Ok(status), &BTreeMap::new(), 0)
@@ -95,13 +95,15 @@ impl Replay {
             let (all, time) = (count(events, "event"), precise(recorded_ms));
             let (starts, end) = (count(starts, "start"), to_millisecond(at));
             out.line(format_args!("\nreplayed {all} ({time}, {starts}), up to {end}"))?;
-            out.line(difference.as_ref().map_or_else(|| same(unchecked), differs))?;
+            out.line(
+                difference.as_ref().map_or_else(|| describe_match(unchecked), describe_difference),
+            )?;
         }
         Ok(if difference.is_some() { Exit::Failed } else { Exit::Done })
     }
 }
 
-fn same(unchecked: u64) -> String {
+fn describe_match(unchecked: u64) -> String {
     match unchecked {
         0 => "all effects are the same".to_owned(),
         _ => format!(
@@ -111,7 +113,9 @@ fn same(unchecked: u64) -> String {
     }
 }
 
-fn differs(Difference { event, input, recorded, replayed, effect, .. }: &Difference) -> String {
+fn describe_difference(
+    Difference { event, input, recorded, replayed, effect, .. }: &Difference,
+) -> String {
     let (recorded, replayed) = (recorded.join(", "), replayed.join(", "));
     format!(
         "event {event} differs, first in effect {effect}\n  event:    {}\n  recorded: {}\n  now:      {replayed}",
@@ -139,7 +143,7 @@ fn unreadable(ReplayError(path, error): &ReplayError, events: u64) -> Failure {
 fn time(text: &str) -> Result<Timestamp, String> {
     let time = humantime::parse_rfc3339_weak(text.trim()).ok();
     let ms = time.and_then(|it| it.duration_since(UNIX_EPOCH).ok()?.as_millis().try_into().ok());
-    // Fewer digits are a year, or seconds.
+    // Only 13 digits count as Unix milliseconds. A shorter number may be a year, or seconds.
     ms.or(text.parse().ok().filter(|_| text.len() == 13))
         .map(Timestamp)
         .ok_or_else(|| format!("{text:?} is not a time in UTC such as 2026-12-17T14:02:09.250Z"))

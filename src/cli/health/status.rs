@@ -12,17 +12,17 @@ use hypernode_core::contract::status::{
 use hypernode_core::monitor::health::{Health, Verdict, idle_ms, seal_age};
 use hypernode_core::types::name::title;
 
-use super::alerts::{self, Weight};
-use crate::cli::chain::seal::{missing, waiting};
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::{self, Api};
-use crate::cli::text::duration::{self, precise, words};
-use crate::cli::text::number::count;
-use crate::cli::text::output::{Output, shortened};
-use crate::cli::text::repeat::repeat;
-use crate::cli::text::rules;
-use crate::cli::text::style::Style;
+use super::alerts::{self, Severity};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::{self, Api};
+use crate::base::text::duration::{self, precise, words};
+use crate::base::text::number::count;
+use crate::base::text::output::{Output, shortened};
+use crate::base::text::repeat::repeat;
+use crate::base::text::rules;
+use crate::base::text::seal::{describe_late, missing};
+use crate::base::text::style::Style;
 use crate::shell::http::document::StatusDocument;
 
 pub mod beside;
@@ -33,12 +33,12 @@ pub mod storage;
 
 /// Duties shown; more do not fit on one screen.
 const DUTIES_SHOWN: usize = 6;
-/// Missing voters shown.
+/// The most missing voters that are listed by name.
 const MISSING_SHOWN: usize = 4;
-/// Offences shown; the newest first.
+/// The most offences that are listed.
 const EVIDENCE_SHOWN: usize = 5;
 const HOUR_MS: u64 = 3_600_000;
-/// Columns beside the names, so that a line has 80 at most.
+/// The width of the text after the labels, so that a line has at most 80 columns.
 const TEXT_WIDTH: usize = 70;
 
 /// Show how a node is: chain, seals, slots forged and missed, peers, clock.
@@ -71,7 +71,7 @@ pub struct Status {
 }
 
 impl Status {
-    /// Prints it, once or each second.
+    /// Prints the status once, or each second with `--watch`.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         if self.history || self.last.is_some() {
@@ -81,14 +81,14 @@ impl Status {
             return history::show(&api, self.last, self.json, out);
         }
         if self.watch {
-            return repeat(out, self.json, |out| Ok(self.look(&api, out.style())?.0));
+            return repeat(out, self.json, |out| Ok(self.render(&api, out.style())?.0));
         }
-        let (text, exit) = self.look(&api, out.style())?;
+        let (text, exit) = self.render(&api, out.style())?;
         out.line(text)?;
         Ok(exit)
     }
 
-    fn look(&self, api: &Api, style: Style) -> Result<(String, Exit), Failure> {
+    fn render(&self, api: &Api, style: Style) -> Result<(String, Exit), Failure> {
         let text = api.text("/v1/status").map_err(|failure| match failure.exit() {
             Exit::Unreachable if failure.is_not_running() => failure.with_exit(Exit::NotRunning),
             _ => failure,
@@ -102,7 +102,7 @@ impl Status {
     }
 }
 
-/// How the command ends, for scripts that look at nothing else.
+/// Maps the node's health to the command's exit code.
 fn exit_of(health: Health) -> Exit {
     match health {
         Health::Healthy | Health::Starting | Health::Syncing => Exit::Done,
@@ -111,13 +111,13 @@ fn exit_of(health: Health) -> Exit {
     }
 }
 
-/// All that a node says of itself.
+/// Formats a node's status as labelled lines.
 pub(super) fn screen(answer: &StatusDocument, style: Style) -> String {
     let mut lines = health(&answer.verdict, style);
     let Some(report) = &answer.status else { return lines.join("\n") };
     let mut put = |name: &str, text: String| lines.push(format!("{name:<9} {text}"));
     put("node", node(report, style));
-    put("now", moment(report));
+    put("now", round_and_slot(report));
     let tip = report.tip;
     let hash = tip.point.hash.0.short();
     let place = match (tip.round, tip.slot) {
@@ -128,12 +128,12 @@ pub(super) fn screen(answer: &StatusDocument, style: Style) -> String {
         "tip",
         format!("{} {hash}  {place}", style.bold(format_args!("height {}", tip.point.height))),
     );
-    put("seal", sealed(&report.seal, seal_age(report) >= Some(2)));
+    put("seal", describe_seal(&report.seal, seal_age(report) >= Some(2)));
     if let Some(quick) = report.seal.quick {
         put("", format!("quick seal {}, height {}", quick.index, quick.height));
     }
     if let Some(open) = report.seal.open.as_ref().filter(|open| open.late) {
-        put("", style.warn(waiting(open)));
+        put("", style.warn(describe_late(open)));
         let voters = open.missing_members().take(MISSING_SHOWN);
         let voters: Vec<String> =
             voters.map(|(name, address)| title(name, &shortened(address))).collect();
@@ -141,7 +141,7 @@ pub(super) fn screen(answer: &StatusDocument, style: Style) -> String {
             put("", style.warn(line));
         }
     }
-    let rules = report.rules.iter().flat_map(|it| wrapped(&rules::sentence(it, beats_ms(report))));
+    let rules = report.rules.iter().flat_map(|it| wrapped(&rules::describe(it, beats_ms(report))));
     for (at, line) in rules.enumerate() {
         put(if at == 0 { "rules" } else { "" }, line);
     }
@@ -178,7 +178,7 @@ pub(super) fn screen(answer: &StatusDocument, style: Style) -> String {
     for text in offences(&report.evidence, report.evidence_count) {
         put("evidence", style.warn(text));
     }
-    let writes = a_day(answer.bytes_written, answer.process_ms);
+    let writes = daily_writes(answer.bytes_written, answer.process_ms);
     put("uptime", words(report.uptime_ms) + &writes);
     lines.join("\n")
 }
@@ -222,31 +222,32 @@ fn connections(report: &Report, style: Style, put: &mut impl FnMut(&str, String)
     }
 }
 
-/// The lines about who would tell the owner.
+/// Adds the lines that say who would alert the owner.
 fn put_alerts(report: &Report, style: Style, put: &mut impl FnMut(&str, String)) {
     let mut name = "alerts";
-    for (weight, text, action) in alerts::facts(report) {
+    for (weight, text, action) in alerts::describe(report) {
         for line in wrapped(&action.map_or_else(|| text.clone(), |it| format!("{text}; {it}"))) {
             put(
                 std::mem::take(&mut name),
-                if weight == Weight::Good { line } else { style.warn(line) },
+                if weight == Severity::Good { line } else { style.warn(line) },
             );
         }
     }
 }
 
-/// How much the process writes in a day. Its first hour says little about that.
-fn a_day(written: Option<u64>, process_ms: u64) -> String {
+/// Describes the process's disk writes per day. The text is empty in its first hour, which is not
+/// typical.
+fn daily_writes(written: Option<u64>, process_ms: u64) -> String {
     match written {
         Some(bytes) if process_ms >= HOUR_MS => {
-            let a_day = bytes / (process_ms / 1000) * 86_400 / (1 << 20);
-            format!(", writes about {a_day} MiB a day to the disk")
+            let daily_writes = bytes / (process_ms / 1000) * 86_400 / (1 << 20);
+            format!(", writes about {daily_writes} MiB a day to the disk")
         }
         _ => String::new(),
     }
 }
 
-/// A second certificate of a seal.
+/// Describes a conflicting certificate for a seal, and its consequence.
 fn conflict_line(conflict: &ConflictStatus) -> String {
     let ConflictStatus { index, ruling, other, .. } = conflict;
     let other = other.short();
@@ -281,7 +282,7 @@ fn health(verdict: &Verdict, style: Style) -> Vec<String> {
     lines
 }
 
-/// Breaks a text into lines that fit beside the names.
+/// Wraps a text into lines that fit after the labels.
 fn wrapped(text: &str) -> Vec<String> {
     let mut lines: Vec<String> = Vec::new();
     for word in text.split(' ') {
@@ -296,7 +297,7 @@ fn wrapped(text: &str) -> Vec<String> {
     lines
 }
 
-/// Health, and each reason, in the colour of how bad it is.
+/// Colours a text by the severity of `health`.
 fn paint(health: Health, text: &str, style: Style) -> String {
     match health {
         Health::Healthy if text == health.name() => style.good(text),
@@ -315,7 +316,7 @@ fn node(report: &Report, style: Style) -> String {
     }
 }
 
-fn moment(report: &Report) -> String {
+fn round_and_slot(report: &Report) -> String {
     match (report.round, report.slot) {
         (Some(round), Some(slot)) => {
             if let Some(ms) = idle_ms(report) {
@@ -328,8 +329,9 @@ fn moment(report: &Report) -> String {
     }
 }
 
-/// Its age is a warning, and shown only if the next one `is_overdue`. On an idle network the newest seal is old by right.
-fn sealed(seal: &SealStatus, is_overdue: bool) -> String {
+/// Describes the newest seal. Its age is shown only if the next one `is_overdue`, since an old seal
+/// is normal on an idle network.
+fn describe_seal(seal: &SealStatus, is_overdue: bool) -> String {
     let mut text = match seal.index {
         0 => "none yet".to_owned(),
         index => format!("{index} of round {}, height {}", seal.round, seal.height),
@@ -434,9 +436,12 @@ mod tests {
     #[test]
     fn writes_are_told_for_a_day_once_there_is_an_hour_of_them() {
         let mib = 1 << 20;
-        assert_eq!(a_day(Some(mib), HOUR_MS - 1), "");
-        assert_eq!(a_day(None, 2 * HOUR_MS), "");
-        assert_eq!(a_day(Some(21 * mib), 24 * HOUR_MS), ", writes about 20 MiB a day to the disk");
+        assert_eq!(daily_writes(Some(mib), HOUR_MS - 1), "");
+        assert_eq!(daily_writes(None, 2 * HOUR_MS), "");
+        assert_eq!(
+            daily_writes(Some(21 * mib), 24 * HOUR_MS),
+            ", writes about 20 MiB a day to the disk"
+        );
     }
 
     #[test]
@@ -451,14 +456,17 @@ mod tests {
             open: None,
             quick: None,
         };
-        assert_eq!(sealed(&seal, false), "none yet");
+        assert_eq!(describe_seal(&seal, false), "none yet");
         (seal.index, seal.adopted, seal.round, seal.height) = (7, 7, Round(9), Height(31));
         (seal.age_rounds, seal.delay_ms) = (Some(1), Some(850));
-        assert_eq!(sealed(&seal, false), "7 of round 9, height 31, 850 ms after its last slot");
+        assert_eq!(
+            describe_seal(&seal, false),
+            "7 of round 9, height 31, 850 ms after its last slot"
+        );
         (seal.age_rounds, seal.delay_ms, seal.adopted) = (Some(4), None, 5);
         let said =
             "7 of round 9, height 31, 4 rounds ago; its block is not here, only that of seal 5";
-        assert_eq!(sealed(&seal, true), said);
+        assert_eq!(describe_seal(&seal, true), said);
     }
 
     #[test]

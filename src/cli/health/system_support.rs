@@ -1,6 +1,6 @@
-//! Until when this machine's system gets security updates. A board that nobody looks after has to say it in time: afterwards,
-//! faults that everybody knows stay open. The days come from Debian's package `distro-info-data`, which is updated with the system.
-//! Debian goes on for two years after the regular end ("LTS"), from the same place, so the later day counts.
+//! Finds out until when this machine's operating system gets security updates, so that an
+//! unattended board can warn in time. The dates come from Debian's package `distro-info-data`.
+//! Long-term support comes from the same repository, so its later end date counts.
 
 use std::fs;
 
@@ -10,7 +10,7 @@ use time::{Date, Duration, OffsetDateTime};
 /// The advice to the owner of a machine whose updates end soon.
 pub const ACTION: &str =
     "upgrade the system, or move the node to a new card as the manual says under \"Moving a node\"";
-/// How long before the end people hear of it.
+/// How long before the end of support the warning appears.
 const NOTICE: Duration = Duration::days(365);
 
 /// A system such as `Debian 13`, and its last day in the form 2028-08-09.
@@ -21,7 +21,7 @@ pub struct Support {
 }
 
 impl Support {
-    /// That of this machine, if it is known.
+    /// The end of support for this machine's system, if it is known.
     pub fn of_machine() -> Option<Support> {
         let system = fs::read_to_string("/etc/os-release").ok()?;
         let id = value(&system, "ID")?;
@@ -29,7 +29,7 @@ impl Support {
         Support::find(&system, &releases)
     }
 
-    /// From the text of `/etc/os-release` and a table of all releases, whose first line names its columns.
+    /// Looks up the system of an `/etc/os-release` text in a CSV table of releases.
     fn find(system: &str, releases: &str) -> Option<Support> {
         let version = value(system, "VERSION_ID")?;
         let mut lines = releases.lines();
@@ -42,16 +42,15 @@ impl Support {
         Some(Support { system: format!("{name} {version}"), until })
     }
 
-    /// Whether it ends within a year, or has ended.
+    /// Whether support ends within a year, or has ended.
     pub fn ends_soon(&self, now: Timestamp) -> bool {
         let seconds = i64::try_from(now.0 / 1000).unwrap_or(i64::MAX);
         let today =
             OffsetDateTime::from_unix_timestamp(seconds).map_or(Date::MAX, |now| now.date());
-        // Dates in this form are in the order of their texts.
+        // ISO dates can be compared as strings.
         self.until <= today.saturating_add(NOTICE).to_string()
     }
 
-    /// One sentence.
     pub fn sentence(&self) -> String {
         format!("the last security updates of {} come on {}", self.system, self.until)
     }

@@ -1,21 +1,21 @@
-//! The place of an archive as people write it, with the `AWS_*` variables that other programs take.
+//! Parses the location of an archive, and reads S3 settings from the usual `AWS_*` variables.
 
 use std::path::Path;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
 use crate::shell::archive::objects::HEAD;
 use crate::shell::archive::place::Place;
 use crate::shell::archive::s3::Bucket;
 
 const REGION: &str = "us-east-1";
 
-/// A directory, or `s3://bucket/prefix`.
+/// Parses an archive's location: a directory, or `s3://bucket/prefix`.
 #[allow(
     clippy::disallowed_methods,
     reason = "a secret must not stand on a command line, where all users see it"
 )]
-pub fn place(url: &str, endpoint: Option<String>) -> Result<Place, Failure> {
+pub fn parse(url: &str, endpoint: Option<String>) -> Result<Place, Failure> {
     read(url, endpoint, &|name| std::env::var(name).ok())
 }
 
@@ -31,7 +31,7 @@ fn read(
     let (scheme, rest) = url.split_once("://").unwrap_or(("file", url));
     match scheme.to_ascii_lowercase().as_str() {
         "s3" => bucket(rest, endpoint, environment).map(Place::S3),
-        // A slash too few would make a directory of that name.
+        // A mistyped `s3:/bucket` must not be taken for a local directory.
         "file" if rest.trim().is_empty() || rest.to_ascii_lowercase().starts_with("s3:") => {
             Err(wrong())
         }

@@ -9,17 +9,17 @@ use hypernode_core::types::key::SecretKey;
 use hypernode_core::types::network::Network;
 use serde::Deserialize;
 
-use super::{file, secret, toml_text};
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::{file, secret, toml_text};
 
-const WHAT: &str = "cold key file";
+const FILE_KIND: &str = "cold key file";
 const BYTES_MAX: u64 = 4 * 1024 * 1024;
 
-/// What such a file holds.
+/// The contents of a cold key file.
 pub struct ColdFile {
     pub key: SecretKey,
-    /// Where members could be reached when it was made.
+    /// The addresses that members had when the file was created.
     pub peers: Vec<HostPort>,
     pub network: Network,
 }
@@ -34,7 +34,7 @@ struct Fields {
 }
 
 impl ColdFile {
-    /// Draws a key, and writes it to a new file.
+    /// Generates a cold key and writes it to a new file.
     pub fn create(path: &Path, network: &Network, known: &[HostPort]) -> Result<ColdFile, Failure> {
         let mut peers: Vec<HostPort> = Vec::new();
         for host in known {
@@ -53,18 +53,19 @@ impl ColdFile {
             toml::Value::from(listed),
             toml::Value::from(network.to_toml()),
         );
-        file::create(path, &text, 0o600, WHAT)?;
+        file::create(path, &text, 0o600, FILE_KIND)?;
         ColdFile::read(path)
     }
 
-    /// Its mode is not checked, since a USB stick has none. No error quotes the file.
+    /// Reads a cold key file. Permissions are not checked, since a USB stick has none. Errors never
+    /// quote the contents.
     pub fn read(path: &Path) -> Result<ColdFile, Failure> {
         let wrong = |why: &str| {
-            let message = format!("{} is no {WHAT}: {why}", path.display());
+            let message = format!("{} is no {FILE_KIND}: {why}", path.display());
             Failure::new(Exit::Configuration, "key_format", message)
                 .action("give the whole file that `hypernode key cold` has made")
         };
-        let text = toml_text::repaired(&file::read_leniently(path, BYTES_MAX, WHAT)?);
+        let text = toml_text::repair(&file::read_leniently(path, BYTES_MAX, FILE_KIND)?);
         let Fields { secret, public_key, peers, network } =
             toml::from_str(&text).map_err(|_| wrong("a line is missing or damaged"))?;
         let key = hex::decode_array(secret.trim()).ok().map(SecretKey::from_seed);
@@ -75,7 +76,7 @@ impl ColdFile {
     }
 }
 
-/// Why a cold key can name no further key.
+/// The error for a member whose cold keys have signed the maximum number of orders.
 pub fn too_many_orders() -> Failure {
     let message =
         format!("the cold keys of this member have signed {ORDERS_MAX} orders, which is the limit");

@@ -7,13 +7,13 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::checkpoint::Checkpoint;
 use serde_json::json;
 
-use super::transfer::{GET_SNAPSHOTS, Node, failure, lacks, progress};
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
+use super::transfer::{Node, SNAPSHOT_ADVICE, describe_missing_snapshots, failure, progress};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::text::number::{bytes, count, positive};
+use crate::base::text::output::{Output, note};
+use crate::base::text::progress::Progress;
 use crate::cli::input::archive_url;
-use crate::cli::text::number::{bytes, count, positive};
-use crate::cli::text::output::{Output, note};
-use crate::cli::text::progress::Progress;
 use crate::shell::archive::disks;
 use crate::shell::archive::objects::{self, Pushed};
 use crate::shell::archive::place::Place;
@@ -31,7 +31,6 @@ pub struct Archive {
     pub action: Action,
 }
 
-/// What to do with it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 pub enum Action {
@@ -114,7 +113,7 @@ pub struct Restore {
 }
 
 impl Archive {
-    /// Whether errors are to be JSON.
+    /// Whether `--json` was given, so that errors are printed as JSON too.
     pub fn json(&self) -> bool {
         match self.action {
             Action::Push(Push { json, .. })
@@ -123,18 +122,17 @@ impl Archive {
         }
     }
 
-    /// Does it.
     pub fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::Push(push) => push.run(out),
             Action::Check(check) => check.run(out),
             Action::Restore(Restore { url, config, endpoint, replace, json }) => {
-                let place = archive_url::place(&url, endpoint)?;
-                Node::read(config.as_deref())?.fill(
-                    (url.trim(), replace),
-                    ("archive.restore", json, out),
-                    |target, progress| objects::restore(&place, target, progress),
-                )
+                let place = archive_url::parse(&url, endpoint)?;
+                let node = Node::read(config.as_deref())?;
+                let filled = node.fill(url.trim(), replace, |target, progress| {
+                    objects::restore(&place, target, progress)
+                })?;
+                filled.print("archive.restore", json, out)
             }
         }
     }
@@ -142,7 +140,7 @@ impl Archive {
 
 impl Check {
     fn run(self, out: &mut Output) -> Outcome {
-        let place = archive_url::place(&self.url, self.endpoint)?;
+        let place = archive_url::parse(&self.url, self.endpoint)?;
         let (node, mut line) = (Node::read(self.config.as_deref())?, Progress::new());
         let checked = objects::check(&place, &node.config.network, &mut |done, all| {
             line.show(format_args!("read {done} of {all} objects"))
@@ -150,7 +148,7 @@ impl Check {
         drop(line);
         let url = self.url.trim();
         let contents = checked.map_err(|error| failure(url, error))?;
-        require_whole(url, &contents.missing_snapshots)?;
+        require_snapshots(url, &contents.missing_snapshots)?;
         let Checkpoint { index, height, .. } = contents.sealed;
         match self.json {
             true => out.json("archive.check", &json!({"seal": index, "height": height}))?,
@@ -169,13 +167,13 @@ impl Push {
         let size = size.ok_or_else(|| {
             Failure::usage(format!("--object-kib: 1 to {OBJECT_KIB_MAX} are possible"))
         })?;
-        let (url, place) = (self.url.trim(), archive_url::place(&self.url, self.endpoint));
+        let (url, place) = (self.url.trim(), archive_url::parse(&self.url, self.endpoint));
         let node = Node::read(self.config.as_deref());
         let node = node.map_err(|failure| place.as_ref().err().cloned().unwrap_or(failure))?;
         let (data_dir, now) = (&node.config.data_dir, || SystemClock::start().now().wall.0 / 1000);
-        // If this fails, so will the record at the end, which says it.
+        // An error is ignored here, because `record_end` will fail too and is reported.
         let _ = ArchiveState::record_start(data_dir, now());
-        let pushed = place.and_then(|place| push(&node, (url, &place), size * 1024));
+        let pushed = place.and_then(|place| push(&node, url, &place, size * 1024));
         let error = pushed.as_ref().err().map(Failure::message);
         warn_if_unwritten(
             "the result of this push",
@@ -185,7 +183,7 @@ impl Push {
         if self.json {
             out.json("archive.push", &pushed)?;
         } else {
-            say(url, &pushed, out)?;
+            print(url, &pushed, out)?;
         }
         if let Some(error) = pushed.cleanup_error {
             note(format_args!(
@@ -197,11 +195,7 @@ impl Push {
     }
 }
 
-fn push(
-    node: &Node,
-    (url, place): (&str, &Place),
-    segment_bytes: usize,
-) -> Result<Pushed, Failure> {
+fn push(node: &Node, url: &str, place: &Place, segment_bytes: usize) -> Result<Pushed, Failure> {
     let data_dir = &node.config.data_dir;
     let pushed = node.copy(url, |source| {
         if let Place::Directory(dir) = place {
@@ -211,11 +205,11 @@ fn push(
         objects::push(source, (place, segment_bytes), &mut progress("pushed"))
     })?;
     let done = format!("the chain is pushed up to seal {}", pushed.seal);
-    require_whole(url, &pushed.missing_snapshots).map_err(|failure| failure.after(&done))?;
+    require_snapshots(url, &pushed.missing_snapshots).map_err(|failure| failure.after(&done))?;
     Ok(pushed)
 }
 
-fn say(url: &str, pushed: &Pushed, out: &mut Output) -> Result<(), Failure> {
+fn print(url: &str, pushed: &Pushed, out: &mut Output) -> Result<(), Failure> {
     let Pushed { seal, height, objects_sent, bytes_sent, pruned_before, .. } = *pushed;
     let (objects, size) = (count(objects_sent as u64, "object"), bytes(bytes_sent));
     out.line(format_args!(
@@ -231,13 +225,13 @@ fn say(url: &str, pushed: &Pushed, out: &mut Output) -> Result<(), Failure> {
     Ok(())
 }
 
-fn require_whole(url: &str, missing_snapshots: &[String]) -> Result<(), Failure> {
+fn require_snapshots(url: &str, missing_snapshots: &[String]) -> Result<(), Failure> {
     if missing_snapshots.is_empty() {
         return Ok(());
     }
-    let message = format!("{url} {}", lacks(missing_snapshots));
+    let message = format!("{url} {}", describe_missing_snapshots(missing_snapshots));
     Err(Failure::new(Exit::Damaged, "snapshot_missing", message)
-        .action(format!("push again {GET_SNAPSHOTS}")))
+        .action(format!("push again {SNAPSHOT_ADVICE}")))
 }
 
 /// A push goes on when the node's disk is full or read-only, since then it is needed most.

@@ -1,19 +1,20 @@
-//! `config show|check|example`: what counts and where it comes from, all that is wrong, and every key with a comment.
+//! `config show|check|example`: prints the effective configuration, its errors, or a commented
+//! example.
 
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::config::fault::Fault;
-use crate::cli::input::config::raw::{Key, Source};
-use crate::cli::input::config::{FILE, Layers};
-use crate::cli::text::output::Output;
-use crate::cli::text::table::Table;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::config::fault::Fault;
+use crate::base::input::config::raw::{Key, Source};
+use crate::base::input::config::{FILE, Layers};
+use crate::base::text::output::Output;
+use crate::base::text::table::Table;
 
-/// Every key with what is built in.
+/// An example configuration with every key and its default.
 pub const EXAMPLE: &str = include_str!("../../../config/hypernode.toml");
 
 /// Show the configuration that counts, check it, or print an example.
@@ -24,7 +25,7 @@ pub struct Config {
     pub action: Action,
 }
 
-/// What to do with it.
+/// The subcommands of `config`.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 pub enum Action {
@@ -67,9 +68,9 @@ pub struct Example {}
 
 #[derive(Serialize)]
 struct Report<'a> {
-    /// Null when there is none.
+    /// The main configuration file, or null if there is none.
     file: Option<&'a Path>,
-    /// It and what was read of `conf.d`: a later one wins.
+    /// The main file and those in `conf.d`. Later ones override earlier ones.
     files: &'a [PathBuf],
     settings: Vec<Row>,
 }
@@ -109,7 +110,7 @@ struct Finding {
 }
 
 impl Config {
-    /// Whether errors are to be JSON.
+    /// Whether `--json` was given, so that errors are printed as JSON too.
     pub fn json(&self) -> bool {
         match &self.action {
             Action::Show(Show { json, .. }) | Action::Check(Check { json, .. }) => *json,
@@ -117,7 +118,7 @@ impl Config {
         }
     }
 
-    /// Does it.
+    /// Runs the chosen subcommand.
     pub fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::Show(Show { config, json }) => show(out, json, config.as_deref()),
@@ -166,11 +167,11 @@ fn check(out: &mut Output, json: bool, file: Option<&Path>) -> Outcome {
         out.json("config.check", &verdict)?;
         return Ok(exit);
     }
-    say(out, layers.raw.files(), &faults)?;
+    print(out, layers.raw.files(), &faults)?;
     Ok(exit)
 }
 
-fn say(out: &mut Output, files: &[PathBuf], faults: &[Fault]) -> Result<(), Failure> {
+fn print(out: &mut Output, files: &[PathBuf], faults: &[Fault]) -> Result<(), Failure> {
     let error = out.style().bad("error");
     for fault in faults {
         out.line(format_args!("{}: {error}: {}; {}", fault.source, fault.message(), fault.action))?;
@@ -212,8 +213,8 @@ fn origin(read_from: Option<&Source>) -> Origin {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::cli::input::config::built_in;
-    use crate::cli::input::config::raw::Raw;
+    use crate::base::input::config::built_in;
+    use crate::base::input::config::raw::Raw;
 
     #[test]
     fn example_lists_every_key_with_its_default() {

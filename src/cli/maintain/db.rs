@@ -1,25 +1,31 @@
-//! `db stat|check`: what is in the database of a stopped node, and whether it is what was written.
+//! `db`: inspects, checks, exports, imports and migrates a node's database.
 
-use std::path::PathBuf;
+use std::fs::File;
+use std::io::{self, IsTerminal};
+use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::tables;
+use hypernode_core::types::clock::Height;
 use hypernode_core::types::hash::Hash;
 use serde::Serialize;
 
-use self::export::{Export, Import};
 use super::migrate::Migrate;
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::config::Layers;
-use crate::cli::input::file;
-use crate::cli::text::output::Output;
-use crate::cli::text::progress::Progress;
-use crate::cli::text::table::Table;
+use super::transfer::{Node, SNAPSHOT_ADVICE, describe_missing_snapshots, failure, progress};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::config::Layers;
+use crate::base::input::file;
+use crate::base::text::number::bytes;
+use crate::base::text::output::{Output, note, shown};
+use crate::base::text::progress::Progress;
+use crate::base::text::table::Table;
+use crate::shell::archive::disks;
+use crate::shell::archive::file::{export, import};
+use crate::shell::archive::source::Contents;
+use crate::shell::disk::draft::Draft;
 use crate::shell::disk::store::{Depth, Flaws, Inspection, StoreError, inspect};
 use crate::shell::driver::RunError;
-
-mod export;
 
 /// Show what is in the database of a stopped node, check it, export, import or migrate it.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -29,7 +35,6 @@ pub struct Db {
     pub action: Action,
 }
 
-/// What to do with it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 pub enum Action {
@@ -76,6 +81,60 @@ pub struct Check {
     pub json: bool,
 }
 
+/// Write the database into one compressed file that 32-bit and 64-bit machines can import. The node may run. The file holds no key and
+/// no sign state.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "export")]
+pub struct Export {
+    /// a new file; standard output otherwise
+    #[argh(positional)]
+    pub file: Option<PathBuf>,
+
+    /// configuration of the node
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// add what only this node knows: records that wait, open votes and invitations, addresses and contacts of members
+    #[argh(switch)]
+    pub private: bool,
+
+    /// print one JSON object; needs a file
+    #[argh(switch)]
+    pub json: bool,
+}
+
+/// Check an export against the network's seals, and make it the database of a stopped node; exit code 65 when it is damaged or of another
+/// network.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "import")]
+pub struct Import {
+    /// what `db export` has written; standard input otherwise
+    #[argh(positional)]
+    pub file: Option<PathBuf>,
+
+    /// configuration of the node
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// also if the node has a database; its file is kept under another name
+    #[argh(switch)]
+    pub replace: bool,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+}
+
+#[derive(Serialize)]
+struct Exported<'a> {
+    file: &'a Path,
+    bytes: u64,
+    seal: u64,
+    height: Height,
+    /// The topics of the key spaces that cannot be rebuilt from the export.
+    missing_snapshots: Vec<String>,
+}
+
 #[derive(Serialize)]
 struct Report {
     dir: PathBuf,
@@ -109,7 +168,7 @@ struct Verdict {
     height: u64,
     sealed_height: Option<u64>,
     error_count: usize,
-    /// The first of them.
+    /// The first errors. `error_count` may be higher.
     errors: Vec<Finding>,
 }
 
@@ -120,14 +179,14 @@ struct Finding {
     message: String,
 }
 
-/// A database that was looked at.
-struct Subject {
+/// A database's directory, and the result of inspecting it.
+struct InspectedDb {
     dir: PathBuf,
     found: Inspection,
 }
 
 impl Db {
-    /// Whether errors are to be JSON.
+    /// Whether `--json` was given, so that errors are printed as JSON too.
     pub fn json(&self) -> bool {
         match &self.action {
             Action::Stat(Stat { json, .. }) | Action::Check(Check { json, .. }) => *json,
@@ -136,15 +195,14 @@ impl Db {
         }
     }
 
-    /// Does it.
     pub fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::Export(export) => export.run(out),
             Action::Import(import) => import.run(out),
             Action::Migrate(migrate) => migrate.run(out),
             Action::Stat(Stat { config, data_dir, json }) => {
-                let subject = Subject::look(config, data_dir, Depth::Pages)?;
-                let report = subject.report();
+                let db = InspectedDb::inspect(config, data_dir, Depth::Pages)?;
+                let report = db.report();
                 let damaged = report.damaged;
                 match json {
                     true => out.json("db.stat", &report)?,
@@ -153,11 +211,11 @@ impl Db {
                 Ok(if damaged { Exit::Damaged } else { Exit::Done })
             }
             Action::Check(Check { config, data_dir, json }) => {
-                let subject = Subject::look(config, data_dir, Depth::Records)?;
-                let damaged = subject.found.flaws.count > 0;
+                let db = InspectedDb::inspect(config, data_dir, Depth::Records)?;
+                let damaged = db.found.flaws.count > 0;
                 match json {
-                    true => out.json("db.check", &subject.verdict())?,
-                    false => subject.say(out)?,
+                    true => out.json("db.check", &db.verdict())?,
+                    false => db.print_check(out)?,
                 }
                 Ok(if damaged { Exit::Damaged } else { Exit::Done })
             }
@@ -165,12 +223,12 @@ impl Db {
     }
 }
 
-impl Subject {
-    fn look(
+impl InspectedDb {
+    fn inspect(
         config: Option<PathBuf>,
         data_dir: Option<PathBuf>,
         depth: Depth,
-    ) -> Result<Subject, Failure> {
+    ) -> Result<InspectedDb, Failure> {
         let (dir, network) = match (config, data_dir) {
             (Some(_), Some(_)) => {
                 let message = "--config and --data-dir exclude each other";
@@ -182,7 +240,7 @@ impl Subject {
                 (config.data_dir, Some(config.network.id()))
             }
         };
-        if !file::is_there(&dir.join("chain/data.mdb"))? {
+        if !file::exists(&dir.join("chain/data.mdb"))? {
             let message = format!("there is no database in {}", dir.display());
             return Err(Failure::new(Exit::Missing, "database_missing", message).action(
                 "name the configuration of the node with --config, or the directory with --data-dir",
@@ -196,11 +254,11 @@ impl Subject {
             }
         });
         drop(progress);
-        Ok(Subject { found: found.map_err(refused)?, dir })
+        Ok(InspectedDb { found: found.map_err(store_failure)?, dir })
     }
 
     fn report(self) -> Report {
-        let Subject { dir, found } = self;
+        let InspectedDb { dir, found } = self;
         let rows = tables::Table::ALL.into_iter().map(|table| {
             let extent = found.tables.get(&table).copied().unwrap_or_default();
             Row { table: table.name(), entries: extent.entries, bytes: extent.bytes }
@@ -223,7 +281,7 @@ impl Subject {
     }
 
     fn verdict(self) -> Verdict {
-        let Subject { dir, found } = self;
+        let InspectedDb { dir, found } = self;
         let Flaws { kept, count } = found.flaws;
         let finding = |flaw: crate::shell::disk::store::Flaw| Finding {
             table: flaw.table,
@@ -242,7 +300,7 @@ impl Subject {
         }
     }
 
-    fn say(self, out: &mut Output) -> Result<(), Failure> {
+    fn print_check(self, out: &mut Output) -> Result<(), Failure> {
         let error = out.style().bad("error");
         let verdict = self.verdict();
         let dir = verdict.dir.display();
@@ -301,14 +359,99 @@ fn print(report: &Report, out: &mut Output) -> Result<(), Failure> {
     Ok(())
 }
 
-fn refused(error: StoreError) -> Failure {
+fn store_failure(error: StoreError) -> Failure {
     let action = match error {
         StoreError::Locked { .. } => {
             "stop the node first; while it runs, ask it with `hypernode status`"
         }
         _ => error.action(),
     };
-    let error = RunError::Store(error);
-    let exit = Exit::from_code(error.exit_code());
-    Failure::new(exit, error.code(), "the database cannot be read").because(&error).action(action)
+    Failure::from_run_error("the database cannot be read", &RunError::Store(error)).action(action)
+}
+
+impl Export {
+    fn run(self, out: &mut Output) -> Outcome {
+        let path = self.file.as_deref().filter(|path| *path != Path::new("/dev/stdout"));
+        if path.is_none() && (self.json || out.is_terminal()) {
+            let why = if self.json {
+                "--json needs standard output"
+            } else {
+                "an export is not for a terminal"
+            };
+            return Err(Failure::usage(why).action("name a file: hypernode db export FILE"));
+        }
+        let node = Node::read(self.config.as_deref())?;
+        let owner = if self.private { node.key()? } else { None };
+        let Some(path) = path else {
+            let done = node.copy("standard output", |source| {
+                export(source, owner, io::stdout(), &mut progress("exported"))
+            })?;
+            note(format_args!(
+                "exported up to seal {}, height {}",
+                done.sealed.index, done.sealed.height
+            ));
+            warn_of_missing_snapshots(&done.missing_snapshots);
+            return Ok(Exit::Done);
+        };
+        disks::check(&node.config.data_dir, path).map_err(|error| failure(&shown(path), error))?;
+        file::check_creatable(path, "export")?;
+        let done = node.copy(&shown(path), |source| {
+            let mut draft = Draft::beside(path)?;
+            let Contents { sealed, missing_snapshots } =
+                export(source, owner, draft.file(), &mut progress("exported"))?;
+            let bytes = draft.file().metadata()?.len();
+            draft.create(path)?;
+            Ok(Exported {
+                file: path,
+                bytes,
+                seal: sealed.index,
+                height: sealed.height,
+                missing_snapshots,
+            })
+        })?;
+        match self.json {
+            true => out.json("db.export", &done)?,
+            false => out.line(format_args!(
+                "{}: {}, up to seal {}, height {}",
+                shown(path),
+                bytes(done.bytes),
+                done.seal,
+                done.height
+            ))?,
+        }
+        out.flush()?;
+        warn_of_missing_snapshots(&done.missing_snapshots);
+        Ok(Exit::Done)
+    }
+}
+
+/// Warns if the export lacks snapshots. It is no full backup then, but can still move the database
+/// to another board.
+fn warn_of_missing_snapshots(missing_snapshots: &[String]) {
+    if !missing_snapshots.is_empty() {
+        note(format_args!(
+            "the export {}; export again {SNAPSHOT_ADVICE}",
+            describe_missing_snapshots(missing_snapshots)
+        ));
+    }
+}
+
+impl Import {
+    fn run(self, out: &mut Output) -> Outcome {
+        let path = self.file.as_deref();
+        if path.is_none() && io::stdin().is_terminal() {
+            return Err(Failure::usage("name a file: hypernode db import FILE"));
+        }
+        if path.is_some_and(Path::is_dir) {
+            return Err(Failure::usage("that is a directory")
+                .action("an archive is for `hypernode archive restore`"));
+        }
+        let name = path.map_or("standard input".to_owned(), shown);
+        let node = Node::read(self.config.as_deref())?;
+        let filled = node.fill(&name, self.replace, |target, progress| match path {
+            Some(path) => import(File::open(path)?, target, progress),
+            None => import(io::stdin(), target, progress),
+        })?;
+        filled.print("db.import", self.json, out)
+    }
 }

@@ -6,13 +6,13 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::finality::halt;
 use hypernode_core::types::checkpoint::Checkpoint;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::{self, Api};
-use crate::cli::input::config::{Config, Layers};
-use crate::cli::input::file;
-use crate::cli::text::duration::words;
-use crate::cli::text::output::Output;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::{self, Api};
+use crate::base::input::config::{Config, Layers};
+use crate::base::input::file;
+use crate::base::text::duration::words;
+use crate::base::text::output::Output;
 use crate::shell::disk::store::{Snapshot, Store, StoreError, StoreReader};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
@@ -26,7 +26,6 @@ pub struct Halt {
     pub action: Action,
 }
 
-/// What to do about it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 pub enum Action {
@@ -65,14 +64,13 @@ pub struct Clear {
 }
 
 impl Halt {
-    /// Whether errors are to be JSON.
+    /// Whether `--json` was given, so that errors are printed as JSON too.
     pub fn json(&self) -> bool {
         match &self.action {
             Action::Show(Show { json, .. }) | Action::Clear(Clear { json, .. }) => *json,
         }
     }
 
-    /// Does it.
     pub fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::Show(show) => show.run(out),
@@ -86,10 +84,11 @@ impl Show {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let text = match api.text("/v1/halt") {
             Err(failure) if failure.is_not_running() && self.api.is_none() => {
-                // It only reads, so that the evidence can be saved from a full or read-only disk.
-                let config = configuration(self.config.as_deref())?;
+                // The database is opened read-only, so that the evidence can be saved from a full
+                // or read-only disk.
+                let config = Layers::read(self.config.as_deref())?.validate()?;
                 let database = Snapshot::open(data_dir(&config)?, config.network.id());
-                to_json(&read(database.map_err(refused)?.reader())?)
+                to_json(&read(database.map_err(store_failure)?.reader())?)
             }
             text => text?,
         };
@@ -112,10 +111,10 @@ impl Show {
 
 impl Clear {
     fn run(self, out: &mut Output) -> Outcome {
-        let mut store = open(&configuration(self.config.as_deref())?)?;
+        let mut store = open(&Layers::read(self.config.as_deref())?.validate()?)?;
         let document = read(store.reader())?;
-        // Also a record that cannot be read.
-        store.persist(&halt::clear()).map_err(refused)?;
+        // This also clears a halt record that cannot be decoded.
+        store.persist(&halt::clear()).map_err(store_failure)?;
         close(store)?;
         if self.json {
             out.line(to_json(&document))?;
@@ -154,18 +153,15 @@ fn print(evidence: &Evidence, out: &mut Output) -> Result<(), Failure> {
     out.line("the other members before you do anything. What to do: docs/operating.md#halt")
 }
 
-fn configuration(file: Option<&Path>) -> Result<Config, Failure> {
-    Layers::read(file)?.validate()
-}
-
 fn open(config: &Config) -> Result<Store, Failure> {
-    Store::open(data_dir(config)?, config.network.id(), config.bounds.map_bytes).map_err(refused)
+    Store::open(data_dir(config)?, config.network.id(), config.bounds.map_bytes)
+        .map_err(store_failure)
 }
 
 /// The node's data directory, if it has a database.
 fn data_dir(config: &Config) -> Result<&Path, Failure> {
     let dir = config.data_dir.join("chain");
-    if !file::is_there(&dir.join("data.mdb"))? {
+    if !file::exists(&dir.join("data.mdb"))? {
         let message = format!("there is no database in {}", dir.display());
         return Err(Failure::new(Exit::Missing, "database_missing", message)
             .action("name the configuration of the node with --config"));
@@ -178,13 +174,14 @@ fn read(reader: StoreReader<'_>) -> Result<HaltDocument, Failure> {
         Ok(halt) => HaltDocument::new(halt.record()),
         Err(_) => HaltDocument::unreadable(),
     };
-    reader.finish().map_err(refused)?;
+    reader.finish().map_err(store_failure)?;
     Ok(document)
 }
 
-/// A database that was not closed in order by its node is still to be checked by it.
+/// Marks the database as cleanly closed only if it was so before. Otherwise the node must still
+/// check it.
 fn close(store: Store) -> Result<(), Failure> {
-    if store.was_clean() { store.close().map_err(refused) } else { Ok(()) }
+    if store.was_clean() { store.close().map_err(store_failure) } else { Ok(()) }
 }
 
 fn to_json(document: &HaltDocument) -> String {
@@ -192,10 +189,6 @@ fn to_json(document: &HaltDocument) -> String {
     String::from_utf8_lossy(&text).trim_end().to_owned()
 }
 
-fn refused(error: StoreError) -> Failure {
-    let error = RunError::Store(error);
-    let exit = Exit::from_code(error.exit_code());
-    Failure::new(exit, error.code(), "the database cannot be used")
-        .because(&error)
-        .action(error.action())
+fn store_failure(error: StoreError) -> Failure {
+    Failure::from_run_error("the database cannot be used", &RunError::Store(error))
 }

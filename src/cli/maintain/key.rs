@@ -1,6 +1,4 @@
-//! `key new|show|export|import|cold`: the key of a node, which is all that it is to others.
-
-mod cold;
+//! `key new|show|export|import|cold`: manages the key that identifies a node.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,15 +9,15 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::choice;
-use crate::cli::input::config::Layers;
-use crate::cli::input::file;
-use crate::cli::input::secret;
-use crate::cli::text::output::{Output, note};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::config::Layers;
+use crate::base::input::{file, network_file, secret};
+use crate::base::text::output::{Output, note};
 
-/// Bytes of a key read from standard input.
+mod cold;
+
+/// The most bytes that `key import` reads from standard input.
 const INPUT_MAX: u64 = 4096;
 
 /// Make, show, export or import the key of a node, or make a cold key.
@@ -30,7 +28,6 @@ pub struct Key {
     pub action: Action,
 }
 
-/// What to do with a key.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 pub enum Action {
@@ -127,7 +124,7 @@ struct NetworkAddress {
 }
 
 impl Key {
-    /// Whether errors are to be JSON.
+    /// Whether `--json` was given, so that errors are printed as JSON too.
     pub fn json(&self) -> bool {
         match &self.action {
             Action::New(New { json, .. })
@@ -138,7 +135,6 @@ impl Key {
         }
     }
 
-    /// Does it.
     pub fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::New(New { config, json, file }) => {
@@ -150,7 +146,7 @@ impl Key {
             Action::Show(Show { network, config, json, file }) => {
                 let file = choose(file, config.as_deref())?;
                 let networks = match network {
-                    Some(network) => vec![choice::load(&network)?],
+                    Some(network) => vec![network_file::load(&network)?],
                     None => compiled_in(),
                 };
                 let key = secret::read(&file)?;
@@ -170,7 +166,7 @@ impl Key {
             Action::Cold(cold) => cold.run(out),
             Action::Import(Import { config, json, file }) => {
                 let file = choose(file, config.as_deref())?;
-                let text = file::standard_input(INPUT_MAX)?;
+                let text = file::read_stdin(INPUT_MAX)?;
                 let key = secret::parse(&text, "standard input")?;
                 secret::create(&file, &key)?;
                 note(

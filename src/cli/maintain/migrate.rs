@@ -1,39 +1,19 @@
-//! `db migrate`: carries a node over from the early version with database format 1.
-//!
-//! The rules of its chain are gone, so the chain cannot go on. It is written out, and the founders
-//! begin a new network with the same keys. Nothing is deleted or written over: each old file gets a
-//! name that ends in `.format-N`.
-//!
-//! Database, configuration, network file and sign state are each converted only if they are old.
-//! So founders may share a network file, and a run that was cut off is finished by the next one.
-//! The sign state comes last: as long as it is old, all other commands lead here (`way_on.rs`).
-//!
-//! All that is known of the old formats is in this module, and nothing else depends on it.
-
-mod chain;
-mod files;
-mod network;
-mod sign_state;
-pub mod way_on;
+//! `db migrate`: the arguments and output of `services::migrate`, and the check with which all
+//! other commands point to it.
 
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::types::hash::Hash;
-use hypernode_core::types::network::Network;
-use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::config::Layers;
-use crate::cli::input::config::raw::{Key, Source};
-use crate::cli::input::{file, secret};
-use crate::cli::text::number::count;
-use crate::cli::text::output::{Output, note};
-use crate::shell::disk::sign_state_file::SignStateFile;
-use chain::{Export, OldDatabase};
-use network::OldNetwork;
-use sign_state::OldSignState;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::config::raw::Key;
+use crate::base::input::config::{Layers, NAME};
+use crate::base::text::number::count;
+use crate::base::text::output::{Output, note, shell_quote};
+use crate::cli::command_line::CommandLine;
+use crate::services::migrate::chain::{self, Export};
+use crate::services::migrate::{Report, find_old_file, migrate, network};
 
 /// Carry a stopped node over from the early version with database format 1. The key stays, the old chain is written
 /// out as JSON lines, and all founders get the same new network. Nothing is deleted.
@@ -49,20 +29,7 @@ pub struct Migrate {
     pub json: bool,
 }
 
-#[derive(Serialize)]
-struct Report {
-    /// False if nothing was old.
-    migrated: bool,
-    network: String,
-    network_id: Hash,
-    chain: Option<Export>,
-    /// Where the old files are now.
-    kept: Vec<PathBuf>,
-    warnings: Vec<String>,
-}
-
 impl Migrate {
-    /// Does it.
     pub fn run(self, out: &mut Output) -> Outcome {
         let layers = Layers::read(self.config.as_deref())?;
         if layers.raw.files().is_empty() && layers.raw.setting(Key::Network).is_none() {
@@ -73,85 +40,13 @@ impl Migrate {
         report.warnings.iter().for_each(|warning| note(format_args!("warning: {warning}")));
         match self.json {
             true => out.json("db.migrate", &report)?,
-            false => say(&report, out)?,
+            false => print(&report, out)?,
         }
         Ok(Exit::Done)
     }
 }
 
-fn migrate(layers: &Layers) -> Result<Report, Failure> {
-    // Whatever can be refused is refused before the first file changes.
-    let old_network = network_file(layers).map(|it| OldNetwork::read(&it)).transpose()?.flatten();
-    let network: Network = match &old_network {
-        Some(old) => old.successor.clone(),
-        None => layers.network()?,
-    };
-    let key = secret::read(&layers.key()).map_err(|failure| match failure.exit() {
-        Exit::Missing => failure.action("restore it from your backup: a new key is no founder's"),
-        _ => failure,
-    })?;
-    let key = key.public();
-    let old_sign_state = OldSignState::lock(&layers.sign_dir(), key)?;
-    let is_old = old_network.is_some() || old_sign_state.is_some();
-    let old_database = OldDatabase::lock(&layers.data_dir(), is_old)?;
-    let mut report = Report {
-        migrated: is_old || old_database.is_some(),
-        network: network.name.clone(),
-        network_id: network.id(),
-        chain: None,
-        kept: Vec::new(),
-        warnings: Vec::new(),
-    };
-    if let Some(database) = old_database {
-        let export = database.export()?;
-        if export.damaged > 0 {
-            let (places, file) = (count(export.damaged as u64, "place"), export.file.display());
-            report
-                .warnings
-                .push(format!("the old database is damaged in {places}; {file} lists them"));
-        }
-        report.chain = Some(export);
-        report.kept.push(database.put_aside()?);
-    } else if is_old && !chain::was_put_aside(&layers.data_dir()) {
-        let dir = layers.data_dir();
-        report
-            .warnings
-            .push(format!("no old chain is written out: there is none in {}", dir.display()));
-    }
-    if report.migrated {
-        report.kept.extend(untie(layers)?);
-    }
-    if let Some(old) = old_network {
-        report.kept.push(old.replace()?);
-        report.warnings.extend(old.warnings);
-    }
-    if let Some(old) = old_sign_state {
-        report.kept.push(old.replace(network.id())?);
-        report.warnings.extend(old.warning());
-    } else if report.migrated && SignStateFile::look(&layers.sign_dir()).is_err() {
-        let why =
-            "the sign state is missing or damaged: run `hypernode sign-state wait` before the node";
-        report.warnings.push(why.to_owned());
-    }
-    Ok(report)
-}
-
-/// The network file that a configuration names; nothing for a network that is compiled in.
-fn network_file(layers: &Layers) -> Option<PathBuf> {
-    layers.effective(Key::Network).0.map(PathBuf::from).filter(|path| path.is_absolute())
-}
-
-/// The nodes of a devnet end with its process, which is gone. Without that line they can run alone.
-fn untie(layers: &Layers) -> Result<Option<PathBuf>, Failure> {
-    let source = layers.raw.setting(Key::LivesWith).map(|setting| &setting.source);
-    let Some(Source::Line(path, number)) = source else { return Ok(None) };
-    let text = file::read(path, u64::from(u32::MAX), "configuration")?;
-    let lines = (1..).zip(text.split_inclusive('\n'));
-    let text: String = lines.filter(|(at, _)| at != number).map(|(_, line)| line).collect();
-    files::replace_text(path, "format-1", &text).map(Some)
-}
-
-fn say(report: &Report, out: &mut Output) -> Result<(), Failure> {
+fn print(report: &Report, out: &mut Output) -> Result<(), Failure> {
     let Report { network, network_id, .. } = report;
     if !report.migrated {
         return out.line(format_args!("nothing to migrate: network {network}, id {network_id}"));
@@ -165,4 +60,64 @@ fn say(report: &Report, out: &mut Output) -> Result<(), Failure> {
     }
     out.line(format_args!("new network  {network}, id {network_id}"))?;
     out.line("Each founder migrates, and must see this id. Then start the nodes.")
+}
+
+/// Fails with the advice to migrate if the command would use files of format 1. Without this check
+/// it would report them as damaged.
+pub fn refuse_old_files(line: &CommandLine<'_>) -> Result<(), Failure> {
+    let command = line.command();
+    // The `--config` of `update` is another file.
+    if matches!(command[..], ["db", "migrate"] | ["update", ..]) {
+        return Ok(());
+    }
+    let Some((old, config)) = find(line) else { return Ok(()) };
+    let message = format!("{} is from the early version with database format 1", old.display());
+    let config = config.map_or("FILE".to_owned(), shell_quote);
+    let action = format!("stop the node, and run `hypernode db migrate --config {config}`");
+    // For `check`, 2 says that something is critical.
+    let exit = if command == ["check"] { Exit::Usage } else { Exit::Configuration };
+    let failure = Failure::new(exit, "old_format", message).action(action);
+    // These commands read no file whose format has changed, so they only warn.
+    if matches!(command[..], ["key", ..] | ["config", "show"]) {
+        note(failure.line());
+        return Ok(());
+    }
+    Err(failure)
+}
+
+/// An old file or directory that the command line names, and the configuration that belongs to it.
+fn find(line: &CommandLine<'_>) -> Option<(PathBuf, Option<PathBuf>)> {
+    let path = |option: &str| line.value(option).map(PathBuf::from);
+    if let Some(dir) = path("--data-dir") {
+        return chain::is_old(&dir).then_some((dir, None));
+    }
+    let is_checked = line.command() == ["network", "check"];
+    let checked = line.last_argument().filter(|_| is_checked).map(PathBuf::from);
+    if let Some(file) = path("--network").or(checked) {
+        let is_built_in = ["main", "test"].map(Path::new).contains(&file.as_path());
+        return (!is_built_in && network::is_old(&file)).then_some((file, None));
+    }
+    if line.command() == ["devnet"] && line.has("--keep") {
+        let dir = path("--dir").unwrap_or_else(|| "devnet".into());
+        let configs = (1..).map(|number| dir.join(format!("node-{number}")).join(NAME));
+        return configs.take_while(|it| it.is_file()).find_map(|it| find_in_config(Some(&it)));
+    }
+    if let Some(socket) = path("--api") {
+        // A node that has a directory of its own keeps its socket beside its configuration.
+        let layers = Layers::read(Some(&socket.with_file_name(NAME))).ok()?;
+        let is_its_own = layers.api_socket().ok()?.file_name() == socket.file_name();
+        return is_its_own.then(|| find_old_file(&layers)).flatten();
+    }
+    // With a file of its own, `key` reads no configuration.
+    if line.command().first() == Some(&"key") && line.last_argument().is_some() {
+        return None;
+    }
+    let config = path("--config");
+    // What comes through a pipe can be read only once.
+    let is_plain = config.as_ref().is_none_or(|path| path.is_file() || path.is_dir());
+    (line.declares("--config") && is_plain).then(|| find_in_config(config.as_deref())).flatten()
+}
+
+fn find_in_config(config: Option<&Path>) -> Option<(PathBuf, Option<PathBuf>)> {
+    find_old_file(&Layers::read(config).ok()?)
 }

@@ -1,6 +1,7 @@
-//! `sign-state show|export|import|wait`: what a key has signed, and whether that is all (`docs/operate/sign-state.md`).
+//! `sign-state show|export|import|wait`: manages the record of what a key has signed
+//! (`docs/operate/sign-state.md`).
 //!
-//! Whoever changes it holds its lock: a node that runs is never changed under its feet.
+//! Every change takes the sign state's lock, so it fails while the node runs.
 
 use std::path::{Path, PathBuf};
 
@@ -11,23 +12,25 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 use hypernode_core::types::sign::{self, ProtectionState, SignRecord, UnprovenReason, VoteRecord};
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::config::{Config, Layers};
-use crate::cli::input::file;
-use crate::cli::input::secret;
-use crate::cli::text::output::{Output, note};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::config::{Config, Layers};
+use crate::base::input::sign_state::sign_state_failure;
+use crate::base::input::{file, secret};
+use crate::base::text::output::{Output, note};
 use crate::shell::disk::file_permissions;
 use crate::shell::disk::sign_state_file::{Look, SignStateError, SignStateFile};
-use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
 use document::Document;
 
 pub mod document;
 
-/// Bytes of an export, many times over.
+pub use crate::base::input::sign_state::begin;
+
+/// The most bytes that `import` reads. Real exports are far smaller.
 const DOCUMENT_MAX: u64 = 64 * 1024;
-/// The latest view of an imported vote. No seal comes near it, and it leaves the voters as many views again to go on.
+/// The highest view that an imported vote may have. No real seal comes near it, and half of all
+/// views remain usable.
 const VIEW_MAX: u32 = u32::MAX / 2;
 
 /// Show, move or repair the sign state: what keeps this key from signing twice.
@@ -38,7 +41,7 @@ pub struct SignState {
     pub action: Action,
 }
 
-/// What to do with it.
+/// The subcommands of `sign-state`.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 pub enum Action {
@@ -107,23 +110,23 @@ pub struct Wait {
 }
 
 impl SignState {
-    /// Whether errors are to be JSON.
+    /// Whether `--json` was given, so that errors are printed as JSON too.
     pub fn json(&self) -> bool {
         match &self.action {
             Action::Show(Show { json, .. })
             | Action::Import(Import { json, .. })
             | Action::Wait(Wait { json, .. }) => *json,
-            // Its output is kept in a file: what is wrong belongs elsewhere.
+            // The output of `export` is redirected to a file, so errors must go to standard error.
             Action::Export(_) => false,
         }
     }
 
-    /// Does it.
+    /// Runs the chosen subcommand.
     pub fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::Show(Show { config, json }) => {
-                let config = configuration(config.as_deref())?;
-                let look = SignStateFile::look(&config.sign_dir).map_err(refused)?;
+                let config = Layers::read(config.as_deref())?.validate()?;
+                let look = SignStateFile::look(&config.sign_dir).map_err(sign_state_failure)?;
                 show(out, json, &look, &config.network)
             }
             Action::Export(Export { retire, config }) => export(out, retire, config.as_deref()),
@@ -135,19 +138,14 @@ impl SignState {
     }
 }
 
-/// The sign state of a key made just now: it has signed nothing, and need not listen before it does.
-pub fn begin(dir: &Path, network: &Network, key: PublicKey) -> Result<(), Failure> {
-    SignStateFile::begin(dir, network.id(), key).map(|_| ()).map_err(refused)
-}
-
 fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> Outcome {
-    let config = configuration(config)?;
+    let config = Layers::read(config)?.validate()?;
     let key = secret::read(&config.key)?.public();
     let opened = SignStateFile::open_held(&config.sign_dir, config.network.id(), key);
-    let mut guard = opened.map_err(refused_export)?;
+    let mut guard = opened.map_err(export_failure)?;
     let state = guard.state();
     if let ProtectionState::Unproven(reason) = state.protection {
-        // Moved elsewhere, it would look as if nothing were missing.
+        // An unproven state must not be exported: after the import it would look complete.
         if !(retire && reason == UnprovenReason::Retired) {
             return Err(
                 Failure::new(Exit::Failed, "unproven", reason.to_string()).action(advice(reason))
@@ -158,7 +156,7 @@ fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> Outcome {
     if retire {
         let protection = ProtectionState::Unproven(UnprovenReason::Retired);
         let retired = SignRecord::Correction(sign::SignState { protection, ..state });
-        guard.record(retired).map_err(refused_export)?;
+        guard.record(retired).map_err(export_failure)?;
         note("this node signs nothing any more, until `hypernode sign-state import` or `wait`");
     }
     out.line(document.to_json())?;
@@ -166,10 +164,10 @@ fn export(out: &mut Output, retire: bool, config: Option<&Path>) -> Outcome {
 }
 
 fn import(out: &mut Output, json: bool, config: Option<&Path>, file: Option<&Path>) -> Outcome {
-    let config = configuration(config)?;
+    let config = Layers::read(config)?.validate()?;
     let text = match file {
         Some(path) => file::read(path, DOCUMENT_MAX, "export")?,
-        None => file::standard_input(DOCUMENT_MAX)?,
+        None => file::read_stdin(DOCUMENT_MAX)?,
     };
     let key = secret::read(&config.key)?.public();
     let brought = Document::parse(&text)
@@ -179,8 +177,8 @@ fn import(out: &mut Output, json: bool, config: Option<&Path>, file: Option<&Pat
                 .action("nothing was changed; export again where this key was used last")
         })?;
     refuse_far_signatures(&brought, &config.network)?;
-    let mut guard =
-        SignStateFile::open(&config.sign_dir, config.network.id(), key).map_err(refused)?;
+    let mut guard = SignStateFile::open(&config.sign_dir, config.network.id(), key)
+        .map_err(sign_state_failure)?;
     let merged = guard.state().try_merged(&brought).map_err(|error| {
         Failure::new(Exit::Damaged, "signed_twice", "the two cannot be of one node")
             .because(&*error)
@@ -222,25 +220,25 @@ fn bad_export(why: &str) -> Failure {
 }
 
 fn wait(out: &mut Output, json: bool, config: Option<&Path>) -> Outcome {
-    let config = configuration(config)?;
+    let config = Layers::read(config)?.validate()?;
     let key = secret::read(&config.key)?.public();
     let (dir, id) = (&config.sign_dir, config.network.id());
     let mut guard = match SignStateFile::open(dir, id, key) {
         Err(SignStateError::Damaged { .. }) => {
-            let aside = SignStateFile::put_aside(dir).map_err(refused)?;
+            let aside = SignStateFile::put_aside(dir).map_err(sign_state_failure)?;
             note(format_args!("the damaged file is now {}", aside.display()));
             SignStateFile::open(dir, id, key)
         }
         opened => opened,
     }
-    .map_err(refused)?;
+    .map_err(sign_state_failure)?;
     let state = guard.state().waiting();
     record(&mut guard, state)?;
     finish(out, json, &guard, &config, key)
 }
 
 fn record(guard: &mut SignStateFile, state: sign::SignState) -> Result<(), Failure> {
-    guard.record(SignRecord::Correction(state)).map_err(refused)
+    guard.record(SignRecord::Correction(state)).map_err(sign_state_failure)
 }
 
 fn finish(
@@ -279,33 +277,20 @@ fn show(out: &mut Output, json: bool, look: &Look, network: &Network) -> Outcome
         }
     }
     let protection = state.protection;
-    let reason =
-        if let ProtectionState::Unproven(reason) = protection { Some(reason) } else { None };
+
     out.line(format_args!("state     {}: {protection}", document::word(protection)))?;
-    if let Some(reason) = reason {
+    if let ProtectionState::Unproven(reason) = protection {
         out.line(format_args!("          nothing is signed: {}", advice(reason)))?;
     }
     Ok(Exit::Done)
 }
 
-fn configuration(file: Option<&Path>) -> Result<Config, Failure> {
-    Layers::read(file)?.validate()
-}
-
 /// An export takes the lock, and may write. `show` does neither, so it rescues the sign state from a disk that cannot be written.
-fn refused_export(error: SignStateError) -> Failure {
+fn export_failure(error: SignStateError) -> Failure {
     match &error {
-        SignStateError::Io { source, .. } if !file_permissions::is_denied(source) => refused(error).action(
+        SignStateError::Io { source, .. } if !file_permissions::is_denied(source) => sign_state_failure(error).action(
             "stop the node for good, and save the output of `hypernode sign-state show --json`: it writes nothing, and `import` takes it",
         ),
-        _ => refused(error),
+        _ => sign_state_failure(error),
     }
-}
-
-fn refused(error: SignStateError) -> Failure {
-    let error = RunError::SignStateFile(error);
-    let exit = Exit::from_code(error.exit_code());
-    Failure::new(exit, error.code(), "the sign state cannot be used")
-        .because(&error)
-        .action(error.action())
 }

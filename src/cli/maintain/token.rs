@@ -4,13 +4,13 @@ use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::{self, Api};
-use crate::cli::input::config::Layers;
-use crate::cli::text::date;
-use crate::cli::text::output::{Output, note};
-use crate::cli::text::table::Table;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::{self, Api};
+use crate::base::input::config::Layers;
+use crate::base::text::date;
+use crate::base::text::output::{Output, note};
+use crate::base::text::table::Table;
 use crate::shell::disk::file_permissions;
 use crate::shell::disk::tokens::{self, TokenError, Tokens};
 use crate::shell::host::clock::SystemClock;
@@ -28,7 +28,6 @@ pub struct Token {
     pub action: Action,
 }
 
-/// What to do.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 pub enum Action {
@@ -104,15 +103,15 @@ pub struct Revoke {
     pub name: String,
 }
 
-/// Who has the tokens of a node.
-pub enum Keeper {
+/// Access to a node's tokens: through its API, or directly in their file.
+pub enum TokenStore {
     Node(Api),
-    /// The node is stopped.
+    /// The token file, which is used while the node is stopped.
     File(Tokens, Box<Layers>),
 }
 
 impl Token {
-    /// Whether errors are to be JSON.
+    /// Whether `--json` was given, so that errors are printed as JSON too.
     pub fn json(&self) -> bool {
         let (Action::New(New { json, .. })
         | Action::List(List { json, .. })
@@ -120,23 +119,22 @@ impl Token {
         *json
     }
 
-    /// Does it.
     pub fn run(self, out: &mut Output) -> Outcome {
         let (Action::New(New { api, config, json, .. })
         | Action::List(List { api, config, json })
         | Action::Revoke(Revoke { api, config, json, .. })) = &self.action;
-        let keeper = Keeper::choose(api.as_deref(), config.as_deref())?;
+        let store = TokenStore::choose(api.as_deref(), config.as_deref())?;
         match (&self.action, json) {
             (Action::New(New { write: true, write_data: true, .. }), _) => {
                 return Err(Failure::usage("--write and --write-data exclude each other")
                     .action("give --write-data, unless the token is to vote"));
             }
             (Action::New(new), true) => {
-                out.json("token", &keeper.add(&new.name, new.write, new.write_data)?)?;
+                out.json("token", &store.add(&new.name, new.write, new.write_data)?)?;
             }
             (Action::New(New { name, write, write_data, .. }), false) => {
-                let has_port = keeper.list()?.http.is_some();
-                let made = keeper.add(name, *write, *write_data)?;
+                let has_port = store.list()?.http.is_some();
+                let made = store.add(name, *write, *write_data)?;
                 if !has_port {
                     note(format_args!("this node has no HTTP port yet: {NO_PORT}"));
                 }
@@ -146,12 +144,12 @@ impl Token {
                 ));
                 out.line(made.token)?;
             }
-            (Action::List(_), true) => out.json("tokens", &keeper.list()?)?,
-            (Action::List(_), false) => print(&keeper.list()?.tokens, out)?,
+            (Action::List(_), true) => out.json("tokens", &store.list()?)?,
+            (Action::List(_), false) => print(&store.list()?.tokens, out)?,
             (Action::Revoke(Revoke { name, .. }), _) => {
-                keeper.revoke(name)?;
+                store.revoke(name)?;
                 match json {
-                    true => out.json("tokens", &keeper.list()?)?,
+                    true => out.json("tokens", &store.list()?)?,
                     false => out.line(format_args!("The token {name} is revoked."))?,
                 }
             }
@@ -160,37 +158,37 @@ impl Token {
     }
 }
 
-impl Keeper {
-    /// The running node, or else its file.
-    pub fn choose(api: Option<&Path>, config: Option<&Path>) -> Result<Keeper, Failure> {
+impl TokenStore {
+    /// Uses the API if the node is running, and the file otherwise.
+    pub fn choose(api: Option<&Path>, config: Option<&Path>) -> Result<TokenStore, Failure> {
         let node = Api::choose(api, config)?;
         node.require_local()?;
         if api.is_none() && node.version().is_err_and(|failure| failure.is("not_running")) {
             let layers = Layers::read(config)?;
-            return Ok(Keeper::File(Tokens::of(&layers.data_dir()), Box::new(layers)));
+            return Ok(TokenStore::File(Tokens::of(&layers.data_dir()), Box::new(layers)));
         }
-        Ok(Keeper::Node(node))
+        Ok(TokenStore::Node(node))
     }
 
     /// All tokens, and the port.
     pub fn list(&self) -> Result<TokensDocument, Failure> {
         match self {
-            Keeper::Node(api) => api.value("/v1/tokens"),
-            Keeper::File(tokens, layers) => {
+            TokenStore::Node(api) => api.value("/v1/tokens"),
+            TokenStore::File(tokens, layers) => {
                 let http = layers.http()?.map(|port| port.at);
                 Ok(TokensDocument { tokens: tokens.list().map_err(|it| failure(&it))?, http })
             }
         }
     }
 
-    /// Makes one.
+    /// Creates a token, and returns it with its secret.
     pub fn add(&self, name: &str, write: bool, write_data: bool) -> Result<NewToken, Failure> {
         let name = name.to_owned();
         match self {
-            Keeper::Node(api) => {
+            TokenStore::Node(api) => {
                 api::parse(&api.post("/v1/tokens", &TokenOrder::New { name, write, write_data })?)
             }
-            Keeper::File(tokens, _) => {
+            TokenStore::File(tokens, _) => {
                 let known = tokens::Token {
                     name,
                     write,
@@ -202,13 +200,12 @@ impl Keeper {
         }
     }
 
-    /// Ends one.
     pub fn revoke(&self, name: &str) -> Result<(), Failure> {
         match self {
-            Keeper::Node(api) => {
+            TokenStore::Node(api) => {
                 api.post("/v1/tokens", &TokenOrder::Revoke { name: name.to_owned() }).map(drop)
             }
-            Keeper::File(tokens, _) => tokens.revoke(name).map(drop).map_err(|it| failure(&it)),
+            TokenStore::File(tokens, _) => tokens.revoke(name).map(drop).map_err(|it| failure(&it)),
         }
     }
 }

@@ -1,4 +1,5 @@
-//! What `db export|import` and `archive push|restore` share: the node's database, progress, and the words for what came of it.
+//! What `db export|import` and `archive push|restore` share: access to the node's database,
+//! progress, and error messages.
 
 use std::io::{self, ErrorKind};
 use std::path::{Path, PathBuf};
@@ -11,35 +12,35 @@ use hypernode_core::types::clock::Height;
 use hypernode_core::types::key::PublicKey;
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::config::{Config, Layers};
-use crate::cli::input::file;
-use crate::cli::text::output::{Output, note, shown};
-use crate::cli::text::progress::Progress;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::config::{Config, Layers};
+use crate::base::input::file;
+use crate::base::text::output::{Output, note, shown};
+use crate::base::text::progress::Progress;
 use crate::shell::archive::error::ArchiveError;
 use crate::shell::archive::loader::{Loaded, Target};
 use crate::shell::archive::s3;
 use crate::shell::archive::source::Source;
-use crate::shell::disk::key_file;
-use crate::shell::disk::mount;
 use crate::shell::disk::sign_state_file::SignStateFile;
 use crate::shell::disk::store::{Snapshot, StoreError};
+use crate::shell::disk::{key_file, mount};
 use crate::shell::driver::RunError;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::client;
 
-/// The node whose database is meant.
+/// The node whose database is copied or restored.
 pub struct Node {
     pub config: Config,
     keep: Keep,
 }
 
+/// The result of an import or a restore.
 #[derive(Serialize)]
-struct Filled {
+pub struct Filled {
     seal: u64,
     height: Height,
-    /// Below it there are only blocks with records.
+    /// Below this height the database has only blocks with records.
     first_height: Height,
     replaced: Option<PathBuf>,
     replaced_states: Option<PathBuf>,
@@ -56,7 +57,8 @@ impl Node {
         Ok(Node { config: layers.validate()?, keep: layers.keep()? })
     }
 
-    /// Lets `work` copy it, whether it runs or not. `place` is what people call the export or the archive.
+    /// Gives `work` a read-only view of the database, whether or not the node runs. `place` names
+    /// the export or archive in error messages.
     pub fn copy<T>(
         &self,
         place: &str,
@@ -76,7 +78,7 @@ impl Node {
 
     fn database(&self) -> Result<Snapshot, Failure> {
         let dir = &self.config.data_dir;
-        if !file::is_there(&dir.join("chain/data.mdb"))? {
+        if !file::exists(&dir.join("chain/data.mdb"))? {
             let message = format!("there is no database in {}", dir.display());
             return Err(Failure::new(Exit::Missing, "database_missing", message)
                 .action("name the configuration of the node with --config"));
@@ -93,26 +95,29 @@ impl Node {
         })
     }
 
-    /// Its public key, if it has one yet.
+    /// The node's public key, if it has a key file yet.
     pub fn key(&self) -> Result<Option<PublicKey>, Failure> {
-        if !file::is_there(&self.config.key)? {
+        if !file::exists(&self.config.key)? {
             return Ok(None);
         }
-        let key = key_file::read_key(&self.config.key)
-            .map_err(|error| of_run("the key cannot be read", &RunError::Key(error)))?;
+        let key = key_file::read_key(&self.config.key).map_err(|error| {
+            Failure::from_run_error("the key cannot be read", &RunError::Key(error))
+        })?;
         Ok(Some(key.public()))
     }
 
-    /// Gives it a new database, and says what came of that. `source` is what people call the export or the archive.
+    /// Gives the node a new database, which `load` fills. `source` names the export or archive in
+    /// error messages.
     pub fn fill(
         &self,
-        (source, may_replace): (&str, bool),
-        (schema, json, out): (&str, bool, &mut Output),
+        source: &str,
+        may_replace: bool,
         load: impl FnOnce(&Target<'_>, &mut dyn FnMut(Height, Height)) -> Result<Loaded, ArchiveError>,
-    ) -> Outcome {
+    ) -> Result<Filled, Failure> {
         let Config { network, data_dir, sign_dir, bounds, .. } = &self.config;
-        mount::check(sign_dir, data_dir)
-            .map_err(|error| of_run("nothing is imported", &RunError::Unmounted(error)))?;
+        mount::check(sign_dir, data_dir).map_err(|error| {
+            Failure::from_run_error("nothing is imported", &RunError::Unmounted(error))
+        })?;
         let target = Target {
             network: Rc::new(network.clone()),
             data_dir,
@@ -127,7 +132,7 @@ impl Node {
             loaded.map_err(|error| failure(source, error))?;
         let vote = SignStateFile::look(sign_dir).ok().and_then(|look| look.state.vote);
         let voted_on = vote.map(|vote| vote.index).filter(|index| *index > sealed.index + 1);
-        let filled = Filled {
+        Ok(Filled {
             seal: sealed.index,
             height: sealed.height,
             first_height,
@@ -135,17 +140,15 @@ impl Node {
             replaced_states,
             missing_snapshots,
             voted_on,
-        };
-        match json {
-            true => out.json(schema, &filled)?,
-            false => filled.say(out)?,
-        }
-        Ok(Exit::Done)
+        })
     }
 }
 
 impl Filled {
-    fn say(&self, out: &mut Output) -> Result<(), Failure> {
+    pub fn print(&self, schema: &str, json: bool, out: &mut Output) -> Outcome {
+        if json {
+            return out.json(schema, self).map(|()| Exit::Done);
+        }
         let Filled { seal, height, first_height, .. } = self;
         out.line(format_args!(
             "The database is checked and in place: seal {seal}, height {height}. Start the node."
@@ -171,7 +174,7 @@ impl Filled {
         if !self.missing_snapshots.is_empty() {
             note(format_args!(
                 "the copy {}. The node fetches it from another member; if nobody has it, see \"Snapshots of programs\" in the manual",
-                lacks(&self.missing_snapshots)
+                describe_missing_snapshots(&self.missing_snapshots)
             ));
         }
         if let Some(index) = self.voted_on {
@@ -180,23 +183,23 @@ impl Filled {
                  see \"If all databases are lost\" in the manual"
             ));
         }
-        Ok(())
+        Ok(Exit::Done)
     }
 }
 
-/// When and where a copy gets the snapshots that it lacks.
-pub const GET_SNAPSHOTS: &str =
+/// The end of the advice on how to make a copy that has all snapshots.
+pub const SNAPSHOT_ADVICE: &str =
     "while the node runs and reaches the other members, or at a member that runs the program";
 
 /// The rest of a sentence about a copy that lacks the snapshots of these topics.
-pub fn lacks(topics: &[String]) -> String {
+pub fn describe_missing_snapshots(topics: &[String]) -> String {
     format!(
         "is not whole: {} cannot be rebuilt from it, because old calls were pruned and the newest snapshot is missing",
         topics.join(", ")
     )
 }
 
-/// Shows how far the work is.
+/// Returns a callback that shows progress as a percentage of the blocks.
 pub fn progress(verb: &'static str) -> impl FnMut(Height, Height) {
     let (mut line, mut shown) = (Progress::new(), None);
     move |at: Height, end: Height| {
@@ -207,7 +210,7 @@ pub fn progress(verb: &'static str) -> impl FnMut(Height, Height) {
     }
 }
 
-/// `place` is what people call the export or the archive.
+/// Converts an archive error into a failure with advice. `place` names the export or archive.
 pub fn failure(place: &str, error: ArchiveError) -> Failure {
     let refused = |code, why: String, action| refusal(place, code, &why, action);
     match error {
@@ -224,7 +227,7 @@ pub fn failure(place: &str, error: ArchiveError) -> Failure {
             "take another copy, or make a new one in another place",
         ),
         ArchiveError::NoExport(start) => {
-            let (what, action) = what_else(&start);
+            let (what, action) = guess_file_type(&start);
             refused("no_export", format!("is {what}"), action)
         }
         ArchiveError::WindowTooLarge => refused(
@@ -264,7 +267,7 @@ pub fn failure(place: &str, error: ArchiveError) -> Failure {
         .action("give the same command again"),
         ArchiveError::ProgramRuns(dir) => program_runs(&dir),
         ArchiveError::Programs(path, error) => {
-            file::refused("file", format!("{} cannot be changed", path.display()), &error)
+            file::io_failure("file", format!("{} cannot be changed", path.display()), &error)
         }
         ArchiveError::Unmounted { point, known_from } => {
             unmounted_failure(place, &point, known_from)
@@ -314,8 +317,9 @@ fn unmounted_failure(place: &str, point: &Path, known_from: Option<PathBuf>) -> 
     Failure::new(Exit::Later, "archive_disk", message).action(format!("mount it; {otherwise}"))
 }
 
-/// What a file that begins so may be, and what to do.
-fn what_else(start: &[u8]) -> (&'static str, &'static str) {
+/// Guesses from its first bytes what a file is that is not an export. Returns a description and an
+/// advice.
+fn guess_file_type(start: &[u8]) -> (&'static str, &'static str) {
     match start {
         [] => ("empty", "export it again, and look at the exit code"),
         [0x1f, 0x8b, ..] | [0xfd, b'7', ..] | [b'B', b'Z', ..] | [b'P', b'K', ..] => {
@@ -350,7 +354,7 @@ fn file_failure(place: &str, error: &io::Error) -> Failure {
             "storage",
             "mount it for writing; a service needs it in ReadWritePaths",
         ),
-        _ => file::refused("file", place.to_owned(), error),
+        _ => file::io_failure("file", place.to_owned(), error),
     }
 }
 
@@ -395,12 +399,6 @@ fn server_failure(place: &str, status: u16, code: &str, message: &str) -> Failur
 
 fn store_failure(error: StoreError) -> Failure {
     let is_running = matches!(error, StoreError::Locked { .. });
-    let failure = of_run("the database cannot be used", &RunError::Store(error));
+    let failure = Failure::from_run_error("the database cannot be used", &RunError::Store(error));
     if is_running { failure.action("stop the node first") } else { failure }
-}
-
-fn of_run(message: &str, error: &RunError) -> Failure {
-    Failure::new(Exit::from_code(error.exit_code()), error.code(), message)
-        .because(error)
-        .action(error.action())
 }

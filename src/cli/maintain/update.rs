@@ -1,61 +1,22 @@
-//! `update`: new versions of hypernode, from publishers whom the owner of the machine trusts (`docs/internals/boards.md`).
-//!
-//! A release is a directory with packages for boards, `release.toml`, which describes them, and signatures of that file. Any web
-//! server, disk or USB stick can hold it, because nothing about the place is trusted. What counts is that most of the publishers
-//! whose keys are in the settings have signed. So we read in this order, and each step trusts only what the step before has
-//! proven: the signatures, then the description, then the package, whose size and hash the description gives.
-//!
-//! A board that nobody looks after installs it by itself (`apply`): when it is its turn among the members (`turn`), and only for
-//! good if the node is healthy with it (`trial`).
+//! `update`: the arguments and output of the updater (`services::update`).
 
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::file;
-use crate::cli::text::output::{Output, note};
-use crate::shell::disk::sign_state_file::page;
-use crate::shell::disk::store;
-use crate::shell::host::clock::SystemClock;
-use apply::{Apply, Pause, Resume, Rollback};
-use machine::Machine;
-use memory::Memory;
-use release::{Package, Release, Urgency};
-use settings::{Policy, Settings};
-use show::Status;
-use source::Source;
+use crate::base::exit::Exit;
+use crate::base::failure::Outcome;
+use crate::base::text::duration::words;
+use crate::base::text::output::{Output, note};
+use crate::services::update::memory::{Memory, Rejected, Waiting};
+use crate::services::update::release::{Release, Urgency};
+use crate::services::update::settings::{Policy, Settings};
+use crate::services::update::source::Source;
+use crate::services::update::trial::{CHECKS_MAX, Step, Trial};
+use crate::services::update::{VerifiedRelease, apply, install, status};
 
-mod apply;
-mod judge;
-mod machine;
-mod memory;
-mod package;
-pub mod release;
-pub mod settings;
-mod show;
-mod source;
-mod system;
-mod trial;
-mod turn;
-pub mod version;
-
-/// What the owner of this machine should know about updates, one sentence for each thing.
-pub fn news() -> Vec<String> {
-    let Ok(Memory { waiting, rejected, .. }) = Memory::read() else { return Vec::new() };
-    let is_asked = Settings::read(None).is_ok_and(|settings| settings.policy == Policy::Notify);
-    let waiting = waiting.and_then(|waiting| waiting.version).filter(|_| is_asked);
-    let waiting = waiting.map(|version| {
-        format!("hypernode {version} is there. To install it: sudo hypernode update apply")
-    });
-    let rejected = rejected.map(|rejected| {
-        let (version, why) = (rejected.version, rejected.why);
-        format!("hypernode {version} did not work here, and the version before runs again: {why}.")
-    });
-    waiting.into_iter().chain(rejected).collect()
-}
+pub use crate::services::update::{news, release, settings, version};
 
 /// Get newer versions of hypernode from publishers that you trust, by hand or by themselves.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -65,7 +26,7 @@ pub struct Update {
     pub action: Action,
 }
 
-/// What to do.
+/// The subcommands of `update`.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 pub enum Action {
@@ -76,6 +37,19 @@ pub enum Action {
     Rollback(Rollback),
     Pause(Pause),
     Resume(Resume),
+}
+
+/// Say which version runs, whether a newer one waits or is on trial, and which one did not work here.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "status")]
+pub struct Status {
+    /// file with the publishers' keys; /etc/hypernode-update.toml otherwise
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
 }
 
 /// Say whether there is a newer version, and whether its publishers have signed it.
@@ -117,9 +91,41 @@ pub struct Download {
     pub json: bool,
 }
 
+/// Install a newer version. If the node is not healthy with it within half an hour, the version from before comes back.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "apply")]
+pub struct Apply {
+    /// file with the publishers' keys; /etc/hypernode-update.toml otherwise
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// where the release is, instead of the place in that file: https://… or a directory
+    #[argh(option)]
+    pub source: Option<Source>,
+
+    /// only if the settings allow it and it is this node's turn among the members: what the timer does
+    #[argh(switch)]
+    pub unattended: bool,
+}
+
+/// Go back to the version before the last update, and do not install that update again.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "rollback")]
+pub struct Rollback {}
+
+/// Install nothing by itself until `update resume`.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "pause")]
+pub struct Pause {}
+
+/// Install updates by itself again.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "resume")]
+pub struct Resume {}
+
 #[derive(Serialize)]
 struct Report<'a> {
-    /// Of this program.
+    /// The version of this program.
     version: version::Version,
     /// Whether the release is newer than this program.
     newer: bool,
@@ -137,7 +143,7 @@ struct Described<'a> {
 }
 
 impl Update {
-    /// Whether errors are to be JSON.
+    /// Whether `--json` was given, so that errors are printed as JSON too.
     pub fn json(&self) -> bool {
         match &self.action {
             Action::Check(Check { json, .. })
@@ -147,67 +153,28 @@ impl Update {
         }
     }
 
-    /// Does it.
+    /// Runs the chosen subcommand.
     pub fn run(self, out: &mut Output) -> Outcome {
-        match self.action {
-            Action::Check(check) => check.run(out),
-            Action::Download(download) => download.run(out),
-            Action::Status(status) => status.run(out),
-            Action::Apply(apply) => apply.run(out),
-            Action::Rollback(rollback) => rollback.run(out),
-            Action::Pause(pause) => pause.run(out),
-            Action::Resume(resume) => resume.run(out),
-        }
-    }
-}
-
-/// A release that the publishers have signed, and where its packages are.
-struct Found {
-    release: Release,
-    /// The description and its signatures, as they came.
-    texts: [String; 2],
-    source: Source,
-    machine: Machine,
-    settings: Settings,
-}
-
-impl Found {
-    fn look(settings: &Settings, source: Option<Source>) -> Result<Found, Failure> {
-        let source = source.unwrap_or_else(|| settings.source.clone());
-        let text = source.text(release::FILE, release::FILE_MAX)?;
-        let signatures = source.text(release::SIGNATURES, release::SIGNATURES_MAX)?;
-        let release = Release::read(&text, &signatures, &settings.keys).map_err(refused)?;
-        let formats = [page::FORMAT, store::FORMAT];
-        let (now, installed) =
-            (SystemClock::start().now().wall, Memory::read().unwrap_or_default().sequence);
-        let machine = Machine::this(settings.channel.clone(), formats, now, installed);
-        let settings = settings.clone();
-        Ok(Found { release, texts: [text, signatures], source, machine, settings })
-    }
-
-    /// The package for this machine, if the release is newer than this program.
-    fn package(&self) -> Result<Option<&Package>, Failure> {
-        self.machine.package(&self.release).map_err(refused)
-    }
-
-    /// Puts the description and its signatures into a directory.
-    fn keep_description(&self, dir: &Path) -> Result<(), Failure> {
-        for (name, text) in [release::FILE, release::SIGNATURES].iter().zip(&self.texts) {
-            file::replace(&dir.join(name), text.as_bytes(), 0o644)?;
-        }
-        Ok(())
-    }
-
-    fn report(&self, newer: bool, package: Option<PathBuf>) -> Report<'_> {
-        let Release { version, sequence, channel, urgency, .. } = &self.release;
-        let (version, sequence, urgency) = (*version, *sequence, *urgency);
-        let release = Described { version, sequence, channel, urgency };
-        Report { version: self.machine.version, newer, release, package }
-    }
-
-    /// What there is to say when the release is no newer.
-    fn nothing_newer(&self) -> String {
-        format!("this is hypernode {}, and there is no newer version", self.machine.version)
+        let text = match self.action {
+            Action::Check(check) => return check.run(out),
+            Action::Download(download) => return download.run(out),
+            Action::Status(status) => return status.run(out),
+            Action::Apply(Apply { config, source, unattended }) => {
+                apply::run(config.as_deref(), source, unattended)?
+            }
+            Action::Rollback(_) => {
+                format!("hypernode {} is installed again", install::roll_back()?)
+            }
+            Action::Pause(_) => {
+                apply::set_paused(true)?;
+                "no update is installed by itself, until `sudo hypernode update resume`".to_owned()
+            }
+            Action::Resume(_) => {
+                apply::set_paused(false)?;
+                "updates are installed again".to_owned()
+            }
+        };
+        out.line(text).map(|()| Exit::Done)
     }
 }
 
@@ -218,10 +185,10 @@ impl Check {
         };
         let config = option("config", self.config.as_ref().map(|it| it.display().to_string()));
         let source = option("source", self.source.as_ref().map(Source::to_string));
-        let found = Found::look(&Settings::read(self.config.as_deref())?, self.source)?;
+        let found = VerifiedRelease::fetch(&Settings::read(self.config.as_deref())?, self.source)?;
         let is_newer = found.package()?.is_some();
         if self.json {
-            out.json("update.check", &found.report(is_newer, None))?;
+            out.json("update.check", &report(&found, is_newer, None))?;
             return Ok(Exit::Done);
         }
         if !is_newer {
@@ -247,24 +214,17 @@ impl Check {
 
 impl Download {
     fn run(self, out: &mut Output) -> Outcome {
-        let found = Found::look(&Settings::read(self.config.as_deref())?, self.source)?;
-        let wanted = found.package();
-        let path = match &wanted {
-            Ok(Some(package)) => Some(package::download(package, &found.source, &self.dir)?),
-            Ok(None) | Err(_) => None,
-        };
-        // Also if it must not be installed: `update status` says why.
-        found.keep_description(&self.dir)?;
-        wanted?;
-        let Some(path) = path else {
+        let found = VerifiedRelease::fetch(&Settings::read(self.config.as_deref())?, self.source)?;
+
+        let Some(path) = found.download(&self.dir)? else {
             match self.json {
-                true => out.json("update.download", &found.report(false, None))?,
+                true => out.json("update.download", &report(&found, false, None))?,
                 false => out.line(found.nothing_newer())?,
             }
             return Ok(Exit::Done);
         };
         if self.json {
-            out.json("update.download", &found.report(true, Some(path)))?;
+            out.json("update.download", &report(&found, true, Some(path)))?;
             return Ok(Exit::Done);
         }
         out.line(path.display())?;
@@ -274,7 +234,106 @@ impl Download {
     }
 }
 
-/// A release that must not be installed here.
-fn refused(why: release::Refusal) -> Failure {
-    Failure::new(Exit::Failed, why.code(), why.to_string()).action(why.action())
+impl Status {
+    fn run(self, out: &mut Output) -> Outcome {
+        let report = status::Report::collect(self.config.as_deref())?;
+        match self.json {
+            true => out.json("update.status", &report)?,
+            false => out.line(status_text(&report))?,
+        }
+        Ok(if report.problem.is_some() || report.is_stale() { Exit::Failed } else { Exit::Done })
+    }
+}
+
+fn report(found: &VerifiedRelease, newer: bool, package: Option<PathBuf>) -> Report<'_> {
+    let Release { version, sequence, channel, urgency, .. } = &found.release;
+    let (version, sequence, urgency) = (*version, *sequence, *urgency);
+    let release = Described { version, sequence, channel, urgency };
+    Report { version: found.machine.version, newer, release, package }
+}
+
+fn status_text(report: &status::Report) -> String {
+    let installed = match report.installed {
+        Some(version) => format!("hypernode {version}"),
+        None => "there is no /usr/bin/hypernode that answers".to_owned(),
+    };
+    let running = match &report.running {
+        Some(version) => format!("hypernode {version}"),
+        None => report.no_answer.clone().unwrap_or_default(),
+    };
+    let policy = match report.policy {
+        None if report.problem.is_some() => "none, until the settings are corrected",
+        None => "no publisher is trusted: there is no /etc/hypernode-update.toml",
+        Some(_) if report.paused => "paused, until `sudo hypernode update resume`",
+        Some(Policy::Auto) => "installed by themselves",
+        Some(Policy::Notify) => "only announced in the log",
+        Some(Policy::Off) => "off",
+    };
+    let mut lines =
+        vec![("installed", installed), ("running", running), ("updates", policy.to_owned())];
+    if let Some(Trial { version, before, step, count, .. }) = &report.trial {
+        lines.push(("trial", match step {
+            Step::Install => format!("hypernode {version} is being installed"),
+            Step::Watch => format!("hypernode {version}: the node is watched, look {count} of about {CHECKS_MAX}"),
+            Step::GoBack => format!("hypernode {before} is being put back"),
+            Step::Compare => format!("hypernode {before} is back: the node is watched with it, look {count} of about {CHECKS_MAX}"),
+        }));
+    }
+    if report.policy.is_some() {
+        lines.push((
+            "fetched",
+            match report.fetched_ms {
+                Some(ms) => format!("{} ago", words(ms)),
+                None => "never yet; `hypernode update check` tries it now".to_owned(),
+            },
+        ));
+    }
+    // A release that was installed by hand is no longer waiting.
+    let waits = |it: &&Waiting| report.trial.is_none() && it.version > report.installed;
+    let waiting = report.waiting.as_ref().filter(waits);
+    if let Some(Waiting { version: Some(version), why, .. }) = waiting {
+        lines.push(("waiting", format!("hypernode {version}: {why}")));
+    }
+    if let Some(Rejected { version, why, .. }) = &report.rejected {
+        lines.push(("rejected", format!("hypernode {version}: {why}")));
+    }
+    if let Some(problem) = &report.problem {
+        lines.push(("problem", problem.message().to_owned()));
+    }
+    if let Some(ms) = report.silent_ms.filter(|_| report.is_stale()) {
+        lines.push((
+            "problem",
+            format!(
+                "no release could be fetched for {}: look at the source in the settings",
+                words(ms)
+            ),
+        ));
+    }
+    let lines: Vec<String> = lines.iter().map(|(name, text)| format!("{name:<10}{text}")).collect();
+    lines.join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::services::update::status::STALE_MS;
+
+    #[test]
+    fn source_that_has_never_answered_is_a_problem_after_two_days() {
+        let report = |silent_ms| status::Report {
+            installed: None,
+            running: None,
+            no_answer: None,
+            policy: Some(Policy::Auto),
+            paused: false,
+            trial: None,
+            waiting: None,
+            rejected: None,
+            fetched_ms: None,
+            silent_ms: Some(silent_ms),
+            problem: None,
+        };
+        assert!(!status_text(&report(STALE_MS)).contains("problem"));
+        assert!(status_text(&report(STALE_MS + 1)).contains("no release could be fetched for 2 d"));
+    }
 }

@@ -5,17 +5,16 @@ use std::path::PathBuf;
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::name::Name;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
-use crate::cli::input::host_name::typed;
-use crate::cli::text::output::Output;
-use crate::cli::text::repeat::repeat;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::input::host_name::parse_name;
+use crate::base::text::output::Output;
+use crate::base::text::repeat::repeat;
 use crate::shell::http::document::WantedDecision;
 use vote::Ballot;
 
 mod gone;
-mod hosts;
 mod list;
 mod vote;
 mod work;
@@ -130,7 +129,7 @@ pub struct Rename {
     pub member: String,
 
     /// its new name
-    #[argh(positional, from_str_fn(typed))]
+    #[argh(positional, from_str_fn(parse_name))]
     pub name: Name,
 }
 
@@ -188,7 +187,7 @@ pub struct Upgrade {
 }
 
 impl Members {
-    /// Prints them, or votes.
+    /// Lists the members, or casts a vote.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         if self.hosts {
@@ -197,7 +196,7 @@ impl Members {
                     "--hosts stands alone; `members --json` has the same addresses",
                 ));
             }
-            out.line(hosts::text(&api.value("/v1/members")?))?;
+            out.line(list::hosts_file(&api.value("/v1/members")?))?;
             return Ok(Exit::Done);
         }
         let Some(vote) = self.vote else {

@@ -7,13 +7,13 @@ use hypernode_core::monitor::outages::{Cause, Outage};
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
-use crate::cli::text::date::{self, to_second};
-use crate::cli::text::duration::{self, words};
-use crate::cli::text::output::{Output, note};
-use crate::cli::text::table::Table;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::text::date::{self, to_second};
+use crate::base::text::duration::{self, words};
+use crate::base::text::output::{Output, note};
+use crate::base::text::table::Table;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{OutageDocument, OutagesDocument, UndecidedDocument};
 
@@ -83,7 +83,7 @@ impl Outages {
     }
 }
 
-/// The request for these outages.
+/// The API path that lists the outages of a member, or of all members.
 pub(super) fn path(member: Option<&str>, since: Option<Since>) -> String {
     let seconds = match since {
         None => 0,
@@ -98,13 +98,13 @@ pub(super) fn path(member: Option<&str>, since: Option<Since>) -> String {
     format!("/v1/outages?{}", query.finish())
 }
 
-/// A part of the time as people read it.
+/// Formats a fraction as a percentage with at most one decimal.
 pub(super) fn percent(part: f32) -> String {
     format!("{} %", format!("{:.1}", part * 100.0).trim_end_matches(".0"))
 }
 
 fn since(text: &str) -> Result<Since, String> {
-    let time = date::span(text).map(|(start, _)| Since::UnixTime(start));
+    let time = date::parse_span(text).map(|(start, _)| Since::UnixTime(start));
     time.or_else(|| duration::parse(text).ok().map(|ago| Since::Ago(ago.as_secs()))).ok_or_else(
         || format!("{text:?} is no day such as 2026-12-01, and no duration such as 6h or 7d"),
     )
@@ -161,7 +161,7 @@ fn describe_undecided(it: &UndecidedDocument) -> String {
     }
 }
 
-/// To the second below an hour.
+/// Formats a duration. Below an hour it is exact to the second.
 fn length(ms: u64) -> String {
     match seconds(ms) {
         seconds @ 0..60 => format!("{seconds} s"),
@@ -170,7 +170,7 @@ fn length(ms: u64) -> String {
     }
 }
 
-/// Rounded, but never to nothing.
+/// Rounds milliseconds to seconds, and gives at least 1.
 fn seconds(ms: u64) -> u64 {
     (ms.saturating_add(500) / 1000).max(1)
 }

@@ -10,11 +10,11 @@ use hypernode_core::types::checkpoint::Registered;
 use hypernode_core::types::network::Network;
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::choice;
-use crate::cli::input::config::Layers;
-use crate::cli::text::output::Output;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::config::Layers;
+use crate::base::input::network_file;
+use crate::base::text::output::Output;
 use colors::Colors;
 use explain::Explain;
 use feed::Feed;
@@ -36,7 +36,6 @@ pub struct Registry {
     pub action: Action,
 }
 
-/// What to do with it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 pub enum Action {
@@ -47,7 +46,7 @@ pub enum Action {
     Colors(Colors),
 }
 
-/// A registered HN.
+/// A registered member, as it is printed.
 #[derive(Debug, Serialize)]
 struct RegisteredRow {
     address: Address,
@@ -59,7 +58,7 @@ struct RegisteredRow {
 }
 
 impl Registry {
-    /// Whether errors are to be JSON.
+    /// Whether `--json` was given, so that errors are printed as JSON too.
     pub fn json(&self) -> bool {
         match &self.action {
             Action::Explain(Explain { json, .. })
@@ -70,7 +69,6 @@ impl Registry {
         }
     }
 
-    /// Does it.
     pub fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::Explain(explain) => explain.run(out),
@@ -96,8 +94,11 @@ impl RegisteredRow {
 }
 
 /// The ledger to read, and the network whose rules count. A ledger from the node's configuration comes with that node's network.
-fn source_of(ledger: Option<&Path>, network: Option<&str>) -> Result<(PathBuf, Network), Failure> {
-    let named = network.map(choice::load).transpose()?;
+fn ledger_and_network(
+    ledger: Option<&Path>,
+    network: Option<&str>,
+) -> Result<(PathBuf, Network), Failure> {
+    let named = network.map(network_file::load).transpose()?;
     if let Some(path) = ledger {
         return Ok((path.to_owned(), named.unwrap_or_else(Network::main)));
     }

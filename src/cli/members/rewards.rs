@@ -10,21 +10,21 @@ use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::pow::PowAddress;
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
-use crate::cli::text::date;
-use crate::cli::text::number::whole;
-use crate::cli::text::output::{Output, note};
-use crate::cli::text::table::Table;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::text::date;
+use crate::base::text::number::whole;
+use crate::base::text::output::{Output, note};
+use crate::base::text::table::Table;
 use crate::shell::http::document::{FigureDocument, FiguresDocument, PeriodDocument};
 
 /// Amounts have eight decimals, as on the PoW ledger.
 const DECIMALS: usize = 8;
-/// What is shared if nothing else is said: the result is in percent.
-const HUNDRED: u64 = 100 * 10_u64.pow(8);
+/// The default amount is 100, so that the shares read as percentages.
+const DEFAULT_AMOUNT: u64 = 100 * 10_u64.pow(8);
 
-const BY_DAYS: &str = "this time is pruned, so whole days are counted: a node that keeps all blocks may get other amounts";
+const PRUNED_WARNING: &str = "this time is pruned, so whole days are counted: a node that keeps all blocks may get other amounts";
 
 /// Share a sum among the members: by weight, and by the rounds in which each was there. All nodes compute the same amounts.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -39,15 +39,15 @@ pub struct Rewards {
     pub api: Option<PathBuf>,
 
     /// first round that counts, or first day in UTC, as in 2026-12-01
-    #[argh(option, from_str_fn(limit))]
-    pub from: Limit,
+    #[argh(option, from_str_fn(parse_bound))]
+    pub from: PeriodBound,
 
     /// last round that counts, or last day; it must be sealed
-    #[argh(option, from_str_fn(limit))]
-    pub to: Limit,
+    #[argh(option, from_str_fn(parse_bound))]
+    pub to: PeriodBound,
 
     /// what is shared, such as 1250.5; 100 otherwise, so that the shares are in percent
-    #[argh(option, from_str_fn(amount), default = "HUNDRED")]
+    #[argh(option, from_str_fn(amount), default = "DEFAULT_AMOUNT")]
     pub amount: u64,
 
     /// print lines with commas, for spreadsheets and programs that pay
@@ -61,15 +61,15 @@ pub struct Rewards {
 
 /// One end of a period. A round belongs to the day on which it begins. Times are Unix seconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Limit {
+pub enum PeriodBound {
     Round(u64),
-    /// From its first second to the first one after it. The two are equal for a moment.
+    /// The start and the exclusive end of a day. For a point in time the two are equal.
     Time(u64, u64),
 }
 
 #[derive(Serialize)]
 struct Answer {
-    /// The rounds that were counted.
+    /// The first round that was counted.
     from: Round,
     to: Round,
     amount: String,
@@ -82,18 +82,18 @@ struct Reward {
     address: String,
     /// Null where there is no PoW ledger, and for founders.
     reward_address: Option<String>,
-    /// In how many rounds it was there.
+    /// The number of rounds in which the member was present.
     rounds: u64,
     amount: String,
 }
 
 impl Rewards {
-    /// Prints who gets how much.
     pub fn run(self, out: &mut Output) -> Outcome {
         let is_reversed = match (self.from, self.to) {
-            (Limit::Round(from), Limit::Round(to)) => from > to,
-            (Limit::Time(since, _), Limit::Time(_, until)) => since >= until,
-            (Limit::Round(_), Limit::Time(..)) | (Limit::Time(..), Limit::Round(_)) => false,
+            (PeriodBound::Round(from), PeriodBound::Round(to)) => from > to,
+            (PeriodBound::Time(since, _), PeriodBound::Time(_, until)) => since >= until,
+            (PeriodBound::Round(_), PeriodBound::Time(..))
+            | (PeriodBound::Time(..), PeriodBound::Round(_)) => false,
         };
         if is_reversed {
             return Err(Failure::usage("--from is after --to"));
@@ -103,21 +103,21 @@ impl Rewards {
         }
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let first = match self.from {
-            Limit::Round(round) => format!("from={round}"),
-            Limit::Time(since, _) => format!("since={since}"),
+            PeriodBound::Round(round) => format!("from={round}"),
+            PeriodBound::Time(since, _) => format!("since={since}"),
         };
         let last = match self.to {
-            Limit::Round(round) => format!("to={round}"),
-            Limit::Time(_, until) => format!("until={until}"),
+            PeriodBound::Round(round) => format!("to={round}"),
+            PeriodBound::Time(_, until) => format!("until={until}"),
         };
         let PeriodDocument { figures, left, by_days } =
             api.value(&format!("/v1/figures?{first}&{last}&left=1"))?;
         let FiguresDocument { from, to, rounds, members } = figures;
         let members = payees(members, left);
-        by_days.then(|| note(BY_DAYS));
+        by_days.then(|| note(PRUNED_WARNING));
         let is_quiet = api.status().is_ok_and(|it| it.beats.is_some_and(|it| it.beat_rounds > 1));
         if from > to || is_quiet && rounds == 0 {
-            return Err(nothing_counts(from > to, is_quiet));
+            return Err(empty_period_failure(from > to, is_quiet));
         }
         let shares: Vec<u64> = members.iter().map(|member| member.shares).collect();
         if shares.iter().all(|share| *share == 0) {
@@ -130,13 +130,13 @@ impl Rewards {
             address: member.address,
             reward_address: member.reward,
             rounds: member.rounds,
-            amount: text(amount),
+            amount: format_amount(amount),
         });
         let mut rewards: Vec<Reward> = rewards.collect();
         rewards.sort_by_key(|reward| (reward.name, reward.address.clone()));
         warn_of_missing_addresses(&mut rewards);
         if self.json {
-            out.json("rewards", &Answer { from, to, amount: text(self.amount), rewards })?;
+            out.json("rewards", &Answer { from, to, amount: format_amount(self.amount), rewards })?;
         } else if self.csv {
             out.line("name,address,reward_address,rounds,amount")?;
             for Reward { name, address, reward_address, rounds, amount } in &rewards {
@@ -153,7 +153,7 @@ impl Rewards {
             let counted = if is_quiet { "are beats with blocks" } else { "have blocks" };
             out.line(format_args!(
                 "{} shared for rounds {from} to {to}, of which {rounds} {counted}\n\n{}",
-                text(self.amount),
+                format_amount(self.amount),
                 table.text()
             ))?;
         }
@@ -162,7 +162,7 @@ impl Rewards {
 }
 
 /// Why a period has no figures: it has no seal of its own, or the network is quiet and the period has no beat.
-fn nothing_counts(is_sealed_together: bool, is_quiet: bool) -> Failure {
+fn empty_period_failure(is_sealed_together: bool, is_quiet: bool) -> Failure {
     let code = if is_sealed_together { "sealed_together" } else { "nobody" };
     if is_quiet {
         let message = "only beats count for rewards, and these rounds have no beat with blocks";
@@ -173,7 +173,8 @@ fn nothing_counts(is_sealed_together: bool, is_quiet: bool) -> Failure {
         .action("begin earlier: the seal counts for all of them")
 }
 
-/// One entry for each member and reward address, by address. Who has left without being heard is no payee.
+/// Merges the figures into one entry for each member and reward address. Former members that were
+/// never present are left out.
 fn payees(members: Vec<FigureDocument>, left: Vec<FigureDocument>) -> Vec<FigureDocument> {
     let mut payees: BTreeMap<_, FigureDocument> = BTreeMap::new();
     for member in members.into_iter().chain(left.into_iter().filter(|it| it.rounds > 0)) {
@@ -188,7 +189,7 @@ fn payees(members: Vec<FigureDocument>, left: Vec<FigureDocument>) -> Vec<Figure
     payees.into_values().collect()
 }
 
-/// Says who cannot be paid by this list, and leaves its address empty. The others' lines stay as they are.
+/// Warns about members without a usable reward address, and leaves their address empty.
 fn warn_of_missing_addresses(rewards: &mut [Reward]) {
     // On a network without a PoW ledger nobody has such an address.
     let has_addresses = rewards.iter().any(|reward| reward.reward_address.is_some());
@@ -207,16 +208,16 @@ fn warn_of_missing_addresses(rewards: &mut [Reward]) {
 }
 
 /// A round, a day or a moment from its text.
-fn limit(text: &str) -> Result<Limit, String> {
+fn parse_bound(text: &str) -> Result<PeriodBound, String> {
     if let Ok(round) = whole(text) {
-        return Ok(Limit::Round(round));
+        return Ok(PeriodBound::Round(round));
     }
-    let (since, until) = date::span(text).ok_or_else(|| {
+    let (since, until) = date::parse_span(text).ok_or_else(|| {
         format!(
             "{text:?} is no round, and no date in UTC such as 2026-12-01 or \"2026-12-01 18:00\""
         )
     })?;
-    Ok(Limit::Time(since, until))
+    Ok(PeriodBound::Time(since, until))
 }
 
 /// Splits a sum in these proportions so that the parts add up to it exactly. What is left over after rounding down goes, one unit each, to
@@ -238,7 +239,7 @@ fn split(total: u64, shares: &[u64]) -> Vec<u64> {
     parts
 }
 
-/// An amount from its text, in its smallest units.
+/// Parses a decimal amount into its smallest units.
 fn amount(text: &str) -> Result<u64, String> {
     let (coins, decimals) = text.split_once('.').unwrap_or((text, "0"));
     let error = || {
@@ -253,8 +254,8 @@ fn amount(text: &str) -> Result<u64, String> {
     units.filter(|units| *units > 0).ok_or_else(error)
 }
 
-/// An amount as text.
-fn text(units: u64) -> String {
+/// Formats an amount with all eight decimals.
+fn format_amount(units: u64) -> String {
     let coin = 10_u64.pow(8);
     format!("{}.{:0DECIMALS$}", units / coin, units % coin)
 }
@@ -267,7 +268,7 @@ mod tests {
     fn parts_add_up_to_the_sum() {
         assert_eq!(split(100, &[1, 1, 1]), [34, 33, 33]);
         assert_eq!(split(10, &[0, 3, 1]), [0, 8, 2]);
-        for total in [1, 7, HUNDRED, u64::MAX] {
+        for total in [1, 7, DEFAULT_AMOUNT, u64::MAX] {
             for shares in
                 [vec![1], vec![1, 2, 3, 5, 7, 11], vec![u64::MAX, 1, u64::MAX / 3], vec![5; 499]]
             {
@@ -280,14 +281,14 @@ mod tests {
     #[test]
     fn period_ends_at_a_round_a_day_or_a_moment() {
         let (day, six) = (1_796_083_200, 1_796_148_000);
-        assert_eq!(limit("2026"), Ok(Limit::Round(2026)));
-        assert_eq!(limit("2026-12-01"), Ok(Limit::Time(day, day + 86_400)));
+        assert_eq!(parse_bound("2026"), Ok(PeriodBound::Round(2026)));
+        assert_eq!(parse_bound("2026-12-01"), Ok(PeriodBound::Time(day, day + 86_400)));
         for text in ["2026-12-01 18:00", "2026-12-01T18:00:00Z", "2026-12-01 18:00:00+00:00"] {
-            assert_eq!(limit(text), Ok(Limit::Time(six, six)), "{text}");
+            assert_eq!(parse_bound(text), Ok(PeriodBound::Time(six, six)), "{text}");
         }
         for bad in ["", "-1", "2026-02-30", "1.12.2026", "2026-12-01T18:00:00+01:00", "1969-01-01"]
         {
-            assert!(limit(bad).is_err(), "{bad:?}");
+            assert!(parse_bound(bad).is_err(), "{bad:?}");
         }
     }
 
@@ -297,7 +298,10 @@ mod tests {
         {
             assert_eq!(amount(text_of), Ok(units));
         }
-        assert_eq!((text(1), text(HUNDRED)), ("0.00000001".into(), "100.00000000".into()));
+        assert_eq!(
+            (format_amount(1), format_amount(DEFAULT_AMOUNT)),
+            ("0.00000001".into(), "100.00000000".into())
+        );
         for bad in ["", "0", "-1", "1.", ".5", "1.000000001", "1e3", "999999999999999"] {
             assert!(amount(bad).is_err(), "{bad:?}");
         }

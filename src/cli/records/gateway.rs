@@ -8,11 +8,11 @@ use hypernode_etcd::{Access, Listeners, Service};
 use hypernode_gateway::{Error, Options, Server};
 
 use super::kv::serve::{id, listen, space_name};
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::{self, TOKEN};
-use crate::cli::input::config::value;
-use crate::cli::text::output::{shown, start_log};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::{self, TOKEN};
+use crate::base::input::config::value;
+use crate::base::text::output::{shown, start_log};
 use crate::shell::disk::tokens::Tokens;
 use crate::shell::http::api::DEFAULT_SPACE;
 

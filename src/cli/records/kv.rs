@@ -1,14 +1,31 @@
 //! `kv`: the key-value store.
 
-use argh::{ArgsInfo, FromArgs};
+use std::io::{self, IsTerminal};
+use std::path::PathBuf;
+use std::time::Duration;
 
-use crate::cli::failure::Outcome;
-use crate::cli::text::output::Output;
+use argh::{ArgsInfo, FromArgs};
+use ct_codecs::{Base64, Encoder};
+use hypernode_core::types::text::plain;
+use hypernode_runner::CALL_BYTES_MAX;
+use serde_json::{Value, json};
+
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::file;
+use crate::base::text::number::{count, positive, whole};
+use crate::base::text::output::{Output, note};
+use client::{Client, bytes_of};
+use serve::space_name;
 
 mod client;
-mod reading;
 pub(super) mod serve;
-mod writing;
+
+/// The time after which `kv watch` retries an unreachable node.
+const PAUSE: Duration = Duration::from_secs(1);
+/// The longest value that fits a call with any key.
+const VALUE_BYTES_MAX: usize = 44_000;
+const _: () = assert!(VALUE_BYTES_MAX + 2_000 < CALL_BYTES_MAX);
 
 /// Read and write the key-value store that all members share.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -21,16 +38,177 @@ pub struct Kv {
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 enum Action {
-    Get(reading::Get),
-    Put(writing::Put),
-    Delete(writing::Delete),
-    List(reading::List),
-    Watch(reading::Watch),
+    Get(Get),
+    Put(Put),
+    Delete(Delete),
+    List(List),
+    Watch(Watch),
     Serve(serve::Serve),
 }
 
+/// Print the value of a key. Into a file or a pipe it is written byte for byte.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "get")]
+pub struct Get {
+    /// configuration of the node
+    #[argh(option)]
+    config: Option<PathBuf>,
+
+    /// socket of the node, or http://HOST:PORT of a node or gateway, instead
+    #[argh(option)]
+    api: Option<PathBuf>,
+
+    /// name of the key space; default otherwise
+    #[argh(option, from_str_fn(space_name))]
+    space: Option<String>,
+
+    /// as it was at this revision
+    #[argh(option, from_str_fn(positive))]
+    revision: Option<u64>,
+
+    /// show what this node has, without asking the others: it may be older
+    #[argh(switch)]
+    stale: bool,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+
+    /// the key
+    #[argh(positional)]
+    key: String,
+}
+
+/// List keys with their values, in the order of the keys.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "list")]
+pub struct List {
+    /// configuration of the node
+    #[argh(option)]
+    config: Option<PathBuf>,
+
+    /// socket of the node, or http://HOST:PORT of a node or gateway, instead
+    #[argh(option)]
+    api: Option<PathBuf>,
+
+    /// name of the key space; default otherwise
+    #[argh(option, from_str_fn(space_name))]
+    space: Option<String>,
+
+    /// as it was at this revision
+    #[argh(option, from_str_fn(positive))]
+    revision: Option<u64>,
+
+    /// show what this node has, without asking the others: it may be older
+    #[argh(switch)]
+    stale: bool,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+
+    /// what the keys begin with; all otherwise
+    #[argh(positional)]
+    prefix: Option<String>,
+}
+
+/// Print each change of some keys, until Ctrl-C. It goes on when the node is back from a restart.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "watch")]
+pub struct Watch {
+    /// configuration of the node
+    #[argh(option)]
+    config: Option<PathBuf>,
+
+    /// socket of the node, or http://HOST:PORT of a node or gateway, instead
+    #[argh(option)]
+    api: Option<PathBuf>,
+
+    /// name of the key space; default otherwise
+    #[argh(option, from_str_fn(space_name))]
+    space: Option<String>,
+
+    /// begin with the changes of this revision; with the next change otherwise
+    #[argh(option, from_str_fn(positive))]
+    from: Option<u64>,
+
+    /// print one JSON object for each change
+    #[argh(switch)]
+    pub json: bool,
+
+    /// what the keys begin with; all otherwise
+    #[argh(positional)]
+    prefix: Option<String>,
+}
+
+/// Give a key a value, and wait until that is final.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "put")]
+pub struct Put {
+    /// configuration of the node
+    #[argh(option)]
+    config: Option<PathBuf>,
+
+    /// socket of the node, or http://HOST:PORT of a node or gateway, instead
+    #[argh(option)]
+    api: Option<PathBuf>,
+
+    /// name of the key space; default otherwise
+    #[argh(option, from_str_fn(space_name))]
+    space: Option<String>,
+
+    /// only if the key was last changed in this revision; 0 means that it is not there
+    #[argh(option, from_str_fn(whole))]
+    if_revision: Option<u64>,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+
+    /// the key, of at most 500 bytes
+    #[argh(positional)]
+    key: String,
+
+    /// the value, of at most 44000 bytes; without it standard input is taken byte for byte
+    #[argh(positional)]
+    value: Option<String>,
+}
+
+/// Delete a key, and wait until that is final.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "delete")]
+pub struct Delete {
+    /// configuration of the node
+    #[argh(option)]
+    config: Option<PathBuf>,
+
+    /// socket of the node, or http://HOST:PORT of a node or gateway, instead
+    #[argh(option)]
+    api: Option<PathBuf>,
+
+    /// name of the key space; default otherwise
+    #[argh(option, from_str_fn(space_name))]
+    space: Option<String>,
+
+    /// delete all keys that begin with it
+    #[argh(switch)]
+    prefix: bool,
+
+    /// only if the key was last changed in this revision; 0 means that it is not there
+    #[argh(option, from_str_fn(whole))]
+    if_revision: Option<u64>,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+
+    /// the key
+    #[argh(positional)]
+    key: String,
+}
+
 impl Kv {
-    /// Whether it answers in JSON.
+    /// Whether `--json` was given, so that errors are printed as JSON too.
     pub fn json(&self) -> bool {
         match &self.action {
             Action::Get(get) => get.json,
@@ -42,7 +220,6 @@ impl Kv {
         }
     }
 
-    /// Does it.
     pub fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::Get(get) => get.run(out),
@@ -52,5 +229,171 @@ impl Kv {
             Action::Watch(watch) => watch.run(out),
             Action::Serve(serve) => serve.run(),
         }
+    }
+}
+
+impl Get {
+    fn run(self, out: &mut Output) -> Outcome {
+        let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
+        let [revision, stale] = revision_options(self.revision, self.stale);
+        let found = client.get("", &[("key", Some(self.key.clone())), revision, stale])?;
+        let Some(key) = found["keys"].get(0) else {
+            let message = format!("there is no key {}", plain(&self.key));
+            return Err(Failure::new(Exit::Failed, "no_key", message)
+                .action("`hypernode kv list` shows the keys"));
+        };
+        match bytes_of(key, "value") {
+            _ if self.json => out.json("key", key)?,
+            value if out.is_terminal() => {
+                out.line(String::from_utf8(value).unwrap_or_else(|_| shown(key, "value")))?
+            }
+            value => out.bytes(&value)?,
+        }
+        Ok(Exit::Done)
+    }
+}
+
+impl List {
+    /// Prints the keys page by page, all at the same revision.
+    fn run(self, out: &mut Output) -> Outcome {
+        let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
+        let (mut at, mut all, mut from) = (self.revision, Vec::new(), [None, None]);
+        loop {
+            let ([revision, stale], [text, coded]) = (revision_options(at, self.stale), from);
+            let options = [
+                ("prefix", self.prefix.clone()),
+                ("limit", Some("300".to_owned())),
+                ("from", text),
+                ("from_base64", coded),
+                revision,
+                stale,
+            ];
+            let page = client.get("", &options)?;
+            for key in page["keys"].as_array().into_iter().flatten() {
+                match self.json {
+                    true => all.push(key.clone()),
+                    false => {
+                        out.line(format_args!("{} = {}", shown(key, "key"), shown(key, "value")))?
+                    }
+                }
+            }
+            at = at.or(page["revision"].as_u64());
+            from = ["next", "next_base64"].map(|name| page[name].as_str().map(str::to_owned));
+            if from == [None, None] {
+                break;
+            }
+        }
+        if self.json {
+            out.json(
+                "keys",
+                &serde_json::json!({ "revision": at, "count": all.len(), "keys": all }),
+            )?;
+        }
+        Ok(Exit::Done)
+    }
+}
+
+impl Watch {
+    /// Prints changes until the command is interrupted.
+    fn run(self, out: &mut Output) -> Outcome {
+        let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
+        // Only a node that has answered once is waited for.
+        let (mut from, mut is_there) = (self.from, None);
+        loop {
+            let answer = match client.get(
+                "/changes",
+                &[("prefix", self.prefix.clone()), ("from", from.map(|it| it.to_string()))],
+            ) {
+                Err(failure)
+                    if is_there.is_some()
+                        && matches!(failure.exit(), Exit::Unreachable | Exit::Later) =>
+                {
+                    if is_there.replace(false) == Some(true) {
+                        note("the node does not answer; waiting for it");
+                    }
+                    smol::block_on(smol::Timer::after(PAUSE));
+                    continue;
+                }
+                answer => answer?,
+            };
+            for change in answer["changes"].as_array().into_iter().flatten() {
+                let (revision, key) = (&change["revision"], shown(change, "key"));
+                match change["deleted"] == true {
+                    _ if self.json => out.json("change", change)?,
+                    true => out.line(format_args!("{revision} {key} is deleted"))?,
+                    false => {
+                        out.line(format_args!("{revision} {key} = {}", shown(change, "value")))?
+                    }
+                }
+            }
+            out.flush()?;
+            (from, is_there) = (answer["next"].as_u64(), Some(true));
+        }
+    }
+}
+
+fn revision_options(revision: Option<u64>, is_stale: bool) -> [(&'static str, Option<String>); 2] {
+    [("revision", revision.map(|it| it.to_string())), ("stale", is_stale.then(|| "1".to_owned()))]
+}
+
+/// A key or a value on one line.
+fn shown(object: &Value, name: &str) -> String {
+    object[name].as_str().map_or_else(
+        || bytes_of(object, name).escape_ascii().to_string(),
+        |text| plain(text).into_owned(),
+    )
+}
+
+impl Put {
+    fn run(self, out: &mut Output) -> Outcome {
+        let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
+        if self.value.is_none() && io::stdin().is_terminal() {
+            note("type the value, and end it with Ctrl-D");
+        }
+        let too_long = || {
+            let message = format!("the value has more than {VALUE_BYTES_MAX} bytes");
+            Failure::new(Exit::Failed, "too_long", message).action("spread it over several keys")
+        };
+        let value = self.value.map_or_else(
+            || file::read_stdin_bytes(VALUE_BYTES_MAX as u64),
+            |it| Ok(it.into_bytes()),
+        );
+        let value = value.map_err(|it| if it.is("too_long") { too_long() } else { it })?;
+        let value = Base64::encode_to_string(&value)
+            .ok()
+            .filter(|_| value.len() <= VALUE_BYTES_MAX)
+            .ok_or_else(too_long)?;
+        let done = client.post(
+            "/put",
+            &json!({ "key": self.key, "value_base64": value, "if_revision": self.if_revision }),
+        )?;
+        match self.json {
+            true => out.json("revision", &done)?,
+            false => out.line(format_args!("written in revision {}", done["revision"]))?,
+        }
+        Ok(Exit::Done)
+    }
+}
+
+impl Delete {
+    fn run(self, out: &mut Output) -> Outcome {
+        let client = Client::new(self.api.as_deref(), self.config.as_deref(), self.space)?;
+        if self.key.is_empty() {
+            return Err(Failure::usage("the key is empty")
+                .action("to delete all keys, use `etcdctl del --prefix \"\"`"));
+        }
+        let kind = if self.prefix { "prefix" } else { "key" };
+        let done =
+            client.post("/delete", &json!({ kind: self.key, "if_revision": self.if_revision }))?;
+        match done["deleted"].as_u64().unwrap_or(0) {
+            _ if self.json => out.json("revision", &done)?,
+            0 => out.line("there was no such key")?,
+            keys => out.line(format_args!(
+                "{} deleted in revision {}",
+                count(keys, "key"),
+                done["revision"]
+            ))?,
+        }
+        Ok(Exit::Done)
     }
 }

@@ -5,32 +5,32 @@ use std::time::Duration;
 use hypernode_core::monitor::health;
 use smol::Timer;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
-use crate::cli::input::api::{self, Api};
-use crate::cli::text::output::note;
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::api::{self, Api};
+use crate::base::text::output::note;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{NewRecord, RecordDocument, StatusDocument};
 
-/// Between two questions to the node.
+/// The longest time between two polls of the node.
 const PAUSE: Duration = Duration::from_millis(500);
 /// A record is normally sealed within this time. What the node's health says before then is no reason to worry the writer.
 const USUAL_WAIT: Duration = Duration::from_secs(3);
-/// How long we ask again when the node may have taken an order without answering it.
+/// How long a write is retried when the node may have accepted it without answering.
 const ANSWER_MS: u64 = 30_000;
 /// How long we wait for a node that has accepted the record and is gone. An update takes less.
 const RESTART_MS: u64 = 5 * 60_000;
 
-/// What is to be written, and the key that makes it safe to ask again.
-pub struct Order<'a> {
+/// A record to write, and the idempotency key that makes retries safe.
+pub struct WriteRequest<'a> {
     pub api: &'a Api,
     pub new: &'a NewRecord,
     pub key: &'a str,
 }
 
-impl Order<'_> {
+impl WriteRequest<'_> {
     /// Returns when the record is on the node's disk.
-    pub fn place(&self) -> Result<RecordDocument, Failure> {
+    pub fn submit(&self) -> Result<RecordDocument, Failure> {
         let clock = SystemClock::start();
         let mut answer = self.post();
         if !answer.as_ref().is_err_and(|failure| failure.is("unreachable")) {
@@ -48,8 +48,8 @@ impl Order<'_> {
         })
     }
 
-    /// Returns when a seal covers the record. If that takes long, says once what stands against it.
-    pub fn wait(&self, mut record: RecordDocument) -> Result<RecordDocument, Failure> {
+    /// Waits until a seal covers the record. If that takes long, prints the reason once.
+    pub fn wait_for_seal(&self, mut record: RecordDocument) -> Result<RecordDocument, Failure> {
         let (clock, mut last_answer) = (SystemClock::start(), 0);
         let (mut said_gone, mut said_stuck) = (false, false);
         while !record.sealed {
@@ -57,7 +57,7 @@ impl Order<'_> {
             // A quick seal comes within milliseconds.
             let waited = Duration::from_millis(clock.now().mono.0);
             smol::block_on(Timer::after((waited / 8).clamp(PAUSE / 100, PAUSE)));
-            match self.look(record.number) {
+            match self.poll(record.number) {
                 Ok((found, why_no_seal)) => {
                     (record, last_answer) = (found, clock.now().mono.0);
                     let is_overdue = !record.sealed && waited >= USUAL_WAIT;
@@ -96,7 +96,7 @@ impl Order<'_> {
     }
 
     /// The record as it is now, and why no seal can come.
-    fn look(&self, number: u64) -> Result<(RecordDocument, Option<String>), Failure> {
+    fn poll(&self, number: u64) -> Result<(RecordDocument, Option<String>), Failure> {
         let StatusDocument { verdict, .. } = self.api.value("/v1/status")?;
         let record = match self.api.value::<RecordDocument>(&format!("/v1/records/{number}")) {
             Ok(record) if record.check(self.new).is_ok() => record,
@@ -118,7 +118,7 @@ impl Order<'_> {
     }
 }
 
-/// Whether the same question may get an answer in a moment.
+/// Whether the same request may succeed when it is retried.
 fn is_temporary(failure: &Failure) -> bool {
     matches!(failure.exit(), Exit::Unreachable | Exit::Storage)
         || failure.is("not_ready")

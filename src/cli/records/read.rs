@@ -12,16 +12,16 @@ use hypernode_core::types::record::is_topic_of_rules_2;
 use hypernode_core::types::text::plain;
 use smol::Timer;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
-use crate::cli::text::date;
-use crate::cli::text::number::{positive, whole};
-use crate::cli::text::output::{Output, note};
-use crate::cli::text::progress::Progress;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::text::date;
+use crate::base::text::number::{positive, whole};
+use crate::base::text::output::{Output, note};
+use crate::base::text::progress::Progress;
 use crate::shell::http::document::{RecordDocument, RecordsDocument, RecordsPage};
 
-/// Between two looks for new blocks.
+/// The time between two polls for new blocks.
 const PAUSE: Duration = Duration::from_millis(500);
 
 /// Show what members have written: time, who, number, topic, text. By default the newest 100 records, and all of the last 1000 blocks. Records of programs, such as cold keys and the calls of the store, are shown only with --topic, --prefix or --json.
@@ -66,20 +66,20 @@ pub struct Read {
 }
 
 /// How far the chain has been read.
-struct Place {
-    /// The next height.
+struct Cursor {
+    /// The height of the next block to read.
     next: Height,
     /// How many records at the beginning are left out.
-    surplus: usize,
-    /// Whether no record was there yet.
+    skip: usize,
+    /// Whether no record has been printed yet.
     is_empty: bool,
     /// The topics of programs whose records were left out.
     hidden: BTreeSet<String>,
 }
 
-impl Place {
-    fn at(next: Height) -> Place {
-        Place { next, surplus: 0, is_empty: true, hidden: BTreeSet::new() }
+impl Cursor {
+    fn at(next: Height) -> Cursor {
+        Cursor { next, skip: 0, is_empty: true, hidden: BTreeSet::new() }
     }
 
     /// Says which records are not shown, unless it has said so before.
@@ -95,7 +95,7 @@ impl Place {
     }
 }
 
-/// Why a node has none.
+/// Explains why a node has no records to show.
 fn no_records(api: &Api) -> &'static str {
     match api.status().is_ok_and(|status| status.sync.behind) {
         true => "this node does not have the blocks yet: see `hypernode status`",
@@ -104,7 +104,6 @@ fn no_records(api: &Api) -> &'static str {
 }
 
 impl Read {
-    /// Prints them.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         for (option, text) in [("--topic", &self.topic), ("--prefix", &self.prefix)] {
@@ -114,29 +113,29 @@ impl Read {
                 )));
             }
         }
-        let mut place = match (self.from, self.last) {
+        let mut cursor = match (self.from, self.last) {
             (Some(_), Some(_)) => {
                 return Err(Failure::usage("--from and --last exclude each other"));
             }
-            (Some(from), None) => Place::at(Height(from)),
-            (None, _) => self.beginning(&api)?,
+            (Some(from), None) => Cursor::at(Height(from)),
+            (None, _) => self.start_cursor(&api)?,
         };
         let mut is_gone = false;
         let has_older = self.from.is_none()
-            && (place.surplus > 0 || !self.newest(&api, place.next, 1)?.0.is_empty());
+            && (cursor.skip > 0 || !self.newest(&api, cursor.next, 1)?.0.is_empty());
         if has_older && !self.json {
             note("there are older records: --from 1 shows them all");
         }
         loop {
-            match self.look(&api, &mut place, out) {
+            match self.print_page(&api, &mut cursor, out) {
                 Ok(true) => is_gone = false,
                 Ok(false) if !self.follow => {
-                    if let (true, None, false) = (place.is_empty, self.from, self.json) {
+                    if let (true, None, false) = (cursor.is_empty, self.from, self.json) {
                         note(if self.topic.is_some() {
                             "no record has this topic"
                         } else if self.prefix.is_some() || self.sender.is_some() {
                             "there is no such record"
-                        } else if !place.hidden.is_empty() {
+                        } else if !cursor.hidden.is_empty() {
                             "there are no other records yet"
                         } else {
                             no_records(&api)
@@ -148,7 +147,7 @@ impl Read {
                     is_gone = false;
                     smol::block_on(Timer::after(PAUSE));
                 }
-                // A node that was there may be starting again.
+                // The node may be restarting.
                 Err(failure) if self.follow && failure.exit() == Exit::Unreachable => {
                     if !is_gone {
                         note(format_args!("{}; waiting for it", failure.line()));
@@ -162,7 +161,7 @@ impl Read {
     }
 
     /// Where the newest records begin.
-    fn beginning(&self, api: &Api) -> Result<Place, Failure> {
+    fn start_cursor(&self, api: &Api) -> Result<Cursor, Failure> {
         let count = self
             .last
             .map_or(RecordsDocument::NEWEST, |it| usize::try_from(it).unwrap_or(usize::MAX));
@@ -170,10 +169,10 @@ impl Read {
         let first = heights.iter().take(count).next_back().copied().unwrap_or(Height(1));
         Ok(match self.last {
             Some(_) => {
-                let surplus = heights.iter().skip(count).filter(|it| **it == first).count();
-                Place { surplus, ..Place::at(first) }
+                let skip = heights.iter().skip(count).filter(|it| **it == first).count();
+                Cursor { skip, ..Cursor::at(first) }
             }
-            None => Place::at(first.min(RecordsDocument::recent(tip))),
+            None => Cursor::at(first.min(RecordsDocument::recent(tip))),
         })
     }
 
@@ -198,13 +197,13 @@ impl Read {
     }
 
     /// One answer of the node, without the records of programs unless they are asked for.
-    fn ask(&self, api: &Api, way: &str, height: Height) -> Result<RecordsPage, Failure> {
-        let path = self.path(way, height);
+    fn ask(&self, api: &Api, direction: &str, height: Height) -> Result<RecordsPage, Failure> {
+        let path = self.path(direction, height);
         if self.json || self.topic.is_some() || self.prefix.is_some() {
             return self.fetch(api, &path);
         }
         match self.fetch(api, &format!("{path}&programs=0")) {
-            // A node of 0.2.0 cannot leave them out.
+            // A node of 0.2.0 does not know `programs=0`, so filter here.
             Err(failure) if failure.is("bad_query") => {
                 let mut page = self.fetch(api, &path)?;
                 let records = page.document.records.drain(..);
@@ -218,13 +217,13 @@ impl Read {
         }
     }
 
-    fn path(&self, way: &str, height: Height) -> String {
+    fn path(&self, direction: &str, height: Height) -> String {
         let mut query = form_urlencoded::Serializer::new(String::new());
         let filter = [("topic", &self.topic), ("prefix", &self.prefix), ("sender", &self.sender)];
         query.extend_pairs(
             filter.into_iter().filter_map(|(name, value)| Some((name, value.as_ref()?))),
         );
-        format!("/v1/records?{}", query.append_pair(way, &height.to_string()).finish())
+        format!("/v1/records?{}", query.append_pair(direction, &height.to_string()).finish())
     }
 
     fn fetch(&self, api: &Api, path: &str) -> Result<RecordsPage, Failure> {
@@ -244,15 +243,20 @@ impl Read {
     }
 
     /// Prints some blocks' records. Returns whether there are more blocks.
-    fn look(&self, api: &Api, place: &mut Place, out: &mut Output) -> Result<bool, Failure> {
+    fn print_page(
+        &self,
+        api: &Api,
+        cursor: &mut Cursor,
+        out: &mut Output,
+    ) -> Result<bool, Failure> {
         let RecordsPage { document: mut answer, hidden_topics, .. } =
-            self.ask(api, "from", place.next)?;
-        place.note_hidden(hidden_topics.unwrap_or_default());
-        let surplus = std::mem::take(&mut place.surplus).min(answer.records.len());
-        answer.records.drain(..surplus);
+            self.ask(api, "from", cursor.next)?;
+        cursor.note_hidden(hidden_topics.unwrap_or_default());
+        let skip = std::mem::take(&mut cursor.skip).min(answer.records.len());
+        answer.records.drain(..skip);
         let end = if self.follow { answer.follow_from } else { answer.searched.to.next() };
         for record in answer.records.into_iter().filter(|record| record.sealed || !self.follow) {
-            place.is_empty = false;
+            cursor.is_empty = false;
             if self.json {
                 out.json("record", &record)?;
             } else {
@@ -261,7 +265,7 @@ impl Read {
         }
         out.flush()?;
         let has_more = answer.searched.next == Some(end);
-        place.next = end;
+        cursor.next = end;
         Ok(has_more)
     }
 }

@@ -14,17 +14,17 @@ use hypernode_core::types::hex;
 use hypernode_core::types::tx::Body;
 use serde::Serialize;
 
-use super::order::Order;
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
-use crate::cli::input::file;
-use crate::cli::text::date;
-use crate::cli::text::output::{Output, note, shown};
-use crate::cli::text::progress::Progress;
+use super::order::WriteRequest;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::input::file;
+use crate::base::text::date;
+use crate::base::text::output::{Output, note, shown};
+use crate::base::text::progress::Progress;
 use crate::shell::http::document::{NewRecord, ProofDocument};
 
-/// The topic of these records.
+/// The topic of records that hold a file's hash.
 pub const TOPIC: &str = "stamp";
 /// How much of a file is read between two reports of progress.
 const PROGRESS_MIB: u64 = 16;
@@ -63,11 +63,11 @@ pub struct Stamp {
     pub file: Option<PathBuf>,
 }
 
-/// `hypernode.stamp/1`.
+/// The JSON output of `stamp`.
 #[derive(Serialize)]
 struct Stamped<'a> {
     proof: &'a Path,
-    /// Of the block that holds the record, in Unix milliseconds.
+    /// The time of the block that holds the record, in Unix milliseconds.
     timestamp: u64,
     height: Height,
 }
@@ -97,32 +97,34 @@ impl Stamp {
         Ok(Exit::Done)
     }
 
-    /// After an interruption the same command goes on with the same record.
+    /// Writes the file's hash and saves its proof. The hash is the idempotency key, so repeating
+    /// the command writes no second record.
     fn make(&self, api: &Api, file: &Path) -> Result<(Proof, PathBuf), Failure> {
-        let path = self.out.clone().unwrap_or_else(|| with_ending(file));
-        let place = file::check_place(&path, "proof");
-        // A file that is missing is the first thing to say, and a proof that is there may be the one that is wanted.
+        let path = self.out.clone().unwrap_or_else(|| default_proof_path(file));
+        let place = file::check_creatable(&path, "proof");
+        // Report an unwritable proof before hashing, unless the input is missing. An existing proof
+        // is reported later, when we know whether it matches.
         if file.exists() && place.as_ref().is_err_and(|failure| !failure.is("exists")) {
             place.clone()?;
         }
         let new = file_record(file)?;
         place
             .map_err(|failure| if failure.is("exists") { exists(&path, &new) } else { failure })?;
-        let order = Order { api, new: &new, key: &new.content };
-        let record = order.place()?;
+        let order = WriteRequest { api, new: &new, key: &new.content };
+        let record = order.submit()?;
         if !record.sealed && api.why_no_seal().is_none() {
             note("the hash is on its way; waiting for the members to seal it");
         }
         let again = |failure: Failure| {
             failure.action("give the same command again: it goes on with the same record")
         };
-        let record = order.wait(record).map_err(again)?;
+        let record = order.wait_for_seal(record).map_err(again)?;
         let (Some(height), Some(id)) = (record.height, record.id) else {
             return Err(Failure::new(Exit::Later, "not_ready", "the record has no block"));
         };
         // Only the first seal over the block has a time near that of the record.
         let has_quick_seals = api.status().is_ok_and(|it| it.beats.is_some());
-        let proof = fetch(api, (height, &id), has_quick_seals).map_err(again)?;
+        let proof = fetch(api, height, &id, has_quick_seals).map_err(again)?;
         file::create(&path, &self.text_of(&proof), 0o644, "proof")?;
         Ok((proof, path))
     }
@@ -130,7 +132,7 @@ impl Stamp {
     fn renew(&self, api: &Api, old: &Path) -> Result<(Proof, PathBuf), Failure> {
         let (before, _) = find(old)?;
         let path = self.out.clone().unwrap_or_else(|| old.to_owned());
-        let is_there = file::is_there(&path)?;
+        let is_there = file::exists(&path)?;
         // Only this proof may be replaced, and no text that stands around it.
         if is_there
             && !find(&path).is_ok_and(|(held, is_alone)| is_alone && held.message == before.message)
@@ -139,7 +141,7 @@ impl Stamp {
             return Err(Failure::new(Exit::Failed, "exists", message)
                 .action("it is never overwritten: name a new file with --out"));
         }
-        let proof = fetch(api, (before.header.header.height, &before.message.id()), false)?;
+        let proof = fetch(api, before.header.header.height, &before.message.id(), false)?;
         match is_there {
             true => file::rewrite(&path, &self.text_of(&proof))?,
             false => file::create(&path, &self.text_of(&proof), 0o644, "proof")?,
@@ -152,7 +154,8 @@ impl Stamp {
     }
 }
 
-/// There is a file where the proof was to go.
+/// The error for an existing file at the proof's path. It says whether that file proves the same
+/// content.
 fn exists(path: &Path, wanted: &NewRecord) -> Failure {
     let held = read(path).ok().map(|proof| proof.message.body);
     let is_same = matches!(held, Some(Body::Record(record)) if record.content == wanted.content);
@@ -169,18 +172,17 @@ fn exists(path: &Path, wanted: &NewRecord) -> Failure {
     Failure::new(Exit::Failed, "exists", message).action(action)
 }
 
-fn fetch(api: &Api, (height, id): (Height, &TxId), is_first: bool) -> Result<Proof, Failure> {
+fn fetch(api: &Api, height: Height, id: &TxId, is_first: bool) -> Result<Proof, Failure> {
     let first = if is_first { "&first=1" } else { "" };
     let answer: ProofDocument = api.value(&format!("/v1/proofs/{id}?height={height}{first}"))?;
     Proof::parse(&answer.proof).map_err(|error| no_proof("the node's answer", &error))
 }
 
-/// The proof in a file.
-pub fn read(path: &Path) -> Result<Proof, Failure> {
+pub(crate) fn read(path: &Path) -> Result<Proof, Failure> {
     find(path).map(|(proof, _)| proof)
 }
 
-/// The same, and whether the file holds nothing else.
+/// Reads the proof in a file, and returns whether the file holds nothing else.
 fn find(path: &Path) -> Result<(Proof, bool), Failure> {
     let text = file::read_leniently(path, PROOF_BYTES_MAX as u64, "proof")?;
     Proof::find(&text).map_err(|error| no_proof(&shown(path), &error))
@@ -199,10 +201,8 @@ fn no_proof(what: &str, error: &ProofError) -> Failure {
 }
 
 /// Where the proof of a file is by default.
-pub fn with_ending(file: &Path) -> PathBuf {
-    let mut name = file.as_os_str().to_owned();
-    name.push(".proof");
-    name.into()
+pub fn default_proof_path(file: &Path) -> PathBuf {
+    file::with_suffix(file, "proof")
 }
 
 /// Reads a file into a hash, and shows how far it is.
@@ -216,12 +216,12 @@ fn hash_file(path: &Path, hasher: &mut Blake2b<U32>) -> io::Result<()> {
     Ok(())
 }
 
-/// What is written for a file.
+/// Hashes a file, and returns the record that stamps it.
 pub fn file_record(path: &Path) -> Result<NewRecord, Failure> {
     let mut hasher = Blake2b::<U32>::new();
     hash_file(path, &mut hasher).map_err(|error| {
         let message = format!("{} cannot be read", path.display());
-        let failure = file::refused("file", message, &error).with_exit(Exit::Missing);
+        let failure = file::io_failure("file", message, &error).with_exit(Exit::Missing);
         match error.kind() {
             io::ErrorKind::NotFound => failure.action("look at its name"),
             io::ErrorKind::IsADirectory => {

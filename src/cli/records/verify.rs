@@ -3,10 +3,8 @@
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::rules::proof::Proven;
-use hypernode_core::rules::proof::{ProofError, Root};
-use hypernode_core::types::clock::words;
-use hypernode_core::types::clock::{Slot, Timestamp};
+use hypernode_core::rules::proof::{ProofError, Proven, Root};
+use hypernode_core::types::clock::{Slot, Timestamp, words};
 use hypernode_core::types::hash::Hash;
 use hypernode_core::types::key::{PublicKey, Verifier};
 use hypernode_core::types::name::{Name, title};
@@ -14,11 +12,11 @@ use hypernode_core::types::network::Network;
 use serde::Serialize;
 
 use super::stamp;
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::choice;
-use crate::cli::text::date;
-use crate::cli::text::output::{Output, shown};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::network_file;
+use crate::base::text::date;
+use crate::base::text::output::{Output, shown};
 
 /// Check a proof that a file existed. No node is needed, only the network file: it says who has founded the network.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -41,7 +39,7 @@ pub struct Verify {
     pub proof: Option<PathBuf>,
 }
 
-/// `hypernode.verified/1`.
+/// The JSON output of `verify`.
 #[derive(Serialize)]
 struct Verified {
     /// When the hash of the file was written down, in Unix milliseconds.
@@ -49,10 +47,10 @@ struct Verified {
     writer: PublicKey,
     writer_address: String,
     writer_name: Option<Name>,
-    /// The seal that covers it.
+    /// The index of the seal that covers the record.
     seal: u64,
     seal_id: Hash,
-    /// When the round of that seal began.
+    /// When the round of the covering seal began.
     sealed_round_began: Timestamp,
     /// The time for which its voters vouch, within a slot; null unless it is a quick seal that has one.
     vouched: Option<Timestamp>,
@@ -62,10 +60,9 @@ struct Verified {
 }
 
 impl Verify {
-    /// Checks it.
     pub fn run(self, out: &mut Output) -> Outcome {
-        let network = choice::load(&self.network)?;
-        let path = self.proof.clone().unwrap_or_else(|| stamp::with_ending(&self.file));
+        let network = network_file::load(&self.network)?;
+        let path = self.proof.clone().unwrap_or_else(|| stamp::default_proof_path(&self.file));
         let proof = stamp::read(&path).map_err(|failure| match stamp::read(&self.file) {
             Ok(_) => failure.action("name the file first, and then its proof"),
             Err(_) => failure,

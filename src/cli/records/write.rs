@@ -8,17 +8,18 @@ use hypernode_core::records::filter::is_of_programs;
 use hypernode_core::types::hex;
 use hypernode_core::types::record::LONG_CONTENT_MAX;
 
-use super::order::Order;
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
-use crate::cli::input::{file, secret};
-use crate::cli::text::number::positive;
-use crate::cli::text::output::{Output, note};
+use super::order::WriteRequest;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::input::{file, secret};
+use crate::base::text::number::positive;
+use crate::base::text::output::{Output, note};
 use crate::shell::disk::text_encoding;
 use crate::shell::http::document::NewRecord;
 
-/// Bytes of standard input that can make a record: in UTF-16 a line end takes four.
+/// The most bytes that are read from standard input. In UTF-16, a CRLF takes four bytes for one of
+/// the record.
 const INPUT_MAX: u64 = 4 * LONG_CONTENT_MAX as u64 + 6;
 
 /// Write a text into the chain: all members have it, in one order, and nobody can change it any more.
@@ -56,15 +57,15 @@ pub struct Write {
 }
 
 impl Write {
-    /// Writes it.
     pub fn run(self, out: &mut Output) -> Outcome {
         let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
         let content = if self.text.is_empty() { from_input()? } else { self.text.join(" ") };
         let new = NewRecord { topic: self.topic, content, number: self.number };
-        let order = Order { api: &api, new: &new, key: &hex::encode(&secret::random::<16>()?) };
-        let mut record = order.place()?;
+        let order =
+            WriteRequest { api: &api, new: &new, key: &hex::encode(&secret::random::<16>()?) };
+        let mut record = order.submit()?;
         if self.wait {
-            record = order.wait(record)?;
+            record = order.wait_for_seal(record)?;
         }
         let number = record.number;
         if is_of_programs(&new.topic) && !self.json {
@@ -99,7 +100,7 @@ fn from_input() -> Result<String, Failure> {
         let message = format!("the text has more than {LONG_CONTENT_MAX} bytes");
         Failure::new(Exit::Failed, "too_long", message).action("write it in several records")
     };
-    let bytes = file::input_bytes(INPUT_MAX)
+    let bytes = file::read_stdin_bytes(INPUT_MAX)
         .map_err(|it| if it.is("too_long") { too_long() } else { it })?;
     let text = text_encoding::decode(bytes).map_err(|_| {
         Failure::new(Exit::Usage, "input", "standard input is no text in UTF-8").action(

@@ -1,34 +1,26 @@
 //! `devnet`: a private network of real processes on loopback, from one command.
-//!
-//! It makes keys, a network file and configurations (`files`) in a directory of its own (`directory`), starts the nodes
-//! (`node_processes`), asks them how they are (`watch`), remembers it (`record`) and shows it (`view`).
 
+use std::io;
 use std::path::PathBuf;
 use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::network::SLOTS_MAX;
 
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::text::duration;
-use crate::cli::text::number::positive;
-use crate::cli::text::output::Output;
-use directory::Directory;
-use files::{DevnetFiles, NETWORK_FILE, NetworkOptions};
-use runner::{RunOptions, Runner};
-
-mod directory;
-mod files;
-mod mine;
-mod node_processes;
-mod record;
-mod runner;
-mod view;
-mod watch;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::text::duration::{self, precise};
+use crate::base::text::number::{count, positive};
+use crate::base::text::output::{BLOCKED_WRITE_TIMEOUT, Output};
+use crate::services::devnet::directory::Directory;
+use crate::services::devnet::files::{DevnetFiles, NETWORK_FILE, NetworkOptions};
+use crate::services::devnet::observations::Summary;
+use crate::services::devnet::runner::{RunOptions, Runner};
+use crate::shell::telemetry::nonblocking_writer::has_room;
 
 /// Nodes of one devnet: their addresses are 127.R.S.1 to 127.R.S.254.
 const NODES_MAX: u64 = 254;
-/// Seconds of a slot, as in a network file.
+/// The longest slot that a network file allows, in seconds.
 const SLOT_SECONDS_MAX: u64 = 86_400;
 
 /// Run a private network of real nodes on this machine and watch it, until Ctrl-C or for some rounds.
@@ -81,20 +73,30 @@ pub struct Devnet {
 }
 
 impl Devnet {
-    /// Runs it to its end.
     pub fn run(self, out: &mut Output) -> Outcome {
         let options = self.network_options()?;
         let directory = Directory::open(&self.dir)?;
-        let kept = self.keep && directory.holds(NETWORK_FILE);
-        let runner = match kept {
+        let kept = self.keep && directory.contains(NETWORK_FILE);
+        let mut runner = match kept {
             true => {
                 let files = DevnetFiles::read(&directory)?;
-                self.agrees_with(&files)?;
+                self.check_matches(&files)?;
                 Runner::start_existing(&directory, files, self.run_options())?
             }
             false => Runner::start_new(&directory, options, self.run_options())?,
         };
-        runner.run(self.rounds, out)
+        let (summary, agreed) = runner.run(self.rounds)?;
+        let exit = if agreed { Exit::Done } else { Exit::Failed };
+        // We catch signals, so Ctrl-C could not end a write of the summary that blocks.
+        if !has_room(io::stdout(), BLOCKED_WRITE_TIMEOUT) {
+            return Ok(exit);
+        }
+        if self.json {
+            out.json("devnet", &summary)?;
+        } else {
+            print(&summary, agreed, out)?;
+        }
+        Ok(exit)
     }
 
     fn network_options(&self) -> Result<NetworkOptions, Failure> {
@@ -128,8 +130,8 @@ impl Devnet {
         }
     }
 
-    /// What is given must be what stands there.
-    fn agrees_with(&self, files: &DevnetFiles) -> Result<(), Failure> {
+    /// Fails if `--nodes`, `--slot` or `--slots` contradict the existing devnet.
+    fn check_matches(&self, files: &DevnetFiles) -> Result<(), Failure> {
         let clock = files.network.clock;
         let nodes = self.nodes.is_none_or(|nodes| nodes == files.nodes.len() as u64);
         let slot = self.slot.is_none_or(|slot| slot.as_millis() == u128::from(clock.slot_ms));
@@ -140,5 +142,51 @@ impl Devnet {
         let message = "the devnet that is kept has other nodes, slots or lengths";
         Err(Failure::usage(message)
             .action("leave --nodes, --slot and --slots out, or make a new one without --keep"))
+    }
+}
+
+fn print(summary: &Summary, agreed: bool, out: &mut Output) -> Result<(), Failure> {
+    let Summary { nodes, rounds, forging_slots, blocks, missed, forks, final_tip, .. } = summary;
+    out.line("")?;
+    let counted = rounds.saturating_sub(1);
+    let (nodes, rounds) = (count(*nodes as u64, "node"), count(*rounds, "round"));
+    match (blocks * 100).checked_div(*forging_slots) {
+        None => out.line(format_args!("{nodes}; no round but the first, which is not counted"))?,
+        Some(percent) => {
+            out.line(format_args!("{nodes}, {rounds}; without the first of them:"))?;
+            out.line(format_args!(
+                "{blocks} of {forging_slots} slots have their block ({percent} %)"
+            ))?;
+            for (reason, count) in missed {
+                out.line(format_args!("{count} missed: {reason}"))?;
+            }
+            out.line(format_args!("{} beside the chain", count(*forks, "valid block")))?;
+            out.line(describe_seals(summary, counted))?;
+        }
+    }
+    match final_tip.values().flatten().next() {
+        Some(tip) if agreed => {
+            let hash = tip.hash;
+            out.line(format_args!("all living nodes share the tip {} {hash}", tip.height))
+        }
+        _ => {
+            for (name, tip) in final_tip {
+                let tip = tip
+                    .map_or("no answer".to_owned(), |tip| format!("{} {}", tip.height, tip.hash));
+                out.line(format_args!("{name}: {tip}"))?;
+            }
+            out.line("the living nodes do not share one tip")
+        }
+    }
+}
+
+fn describe_seals(summary: &Summary, counted: u64) -> String {
+    let text = format!("{} of {} sealed", summary.sealed_rounds, count(counted, "round"));
+    match (summary.seal_delay_ms, summary.seal_delay_max_ms) {
+        (Some(median), Some(most)) => {
+            let (median, most) = (precise(median), precise(most));
+            format!("{text}, {median} after the last slot (median), {most} at most")
+        }
+        _ => text,
     }
 }

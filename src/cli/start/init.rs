@@ -10,13 +10,12 @@ use hypernode_core::types::network::{Network, Source};
 use serde::Serialize;
 
 use super::launch;
-use super::new_node::{NewNode, absolute, anywhere};
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::choice;
-use crate::cli::input::config;
-use crate::cli::input::config::value::typed_contact;
-use crate::cli::text::output::Output;
+use super::new_node::{NewNode, absolute, all_addresses};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::config::value::parse_contact;
+use crate::base::input::{config, network_file};
+use crate::base::text::output::Output;
 
 /// Make a key, a configuration and the directories of a node. Nothing that exists is overwritten; a key that is there
 /// already is used.
@@ -28,7 +27,7 @@ pub struct Init {
     pub network: String,
 
     /// where you are told when this node fails: a mail address, or a page such as https://ntfy.sh/a-long-name
-    #[argh(option, from_str_fn(typed_contact))]
+    #[argh(option, from_str_fn(parse_contact))]
     pub contact: Option<Contact>,
 
     /// everything in this one directory; otherwise where an installed node has it (/etc/hypernode, /var/lib/hypernode …)
@@ -49,21 +48,21 @@ struct Report {
     key_kept: bool,
     public_key: PublicKey,
     address: Address,
-    /// Whether it is a member from the beginning.
+    /// Whether the key is one of the network's founders.
     founder: bool,
 }
 
 impl Init {
     /// Makes everything that is missing, the configuration last: a node whose configuration exists is complete.
     pub fn run(self, out: &mut Output) -> Outcome {
-        let network = choice::load(&self.network)?;
+        let network = network_file::load(&self.network)?;
         let node = NewNode::begin(self.dir.as_deref())?;
         let founder = network.founders.iter().find(|it| it.public_key == node.public_key);
         let listen = match founder.and_then(|founder| founder.endpoint) {
             // Behind a router the public address is not ours to listen on.
             Some(endpoint) if endpoint.ip.is_loopback() => endpoint,
-            Some(endpoint) => anywhere(endpoint.port),
-            None => anywhere(config::PORT),
+            Some(endpoint) => all_addresses(endpoint.port),
+            None => all_addresses(config::PORT),
         };
         node.finish(&network, &choice_in_file(&self.network)?, listen, &[], self.contact.as_ref())?;
         let report = Report {

@@ -7,14 +7,14 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::host_port::HostPort;
 use hypernode_core::types::key::Verifier;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::{self, Api};
-use crate::cli::input::invitation::{Invitation, one_time_key};
-use crate::cli::input::secret;
-use crate::cli::text::duration::words;
-use crate::cli::text::number::count;
-use crate::cli::text::output::{Output, note};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::{self, Api};
+use crate::base::input::invitation::{Invitation, one_time_key};
+use crate::base::input::secret;
+use crate::base::text::duration::words;
+use crate::base::text::number::count;
+use crate::base::text::output::{Output, note};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{
     EndedInvitations, InvitationChange, InvitationDocument, StatusDocument,

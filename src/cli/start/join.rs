@@ -4,48 +4,46 @@
 //! that the invitation names. The seal that it names is listed as a checkpoint in our network file, so the node refuses every chain
 //! that does not contain it.
 
-mod cold;
-
 use std::path::{Path, PathBuf};
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::checkpoint::Checkpoint;
-use hypernode_core::types::cold_key::ColdAnswer;
+use hypernode_core::types::cold_key::{ColdAnswer, ColdMessage, ColdOrder, ColdRefusal, Role};
 use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::hash::{Hash, hash};
 use hypernode_core::types::host_port::{HostPort, PEERS_MAX};
 use hypernode_core::types::invitation::{JoinRequest, JoinVerdict};
-use hypernode_core::types::key::{PublicKey, Verifier};
+use hypernode_core::types::key::{PublicKey, SecretKey, Verifier};
 use hypernode_core::types::message::Message;
 use hypernode_core::types::name::{Name, title};
 use hypernode_core::types::network::{Listed, Network};
 use serde::Serialize;
 
 use super::launch;
-use super::new_node::{NewNode, anywhere};
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::cold_file::ColdFile;
-use crate::cli::input::config::value::{endpoint, typed_contact};
-use crate::cli::input::config::{Layers, PORT};
-use crate::cli::input::host_name::{self, typed};
-use crate::cli::input::invitation::Invitation;
-use crate::cli::input::secret;
-use crate::cli::input::visitor::{NO_ROUTE, Visitor, visit};
-use crate::cli::text::duration::words;
-use crate::cli::text::output::{Output, note, shown};
+use super::new_node::{NewNode, all_addresses};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::config::value::{endpoint, parse_contact};
+use crate::base::input::config::{Layers, PORT};
+use crate::base::input::host_name::{self, parse_name};
+use crate::base::input::invitation::Invitation;
+use crate::base::input::secret;
+use crate::base::text::duration::words;
+use crate::base::text::output::{Output, note, shown};
+use crate::cli::input::cold_file::{ColdFile, too_many_orders};
+use crate::cli::input::peer_client::{NO_ROUTE, PeerClient, with_peer};
 
 /// Join the network of a friend who has sent you an invitation. The members then admit you with one command.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "join")]
 pub struct Join {
     /// how the others call you, such as anna; by default the name of this machine with a part of the key
-    #[argh(option, from_str_fn(typed))]
+    #[argh(option, from_str_fn(parse_name))]
     pub name: Option<Name>,
 
     /// where you are told when this node fails: a mail address, or a page such as https://ntfy.sh/a-long-name
-    #[argh(option, from_str_fn(typed_contact))]
+    #[argh(option, from_str_fn(parse_contact))]
     pub contact: Option<Contact>,
 
     /// everything in this one directory; otherwise where an installed node has it
@@ -92,16 +90,16 @@ struct Report<'a> {
     member: bool,
 }
 
-/// What a member has told us, after we have checked it.
-struct Told {
-    /// The name under which the members see our request, and whether a member has it already. Nothing if we are a member.
+/// A member's verified answer to our request to join.
+struct JoinAnswer {
+    /// The name under which the members see our request, and whether a member has it already. `None` if we are a member.
     standing: Option<(Name, bool)>,
-    /// With the seal of the invitation listed in it.
+    /// The network, with the invitation's seal listed as a checkpoint.
     network: Network,
 }
 
 impl Join {
-    /// Joins. For a node that is complete already it only asks again.
+    /// Creates the node and asks to join. If the node exists, only the request is repeated.
     pub fn run(self, out: &mut Output) -> Outcome {
         let node = match &self.cold_key {
             Some(path) => self.with_cold_key(path, out)?,
@@ -125,9 +123,10 @@ impl Join {
         }
         let invitation = Invitation::given(&self.invitation)?;
         let node = self.prepare(invitation.network_id)?;
-        let given = self.name.map_or_else(|| host_name::distinct(&node.public_key, "--name"), Ok);
+        let given =
+            self.name.map_or_else(|| host_name::with_key_suffix(&node.public_key, "--name"), Ok);
         let name = given?;
-        let Told { standing, network } = ask(&invitation, node.public_key, name)?;
+        let JoinAnswer { standing, network } = ask_members(&invitation, node.public_key, name)?;
         self.finish(&node, &network, &invitation.endpoints, standing.is_none())?;
         if self.json {
             let name = standing.map_or(name, |(name, _)| name);
@@ -160,7 +159,7 @@ impl Join {
                 .take(PEERS_MAX),
         );
         let ColdAnswer { cold, is_needed, .. } =
-            cold::ask(&file, &hosts, &secret::read(&node.key)?, self.force)?;
+            claim_with_cold_key(&file, &hosts, &secret::read(&node.key)?, self.force)?;
         let is_member = cold.board == node.public_key;
         self.finish(&node, network, &peers, is_member)?;
         if is_needed && !is_member {
@@ -187,7 +186,7 @@ impl Join {
 
     fn prepare(&self, network_id: Hash) -> Result<NewNode, Failure> {
         let node = NewNode::prepare(self.dir.as_deref())?;
-        if node.is_made {
+        if node.is_complete {
             let layers = Layers::read(Some(&node.config))?;
             if layers.network()?.id() != network_id {
                 let message = "this node belongs to another network";
@@ -211,14 +210,15 @@ impl Join {
         peers: &[HostPort],
         is_member: bool,
     ) -> Result<(), Failure> {
-        if node.is_made {
+        if node.is_complete {
             return Ok(());
         }
         if is_member {
             // A copy of the key may have joined on another board since the last try.
             node.mark_key_as_used()?;
         }
-        let (file, listen) = (node.write_network(network)?, self.listen.unwrap_or(anywhere(PORT)));
+        let (file, listen) =
+            (node.write_network(network)?, self.listen.unwrap_or(all_addresses(PORT)));
         node.finish(network, &file.to_string_lossy(), listen, peers, self.contact.as_ref())
     }
 }
@@ -255,17 +255,22 @@ fn print(
 
 /// Asks the members that the invitation names, one after the other, until one gives a good answer: a single one may lie, or be
 /// behind.
-fn ask(invitation: &Invitation, applicant: PublicKey, name: Name) -> Result<Told, Failure> {
+fn ask_members(
+    invitation: &Invitation,
+    applicant: PublicKey,
+    name: Name,
+) -> Result<JoinAnswer, Failure> {
     let mut failures: Vec<Failure> = Vec::new();
     for host in &invitation.endpoints {
-        let talk =
-            async |visitor: &mut Visitor<'_>| converse(visitor, invitation, applicant, name).await;
-        match visit(invitation.network_id, host, talk) {
-            Ok(told) => return Ok(told),
+        let talk = async |client: &mut PeerClient<'_>| {
+            request_join(client, invitation, applicant, name).await
+        };
+        match with_peer(invitation.network_id, host, talk) {
+            Ok(answer) => return Ok(answer),
             Err(failure) => failures.push(failure),
         }
     }
-    // What a member has answered says more than that another one is not there.
+    // A member's refusal is more useful to report than that another member is unreachable.
     let answer = failures.iter().find(|failure| failure.exit() != Exit::Unreachable);
     if let Some(answer) = answer {
         return Err(answer.clone());
@@ -283,18 +288,18 @@ fn ask(invitation: &Invitation, applicant: PublicKey, name: Name) -> Result<Told
 }
 
 /// Checks that the node knows the seal of the invitation, and only then asks to join: the invitation works only once.
-async fn converse(
-    visitor: &mut Visitor<'_>,
+async fn request_join(
+    client: &mut PeerClient<'_>,
     invitation: &Invitation,
     applicant: PublicKey,
     name: Name,
-) -> Result<Told, Failure> {
+) -> Result<JoinAnswer, Failure> {
     let seal = invitation.seal;
     let mut checkpoint = None;
     if let Some(after) = seal.index.checked_sub(1) {
-        visitor.send(&Message::WantSeals { request: 1, after });
+        client.send(&Message::WantSeals { request: 1, after });
         let seals = loop {
-            if let Message::Seals { seals, .. } = &*visitor.hear().await? {
+            if let Message::Seals { seals, .. } = &*client.receive().await? {
                 break seals.clone();
             }
         };
@@ -312,10 +317,10 @@ async fn converse(
     let (id, verifier) = (invitation.network_id, Verifier::default());
     let key = invitation.one_time_key();
     let request = JoinRequest::sign(&key, invitation.voucher, applicant, name, &id, &verifier);
-    visitor.send(&Message::Join(Box::new(request)));
+    client.send(&Message::Join(Box::new(request)));
     let mut recoveries = String::new();
     let (verdict, definition) = loop {
-        let message = visitor.hear().await?;
+        let message = client.receive().await?;
         if let Message::Recoveries(text) = &*message {
             recoveries.clone_from(text);
         }
@@ -324,11 +329,15 @@ async fn converse(
         }
     };
     let standing = check(verdict)?;
-    Ok(Told { standing, network: network_of(invitation, &definition, checkpoint, &recoveries)? })
+    Ok(JoinAnswer {
+        standing,
+        network: network_of(invitation, &definition, checkpoint, &recoveries)?,
+    })
 }
 
-/// The network, if this is the definition of the one to which we were invited. The seal that we know is listed in it, after
-/// the checkpoints that brought new voters. The blocks below that seal name these, so the node does not get past a false one.
+/// Builds the network from a definition that must match the invitation's id. The invitation's seal
+/// is listed after the recovery checkpoints. The blocks below that seal refer to those checkpoints,
+/// so the node cannot sync past a forged one.
 fn network_of(
     invitation: &Invitation,
     definition: &[u8],
@@ -362,7 +371,7 @@ fn network_of(
     Network::parse(&network.to_toml()).map_err(|error| other().because(&error))
 }
 
-/// The name under which our request stands, and whether a member has it already. Nothing if we are a member.
+/// The name under which our request stands, and whether a member has it already. `None` if we are a member.
 fn check(verdict: JoinVerdict) -> Result<Option<(Name, bool)>, Failure> {
     let exit = if matches!(verdict, JoinVerdict::Full) { Exit::Later } else { Exit::Failed };
     let (code, why, action) = match verdict {
@@ -388,4 +397,92 @@ fn check(verdict: JoinVerdict) -> Result<Option<(Name, bool)>, Failure> {
         ),
     };
     Err(Failure::new(exit, code, why).action(action))
+}
+
+/// Asks the members in turn to record the order that moves the membership to this board's key. If
+/// the old board still runs, that needs `force`.
+///
+/// Nothing that members answer is written to the node's files, so a dishonest one can only cause a
+/// delay.
+fn claim_with_cold_key(
+    file: &ColdFile,
+    hosts: &[HostPort],
+    board: &SecretKey,
+    force: bool,
+) -> Result<ColdAnswer, Failure> {
+    let mut refusal = None;
+    for host in hosts {
+        let talk =
+            async |client: &mut PeerClient<'_>| send_cold_order(client, file, board, force).await;
+        match with_peer(file.network.id(), host, talk) {
+            Ok(cold) => return Ok(cold),
+            Err(failure) if failure.exit() == Exit::Unreachable => note(failure.message()),
+            Err(failure) if failure.is("running") => return Err(failure),
+            Err(failure) => refusal = refusal.or(Some(failure)),
+        }
+    }
+    Err(refusal.unwrap_or_else(|| {
+        Failure::new(Exit::Unreachable, "unreachable", "no member has answered").action(
+            "add --peer HOST:PORT with the present address of a member that runs 0.2.0 or later; a lone founder needs a backup of the key",
+        )
+    }))
+}
+
+async fn send_cold_order(
+    client: &mut PeerClient<'_>,
+    file: &ColdFile,
+    board: &SecretKey,
+    force: bool,
+) -> Result<ColdAnswer, Failure> {
+    let known = cold_request(client, ColdMessage::Ask(file.key.public())).await?;
+    let cold = known.cold;
+    if cold.wanted.unwrap_or(cold.board) == board.public() {
+        return Ok(known);
+    }
+    if known.is_running && !force {
+        return Err(Failure::new(
+            Exit::Failed,
+            "running",
+            "the cold key is right, but your old board still runs",
+        )
+        .action("if it is stolen, or is to lose its place all the same, add --force"));
+    }
+    let number = cold.number.saturating_add(1);
+    let order = ColdOrder::sign(Role::Board, number, [&file.key, board], &file.network.id());
+    cold_request(client, ColdMessage::Order(Box::new(order))).await
+}
+
+async fn cold_request(
+    client: &mut PeerClient<'_>,
+    asked: ColdMessage,
+) -> Result<ColdAnswer, Failure> {
+    client.send(&Message::Cold(asked));
+    loop {
+        if let Message::Cold(ColdMessage::Answer(answer)) = &*client.receive().await? {
+            return answer.map_err(cold_failure);
+        }
+    }
+}
+
+fn cold_failure(why: ColdRefusal) -> Failure {
+    let by_hand = "ask a member for an invitation";
+    match why {
+        ColdRefusal::Unknown => {
+            let message =
+                "this is the cold key of no member: it was replaced, or its member was dropped";
+            Failure::new(Exit::Failed, "unknown_key", message)
+                .action(format!("use your newest cold key, or {by_hand}"))
+        }
+        ColdRefusal::Used => {
+            Failure::new(Exit::Failed, "used", "the key of this node has been in use")
+                .action("move the node's files away, or choose another place with --dir")
+        }
+        ColdRefusal::TooMany => too_many_orders().action(by_hand),
+        ColdRefusal::Invalid | ColdRefusal::Later => Failure::new(
+            Exit::Later,
+            "not_ready",
+            "the members cannot take the order at the moment",
+        )
+        .action("give the same command again in a round"),
+    }
 }

@@ -4,11 +4,10 @@ use std::path::Path;
 use std::process::Command;
 
 use super::run::Run;
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::config;
-use crate::cli::text::output::shell_word;
-use crate::cli::text::output::{Output, note};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::config;
+use crate::base::text::output::{Output, note, shell_quote};
 
 /// Where packages and administrators put the unit of the service.
 const UNITS: [&str; 3] = [
@@ -21,7 +20,7 @@ const UNITS: [&str; 3] = [
 pub fn command(config: &Path) -> String {
     match is_service(config) {
         true => "sudo systemctl start hypernode".to_owned(),
-        false => format!("hypernode run --config {}", shell_word(config)),
+        false => format!("hypernode run --config {}", shell_quote(config)),
     }
 }
 

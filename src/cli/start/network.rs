@@ -1,24 +1,25 @@
-//! `network show|check|checkpoint`: what a network is, what is wrong with the file of one, and what to list in it.
+//! `network`: creates or shows a network, checks its file, or computes a checkpoint for it.
 
 use std::path::PathBuf;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::network::{
-    Constants, Founder, LedgerRules, Listed, Network as Subject, Parameters, Source,
+    Constants, Founder, LedgerRules, Listed, Network as Definition, Parameter, Parameters, Source,
 };
 use hypernode_core::types::pow::AddressForms;
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::choice;
-use crate::cli::text::duration::words;
-use crate::cli::text::output::Output;
-use checkpoint::Checkpoint;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::input::network_file;
+use crate::base::text::duration::words;
+use crate::base::text::number::whole;
+use crate::base::text::output::Output;
+use crate::shell::http::document::ListingDocument;
 use new::New;
 use review::Finding;
 
-mod checkpoint;
 mod new;
 mod review;
 
@@ -30,7 +31,6 @@ pub struct Network {
     pub action: Action,
 }
 
-/// What to do with a network.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 pub enum Action {
@@ -66,6 +66,36 @@ pub struct Check {
     pub file: PathBuf,
 }
 
+/// Print a checkpoint for the network file, with new voters: the way out when more than a third of the weight is gone
+/// for good. A running node computes it from its chain.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "checkpoint")]
+pub struct Checkpoint {
+    /// configuration of the node
+    #[argh(option)]
+    pub config: Option<PathBuf>,
+
+    /// socket of the node or http://HOST:PORT, instead
+    #[argh(option)]
+    pub api: Option<PathBuf>,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+
+    /// its block is the last one up to the end of this round; what is above it is lost
+    #[argh(option, from_str_fn(whole))]
+    pub round: u64,
+
+    /// its voters are the active members that a block has shown since this round
+    #[argh(option, from_str_fn(whole))]
+    pub seen_since: u64,
+
+    /// another value for a parameter that does harm, such as messages_max=900; may be given again
+    #[argh(option)]
+    pub parameter: Vec<String>,
+}
+
 #[derive(Serialize)]
 struct Report<'a> {
     network: &'a str,
@@ -79,7 +109,7 @@ struct Report<'a> {
     founders: &'a [Founder],
     checkpoints: Vec<ListedRow>,
     constants: &'a Constants,
-    /// Those that the network began with.
+    /// The parameters at genesis. Votes may have changed them since.
     parameters: Parameters,
     /// Null where the members decide who belongs to the network.
     ledger: Option<&'a LedgerRules>,
@@ -87,16 +117,16 @@ struct Report<'a> {
     ledger_addresses: Option<AddressForms>,
 }
 
-/// A listed checkpoint.
+/// A checkpoint that the network file lists.
 #[derive(Serialize)]
 struct ListedRow {
     index: u64,
     round: u64,
     height: u64,
     block: String,
-    /// The identity that blocks name it by.
+    /// The id by which blocks refer to the checkpoint.
     id: String,
-    /// How many voters it brings; null when they are those that the chain says.
+    /// The number of voters that the checkpoint appoints, or null if it keeps those of the chain.
     electorate: Option<usize>,
 }
 
@@ -111,7 +141,7 @@ struct Verdict {
 }
 
 impl Network {
-    /// Whether errors are to be JSON.
+    /// Whether `--json` was given, so that errors are printed as JSON too.
     pub fn json(&self) -> bool {
         match &self.action {
             Action::New(New { json, .. })
@@ -121,7 +151,6 @@ impl Network {
         }
     }
 
-    /// Does it.
     pub fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::New(new) => new.run(out),
@@ -134,7 +163,7 @@ impl Network {
 
 impl Show {
     fn run(self, out: &mut Output) -> Outcome {
-        let network = choice::load(&self.network)?;
+        let network = network_file::load(&self.network)?;
         if self.json {
             out.json("network.show", &report(&network))?;
         } else {
@@ -146,11 +175,11 @@ impl Show {
 
 impl Check {
     fn run(self, out: &mut Output) -> Outcome {
-        let text = choice::read(&self.file)?;
+        let text = network_file::read(&self.file)?;
         let (errors, warnings) = review::review(&text);
         let exit = if errors.is_empty() { Exit::Done } else { Exit::Configuration };
         if self.json {
-            let network = Subject::parse(&text).ok();
+            let network = Definition::parse(&text).ok();
             let verdict = Verdict {
                 file: self.file,
                 valid: errors.is_empty(),
@@ -171,7 +200,7 @@ impl Check {
                 None => out.line(format_args!("{name}: {kind}: {finding}"))?,
             }
         }
-        if let Ok(network) = Subject::parse(&text) {
+        if let Ok(network) = Definition::parse(&text) {
             let (founders, id) = (network.founders.len(), network.id());
             out.line(format_args!(
                 "{name}: valid: network {}, id {id}, founders: {founders}",
@@ -182,7 +211,7 @@ impl Check {
     }
 }
 
-fn report(network: &Subject) -> Report<'_> {
+fn report(network: &Definition) -> Report<'_> {
     let clock = network.clock;
     Report {
         network: &network.name,
@@ -214,7 +243,7 @@ fn listed_row(listed: &Listed) -> ListedRow {
     }
 }
 
-fn print(network: &Subject, out: &mut Output) -> Result<(), Failure> {
+fn print(network: &Definition, out: &mut Output) -> Result<(), Failure> {
     let clock = network.clock;
     let (slot, round) = (words(clock.slot_ms), words(clock.round_ms()));
     out.line(format_args!("name         {}", network.name))?;
@@ -263,4 +292,34 @@ fn print(network: &Subject, out: &mut Output) -> Result<(), Failure> {
         }
     }
     Ok(())
+}
+
+impl Checkpoint {
+    /// Prints the checkpoint as TOML, to be appended to the network file.
+    fn run(self, out: &mut Output) -> Outcome {
+        let api = Api::choose(self.api.as_deref(), self.config.as_deref())?;
+        let Checkpoint { round, seen_since, .. } = self;
+        let mut path = format!("/v1/checkpoint?round={round}&seen_since={seen_since}");
+        for setting in &self.parameter {
+            let is_setting = setting.split_once('=').is_some_and(|(name, value)| {
+                Parameter::named(name).is_some() && value.parse::<u32>().is_ok()
+            });
+            if !is_setting {
+                let names = Parameter::ALL.map(Parameter::name).join(", ");
+                let message =
+                    format!("--parameter {setting}: expected NAME=NUMBER; there are {names}");
+                return Err(Failure::usage(message));
+            }
+            path += &format!("&{setting}");
+        }
+        if self.json {
+            return api.print(&path, out);
+        }
+        let listing: ListingDocument = api.value(&path)?;
+        let ListingDocument { index, id, electorate, toml, .. } = listing;
+        let voters = electorate.len();
+        out.line(format_args!("# seal {index}, id {id}, voters: {voters}"))?;
+        out.line(toml.trim_end())?;
+        Ok(Exit::Done)
+    }
 }

@@ -14,13 +14,10 @@ use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::network::Network;
 
 use super::launch;
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
-use crate::cli::input::config;
-use crate::cli::input::file;
-use crate::cli::input::secret;
-use crate::cli::maintain::sign_state;
-use crate::cli::text::output::{Output, note, shown};
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::{config, file, secret, sign_state};
+use crate::base::text::output::{Output, note, shown};
 use crate::shell::disk::{directory, draft};
 use crate::shell::http::api::SOCKET_PATH_MAX;
 
@@ -39,14 +36,14 @@ pub struct NewNode {
     /// Whether the key was there before.
     pub key_kept: bool,
     /// Whether the configuration was there before: the node is complete.
-    pub is_made: bool,
+    pub is_complete: bool,
 }
 
 impl NewNode {
-    /// The same as `prepare`, for a node that must not be complete yet.
+    /// Like `prepare`, but fails if the node already has a configuration.
     pub fn begin(dir: Option<&Path>) -> Result<NewNode, Failure> {
         let node = NewNode::prepare(dir)?;
-        if node.is_made {
+        if node.is_complete {
             let message = format!("{} exists already", node.config.display());
             let start = launch::command(&node.config);
             return Err(Failure::new(Exit::Failed, "exists", message)
@@ -69,7 +66,7 @@ impl NewNode {
             api_socket: place("api.sock", config::API_SOCKET)?,
             public_key: PublicKey([0; 32]),
             key_kept: false,
-            is_made: false,
+            is_complete: false,
         };
         let with_advice = |failure: Failure| {
             match dir {
@@ -80,7 +77,7 @@ impl NewNode {
             ),
         }
         };
-        node.is_made = file::is_there(&node.config).map_err(with_advice)?;
+        node.is_complete = file::exists(&node.config).map_err(with_advice)?;
         if node.api_socket.as_os_str().len() > SOCKET_PATH_MAX {
             let message = format!("{} is too long for a Unix socket", node.api_socket.display());
             return Err(Failure::new(Exit::Configuration, "api_socket", message)
@@ -90,12 +87,12 @@ impl NewNode {
         for folder in folders.chain([node.data_dir.as_path(), &node.sign_dir]) {
             make_folder(folder).map_err(with_advice)?;
         }
-        node.key_kept = file::is_there(&node.key).map_err(with_advice)?;
+        node.key_kept = file::exists(&node.key).map_err(with_advice)?;
         if !node.key_kept {
             secret::create(&node.key, &secret::generate()?).map_err(with_advice)?;
         }
         node.public_key = secret::read(&node.key)?.public();
-        if !node.key_kept && !node.is_made {
+        if !node.key_kept && !node.is_complete {
             let mark = node.sign_dir.join(UNUSED_KEY);
             file::replace(&mark, node.public_key.to_string().as_bytes(), 0o644)?;
         }
@@ -106,11 +103,11 @@ impl NewNode {
     /// is moved aside.
     pub fn write_network(&self, network: &Network) -> Result<PathBuf, Failure> {
         let path = directory::folder_of(&self.config).join("network.toml");
-        if file::is_there(&path)? {
+        if file::exists(&path)? {
             let aside =
                 draft::move_aside(&path, &path.with_extension("old.toml")).map_err(|error| {
                     let message = format!("{} cannot be moved aside", path.display());
-                    file::refused("file", message, &error)
+                    file::io_failure("file", message, &error)
                 })?;
             note(format_args!("the old network file is {} now", aside.display()));
         }
@@ -145,19 +142,19 @@ impl NewNode {
         let mark = self.sign_dir.join(UNUSED_KEY);
         match std::fs::remove_file(&mark) {
             Err(error) if error.kind() != ErrorKind::NotFound => {
-                Err(file::refused("file", format!("{} cannot be deleted", shown(&mark)), &error))
+                Err(file::io_failure("file", format!("{} cannot be deleted", shown(&mark)), &error))
             }
             _ => Ok(()),
         }
     }
 
-    /// Tells the owner of a new node without a contact what that means.
+    /// Warns the owner of a new node that no alerts are sent without a contact.
     pub fn advise_contact(
         &self,
         contact: Option<&Contact>,
         out: &mut Output,
     ) -> Result<(), Failure> {
-        if contact.is_some() || self.is_made {
+        if contact.is_some() || self.is_complete {
             return Ok(());
         }
         let config = shown(&self.config);
@@ -199,8 +196,8 @@ impl NewNode {
     }
 }
 
-/// Where a node listens that is told nothing else: at all addresses of the machine.
-pub fn anywhere(port: u16) -> Endpoint {
+/// The endpoint for listening on `port` at all addresses of the machine.
+pub fn all_addresses(port: u16) -> Endpoint {
     Endpoint { ip: Family::V6.unspecified(), port }
 }
 
@@ -216,6 +213,6 @@ pub fn absolute(path: &Path) -> Result<PathBuf, Failure> {
 fn make_folder(path: &Path) -> Result<(), Failure> {
     directory::make(path).map_err(|error| {
         let message = format!("directory {} cannot be made", path.display());
-        file::refused("directory", message, &error)
+        file::io_failure("directory", message, &error)
     })
 }

@@ -5,25 +5,23 @@ use std::path::PathBuf;
 use std::process::Command;
 
 use argh::{ArgsInfo, FromArgs};
-use hypernode_core::retention::policy::Keep;
 use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
 use log::LevelFilter;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::config::raw::Key;
-use crate::cli::input::config::{Config, Layers};
-use crate::cli::input::parent;
-use crate::cli::text::number::size;
-use crate::cli::text::output::{shown, start_log};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::config::raw::Key;
+use crate::base::input::config::{Config, Layers, NodeSettings};
+use crate::base::input::parent;
+use crate::base::text::number::size;
+use crate::base::text::output::{shown, start_log};
 use crate::shell::disk::file_permissions;
 use crate::shell::driver::{self, Extras, Fresh, Reload, RunOptions};
 use crate::shell::engine::recording::Recorder;
-use crate::shell::http::api::HttpPort;
-use crate::shell::telemetry::parts::Levels;
 
-/// A replay holds the database in memory, so this is what a board can replay.
+/// The default size limit of a recording. A replay holds the database in memory, so a board could
+/// not replay more.
 const RECORD_BYTES: u64 = 256 * 1024 * 1024;
 
 /// Run the node, until SIGTERM or Ctrl-C.
@@ -48,25 +46,17 @@ pub struct Run {
 }
 
 impl Run {
-    /// Runs it.
     pub fn run(self) -> Outcome {
         let layers = self.layers()?;
-        parent::be_a_child(&layers)?;
-        let config = checked(&layers)?;
+        parent::exit_with_parent(&layers)?;
+        let settings = load_settings(&layers)?;
+        let NodeSettings { config, levels, http, keep, etcd } = &settings;
         start_log(config.log)?;
-        let more = MoreSettings::read(&layers)?;
-        more.levels.apply();
-        let store = Some((store(&layers, more.etcd, config.log), more.etcd.is_some()));
-        let (port, keep) = (more.port.clone(), more.keep);
-        let extras = Extras { port, keep, store, recorder: self.recorder()? };
-        driver::run_with((options(config.clone()), extras), self.reload(config, more)).map_err(
-            |error| {
-                let exit = Exit::from_code(error.exit_code());
-                Failure::new(exit, error.code(), "the node cannot run")
-                    .because(&error)
-                    .action(error.action())
-            },
-        )?;
+        levels.apply();
+        let store = Some((store_command(&layers, *etcd, config.log), etcd.is_some()));
+        let extras = Extras { port: http.clone(), keep: *keep, store, recorder: self.recorder()? };
+        driver::run_with((options(config.clone()), extras), self.reload(settings))
+            .map_err(|error| Failure::from_run_error("the node cannot run", &error))?;
         Ok(Exit::Done)
     }
 
@@ -92,48 +82,18 @@ impl Run {
         Ok(layers)
     }
 
-    /// Reads the same again, for a node that was started with `config`.
-    fn reload(self, config: Config, more: MoreSettings) -> Reload {
+    /// Returns the callback that rereads the configuration on SIGHUP, and compares it with the one
+    /// that the node `started` with.
+    fn reload(self, started: NodeSettings) -> Reload {
         Box::new(move || {
-            let read = self.layers().and_then(|it| Ok((checked(&it)?, MoreSettings::read(&it)?)));
-            let (fresh, fresh_more) = read.map_err(|failure| failure.line())?;
+            let fresh = self.layers().and_then(|it| load_settings(&it)).map_err(|it| it.line())?;
             // The driver refuses another network, and then nothing may change.
-            if fresh.network.id() == config.network.id() {
-                fresh_more.levels.apply();
+            if fresh.config.network.id() == started.config.network.id() {
+                fresh.levels.apply();
             }
-            let later =
-                config.changed(&fresh).into_iter().chain(more.changed(&fresh_more)).collect();
-            Ok(Fresh { network: fresh.network, log: fresh.log, later })
+            let later = started.changed(&fresh);
+            Ok(Fresh { network: fresh.config.network, log: fresh.config.log, later })
         })
-    }
-}
-
-/// The settings beside `Config`, whose fields are public and so cannot grow.
-struct MoreSettings {
-    levels: Levels,
-    port: Option<HttpPort>,
-    keep: Keep,
-    etcd: Option<Endpoint>,
-}
-
-impl MoreSettings {
-    fn read(layers: &Layers) -> Result<MoreSettings, Failure> {
-        Ok(MoreSettings {
-            levels: layers.levels()?,
-            port: layers.http()?,
-            keep: layers.keep()?,
-            etcd: layers.etcd()?,
-        })
-    }
-
-    /// The keys that differ, and that count only after a restart.
-    fn changed(&self, other: &MoreSettings) -> impl Iterator<Item = &'static str> + use<> {
-        let all = [
-            (Key::Http, self.port == other.port),
-            (Key::Keep, self.keep == other.keep),
-            (Key::Etcd, self.etcd == other.etcd),
-        ];
-        all.into_iter().filter(|(_, is_same)| !is_same).map(|(key, _)| key.name())
     }
 }
 
@@ -143,22 +103,22 @@ fn record_limit(text: &str) -> Result<u64, String> {
         .ok_or_else(|| format!("{text:?} is not a size in MiB or GiB, such as 64MiB"))
 }
 
-/// The configuration of a node that can run.
-fn checked(layers: &Layers) -> Result<Config, Failure> {
-    let config = layers.validate()?;
-    if config.network.founders.is_empty() {
-        let message =
-            format!("network {} is not launched yet: it has no founders", config.network.name);
+/// Validates the configuration, and refuses a network that has no founders.
+fn load_settings(layers: &Layers) -> Result<NodeSettings, Failure> {
+    let settings = NodeSettings::read(layers)?;
+    let network = &settings.config.network;
+    if network.founders.is_empty() {
+        let message = format!("network {} is not launched yet: it has no founders", network.name);
         return Err(Failure::new(Exit::Configuration, "not_launched", message).action(
             "`hypernode devnet` makes a private network on this machine; for another, write a network file \
              with founders and name it in the configuration",
         ));
     }
-    Ok(config)
+    Ok(settings)
 }
 
 /// The key-value store is a process of its own, so that no fault in it can stop a seal.
-fn store(layers: &Layers, at: Option<Endpoint>, log: LevelFilter) -> Command {
+fn store_command(layers: &Layers, at: Option<Endpoint>, log: LevelFilter) -> Command {
     // This is our own program also after an update has replaced its file.
     let mut command = Command::new("/proc/self/exe");
     command.arg0("hypernode").args([
@@ -169,7 +129,7 @@ fn store(layers: &Layers, at: Option<Endpoint>, log: LevelFilter) -> Command {
     ]);
     command.args(layers.file.iter().flat_map(|file| ["--config".as_ref(), file.as_os_str()]));
     command.env("HYPERNODE_LOG", log.as_str());
-    parent::name_in(&mut command);
+    parent::tie_child(&mut command);
     command
 }
 

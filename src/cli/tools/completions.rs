@@ -5,9 +5,9 @@ use std::str::FromStr;
 use argh::{ArgsInfo, FromArgs};
 
 use super::tree;
-use crate::cli::exit::Exit;
-use crate::cli::failure::Outcome;
-use crate::cli::text::output::Output;
+use crate::base::exit::Exit;
+use crate::base::failure::Outcome;
+use crate::base::text::output::Output;
 
 mod bash;
 mod fish;
@@ -22,7 +22,7 @@ pub struct Completions {
     pub shell: Shell,
 }
 
-/// A shell that we write for.
+/// A shell for which completions can be generated.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Shell {
     Bash,
@@ -44,7 +44,6 @@ impl FromStr for Shell {
 }
 
 impl Completions {
-    /// Prints them.
     pub fn run(self, out: &mut Output) -> Outcome {
         let entries = tree::entries();
         out.text(match self.shell {

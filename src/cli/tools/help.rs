@@ -5,7 +5,7 @@ use std::fmt::Write;
 /// Commands that serve one purpose.
 pub struct Group {
     pub title: &'static str,
-    /// Each with a few words: a row of the help has room for 46 letters.
+    /// Each command's name and its summary of at most 46 characters.
     pub commands: &'static [(&'static str, &'static str)],
 }
 

@@ -4,14 +4,13 @@ use argh::{ArgsInfo, FromArgs};
 
 use super::help::{self, GROUPS};
 use super::tree::{self, Entry};
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::config;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::config;
+use crate::base::text::output::Output;
 use crate::cli::maintain::config::EXAMPLE;
-use crate::cli::text::output::Output;
 use roff::Page;
 
-mod date;
 mod roff;
 
 /// Print the manual in roff, or the page of one command. To read it: `hypernode man | man -l -`.
@@ -47,20 +46,19 @@ const EXAMPLES: [(&str, &str); 6] = [
 ];
 
 impl Man {
-    /// Prints it.
     pub fn run(self, out: &mut Output) -> Outcome {
         let entries = tree::entries();
         let page = match self.command.as_deref() {
-            None => whole(&entries),
-            Some(name) => one(&entries, name)?,
+            None => main_page(&entries),
+            Some(name) => command_page(&entries, name)?,
         };
         out.text(page)?;
         Ok(Exit::Done)
     }
 }
 
-/// hypernode(1).
-fn whole(entries: &[Entry]) -> String {
+/// Renders the page hypernode(1).
+fn main_page(entries: &[Entry]) -> String {
     let (program, commands) = entries.split_first().expect("the program itself comes first");
     let mut page = Page::new("hypernode", &title(program));
     page.section("SYNOPSIS");
@@ -80,7 +78,9 @@ fn whole(entries: &[Entry]) -> String {
     page.verbatim(&help::overview());
     for group in &GROUPS {
         page.section(&group.title.to_uppercase());
-        tree::of_group(commands, group).into_iter().for_each(|entry| describe(&mut page, entry));
+        tree::entries_in_group(commands, group)
+            .into_iter()
+            .for_each(|entry| describe(&mut page, entry));
     }
     page.section("CONFIGURATION");
     page.paragraph("Every key, with what is built in:");
@@ -105,8 +105,8 @@ fn whole(entries: &[Entry]) -> String {
     page.text()
 }
 
-/// hypernode-COMMAND(1).
-fn one(entries: &[Entry], name: &str) -> Result<String, Failure> {
+/// Renders the page hypernode-COMMAND(1).
+fn command_page(entries: &[Entry], name: &str) -> Result<String, Failure> {
     let (program, commands) = entries.split_first().expect("the program itself comes first");
     let mut own = commands.iter().filter(|entry| entry.words.first() == Some(&name)).peekable();
     let Some(first) = own.peek() else {
@@ -125,7 +125,7 @@ fn one(entries: &[Entry], name: &str) -> Result<String, Failure> {
     Ok(page.text())
 }
 
-/// The first sentence about a command, for the line of names.
+/// The first sentence of a command's description, for the NAME section.
 fn title(entry: &Entry) -> String {
     let text = tree::plain(entry.info.description);
     let sentence = text.split(". ").next().unwrap_or_default();
@@ -134,7 +134,7 @@ fn title(entry: &Entry) -> String {
 }
 
 fn describe(page: &mut Page, entry: &Entry) {
-    page.subsection(&format!("hypernode {}", entry.joined(" ")));
+    page.subsection(&format!("hypernode {}", entry.words.join(" ")));
     if !entry.info.commands.is_empty() {
         page.paragraph(entry.info.description);
         return;
@@ -145,7 +145,7 @@ fn describe(page: &mut Page, entry: &Entry) {
         page.term(&positional.name.to_uppercase(), positional.description);
     }
     for flag in entry.options().filter(|flag| flag.long != "--help") {
-        page.term(&tree::form(flag), flag.description);
+        page.term(&tree::option_usage(flag), flag.description);
     }
 }
 

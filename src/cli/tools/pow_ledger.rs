@@ -5,21 +5,19 @@ use std::time::Duration;
 
 use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::pow::{OrderKind, units_of_decimal};
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::text::duration;
-use crate::cli::text::number::{count, positive, unix_ms};
-use crate::cli::text::output::Output;
-use crate::shell::disk::ledger::{DummyError, DummyLedger};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::text::duration;
+use crate::base::text::number::{count, positive, unix_ms};
+use crate::base::text::output::Output;
+use crate::services::devnet::ledger::{FEE, ledger_failure, registry_transaction};
+use crate::shell::disk::ledger::{DummyLedger, Sent};
 use crate::shell::host::clock::SystemClock;
-pub use send::order;
-use send::{Pay, Register, Unregister};
 
-mod send;
-
-/// Blocks mined by one command.
+/// The most blocks that one command may mine.
 const BLOCKS_MAX: u64 = 100_000;
 
 /// Write a PoW ledger for a private network, without a PoW node: `devnet --ledger` makes one and mines on it.
@@ -30,7 +28,6 @@ pub struct PowLedger {
     pub action: Action,
 }
 
-/// What to do with it.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand)]
 pub enum Action {
@@ -88,6 +85,73 @@ pub struct Mine {
     pub file: PathBuf,
 }
 
+/// Pay coins; those of the faucet cost nothing.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "pay")]
+pub struct Pay {
+    /// who pays; a faucet without end otherwise
+    #[argh(option, default = "\"faucet\".to_owned()")]
+    pub from: String,
+
+    /// who is paid
+    #[argh(option)]
+    pub to: String,
+
+    /// coins, such as 10000 or 12.5
+    #[argh(option)]
+    pub amount: String,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+
+    /// the ledger
+    #[argh(positional)]
+    pub file: PathBuf,
+}
+
+/// Register a member: whatever is given is sent, right or wrong.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "register")]
+pub struct Register {
+    /// who sends it and holds the collateral
+    #[argh(option)]
+    pub owner: String,
+
+    /// data field, `ip:port:address[,key=value]`: see `hypernode registry register`
+    #[argh(option)]
+    pub data: String,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+
+    /// the ledger
+    #[argh(positional)]
+    pub file: PathBuf,
+}
+
+/// Unregister a member, as its owner or as the controller.
+#[derive(FromArgs, ArgsInfo, Debug)]
+#[argh(subcommand, name = "unregister")]
+pub struct Unregister {
+    /// who sends it
+    #[argh(option)]
+    pub sender: String,
+
+    /// data field, as it was registered
+    #[argh(option)]
+    pub data: String,
+
+    /// print one JSON object
+    #[argh(switch)]
+    pub json: bool,
+
+    /// the ledger
+    #[argh(positional)]
+    pub file: PathBuf,
+}
+
 /// Take the newest blocks away, as when another chain wins.
 #[derive(FromArgs, ArgsInfo, Debug)]
 #[argh(subcommand, name = "rollback")]
@@ -108,12 +172,12 @@ pub struct Rollback {
 #[derive(Serialize)]
 struct Report {
     height: i64,
-    /// How much waits for a block.
+    /// The number of transactions that wait for a block.
     waiting: u64,
 }
 
 impl PowLedger {
-    /// Whether errors are to be JSON.
+    /// Whether `--json` was given, so that errors are printed as JSON too.
     pub fn json(&self) -> bool {
         match &self.action {
             Action::New(New { json, .. })
@@ -125,7 +189,6 @@ impl PowLedger {
         }
     }
 
-    /// Does it.
     pub fn run(self, out: &mut Output) -> Outcome {
         match self.action {
             Action::New(new) => new.run(out),
@@ -141,8 +204,8 @@ impl PowLedger {
 impl New {
     fn run(self, out: &mut Output) -> Outcome {
         let made = DummyLedger::create(&self.file, time(self.at));
-        let ledger = made.map_err(|error| failure(&self.file, &error))?;
-        tell(&self.file, &ledger, self.json, out)
+        let ledger = made.map_err(|error| ledger_failure(&self.file, &error))?;
+        print_state(&self.file, &ledger, self.json, out)
     }
 }
 
@@ -157,18 +220,18 @@ impl Mine {
         let spacing = self.spacing.unwrap_or_default().as_millis();
         let spacing = u64::try_from(spacing).unwrap_or(u64::MAX);
         for _ in 0..self.blocks {
-            ledger.mine(&self.miner, at).map_err(|error| failure(&self.file, &error))?;
+            ledger.mine(&self.miner, at).map_err(|error| ledger_failure(&self.file, &error))?;
             at = at.plus(spacing);
         }
-        tell(&self.file, &ledger, self.json, out)
+        print_state(&self.file, &ledger, self.json, out)
     }
 }
 
 impl Rollback {
     fn run(self, out: &mut Output) -> Outcome {
         let mut ledger = open(&self.file)?;
-        ledger.roll_back(self.blocks).map_err(|error| failure(&self.file, &error))?;
-        tell(&self.file, &ledger, self.json, out)
+        ledger.roll_back(self.blocks).map_err(|error| ledger_failure(&self.file, &error))?;
+        print_state(&self.file, &ledger, self.json, out)
     }
 }
 
@@ -177,12 +240,12 @@ fn time(at: Option<u64>) -> Timestamp {
 }
 
 fn open(file: &Path) -> Result<DummyLedger, Failure> {
-    DummyLedger::open(file).map_err(|error| failure(file, &error))
+    DummyLedger::open(file).map_err(|error| ledger_failure(file, &error))
 }
 
-fn tell(file: &Path, ledger: &DummyLedger, json: bool, out: &mut Output) -> Outcome {
-    let height = ledger.height().map_err(|error| failure(file, &error))?;
-    let waiting = ledger.waiting().map_err(|error| failure(file, &error))?;
+fn print_state(file: &Path, ledger: &DummyLedger, json: bool, out: &mut Output) -> Outcome {
+    let height = ledger.height().map_err(|error| ledger_failure(file, &error))?;
+    let waiting = ledger.waiting().map_err(|error| ledger_failure(file, &error))?;
     if json {
         out.json("pow-ledger", &Report { height, waiting })?;
     } else {
@@ -195,19 +258,37 @@ fn tell(file: &Path, ledger: &DummyLedger, json: bool, out: &mut Output) -> Outc
     Ok(Exit::Done)
 }
 
-/// A failure that says what to do.
-pub fn failure(file: &Path, error: &DummyError) -> Failure {
-    let (exit, code, action) = match error {
-        DummyError::Exists => (Exit::Failed, "exists", "name another file, or remove it"),
-        DummyError::Missing => {
-            (Exit::Missing, "missing", "make one with `hypernode pow-ledger new FILE`")
-        }
-        DummyError::Foreign => {
-            (Exit::Damaged, "foreign", "a real ledger is only read: use one of `pow-ledger new`")
-        }
-        DummyError::Disk(_) => (Exit::Storage, "disk", "make room, or look at the disk"),
-        DummyError::Database(_) => (Exit::Failed, "database", "look at the file and its folder"),
-    };
-    let message = format!("ledger {}", file.display());
-    Failure::new(exit, code, message).because(error).action(action)
+impl Pay {
+    pub fn run(self, out: &mut Output) -> Outcome {
+        let amount =
+            units_of_decimal(&self.amount).filter(|units| *units >= 0).ok_or_else(|| {
+                let message =
+                    format!("--amount: {:?} is no amount of coins, such as 12.5", self.amount);
+                Failure::usage(message)
+            })?;
+        let (operation, data) = (String::new(), String::new());
+        let sent =
+            Sent { sender: self.from, recipient: self.to, amount, fee: FEE, operation, data };
+        send(&self.file, &sent, self.json, out)
+    }
+}
+
+impl Register {
+    pub fn run(self, out: &mut Output) -> Outcome {
+        let sent = registry_transaction(self.owner, OrderKind::Register, self.data);
+        send(&self.file, &sent, self.json, out)
+    }
+}
+
+impl Unregister {
+    pub fn run(self, out: &mut Output) -> Outcome {
+        let sent = registry_transaction(self.sender, OrderKind::Unregister, self.data);
+        send(&self.file, &sent, self.json, out)
+    }
+}
+
+fn send(file: &Path, sent: &Sent, json: bool, out: &mut Output) -> Outcome {
+    let ledger = open(file)?;
+    ledger.send(sent).map_err(|error| ledger_failure(file, &error))?;
+    print_state(file, &ledger, json, out)
 }

@@ -1,4 +1,4 @@
-//! The two pages of the manual that are made of the program: commands and configuration.
+//! Generates the manual's pages on commands and configuration from the program.
 //!
 //! `BLESS=1 cargo test --lib reference` writes them.
 
@@ -20,15 +20,15 @@ fn commands() -> String {
     for group in GROUPS {
         write!(page, "\n## {}\n\n| command | what it does | |\n|---|---|---|\n", group.title)
             .unwrap();
-        for entry in tree::of_group(&entries, &group) {
+        for entry in tree::entries_in_group(&entries, &group) {
             let (mut usage, mut common) = (entry.usage().replace("hypernode ", ""), Vec::new());
             for option in ["--config", "--api", "--json"] {
                 if let Some(flag) = entry.options().find(|flag| flag.long == option) {
-                    usage = usage.replace(&format!(" [{}]", tree::form(flag)), "");
+                    usage = usage.replace(&format!(" [{}]", tree::option_usage(flag)), "");
                     common.push(option);
                 }
             }
-            // A command that only leads to others.
+            // Skip a command that only groups subcommands.
             if !entry.info.commands.is_empty() && common.is_empty() {
                 continue;
             }

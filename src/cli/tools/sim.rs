@@ -9,12 +9,12 @@ use hypernode_sim::{
 };
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::text::number::{count, positive};
-use crate::cli::text::output::{Output, note};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::text::number::{count, positive};
+use crate::base::text::output::{Output, note};
 
-/// Time spent on finding the faults that matter, and runs at most.
+/// The time budget for shrinking a failed run to the faults that matter.
 const SHRINK_MS: u128 = 30_000;
 const SHRINK_RUNS_MAX: u128 = 200;
 
@@ -82,14 +82,14 @@ struct ClosedPortsSummary {
     for_friends: bool,
     routers: Vec<&'static str>,
     outages: usize,
-    /// Those that had to be told, since they were long enough and had a witness.
+    /// The outages that required an alert, since they were long enough and had a witness.
     outages_checked: u64,
     /// Messages that have reached owners.
     messages: usize,
 }
 
 impl Sim {
-    /// Runs it; fails when something happened that must not.
+    /// Runs the simulation. Exits with 1 if an invariant was violated.
     #[allow(clippy::disallowed_methods, reason = "how long it takes is part of the answer")]
     pub fn run(self, out: &mut Output) -> Outcome {
         let usage =
@@ -113,23 +113,24 @@ impl Sim {
                     "--closed-ports draws its own outages; leave --faults out",
                 ));
             }
-            let given = (self.nodes.map(|_| options.nodes), self.rounds.map(|_| options.rounds));
-            return run_closed_ports(&options.seed, given, self.json, out);
+            let (nodes, rounds) =
+                (self.nodes.map(|_| options.nodes), self.rounds.map(|_| options.rounds));
+            return run_closed_ports(&options.seed, nodes, rounds, self.json, out);
         }
         options.faults = self.faults.unwrap_or(options.faults);
         let start = Instant::now();
         let report = hypernode_sim::run(&options);
         let elapsed = start.elapsed().as_millis();
         if self.json {
-            summarise(&report, None, elapsed, out)?;
+            print_json(&report, None, elapsed, out)?;
         } else {
-            tell(&report, elapsed, out)?;
+            print_report(&report, elapsed, out)?;
         }
         if report.violations.is_empty() {
             return Ok(Exit::Done);
         }
         out.flush()?;
-        // A program wants its answer, not an explanation.
+        // With `--json` the failed run is not shrunk, since scripts need only the result.
         let runs = if self.json { 0 } else { (SHRINK_MS / elapsed.max(1)).min(SHRINK_RUNS_MAX) };
         explain(&report, u32::try_from(runs).unwrap_or(0));
         Ok(Exit::Failed)
@@ -139,7 +140,8 @@ impl Sim {
 #[allow(clippy::disallowed_methods, reason = "how long it takes is part of the answer")]
 fn run_closed_ports(
     seed: &str,
-    (nodes, rounds): (Option<u32>, Option<u32>),
+    nodes: Option<u32>,
+    rounds: Option<u32>,
     json: bool,
     out: &mut Output,
 ) -> Outcome {
@@ -159,10 +161,10 @@ fn run_closed_ports(
         messages: run.mails.len(),
     };
     if json {
-        summarise(&run.report, Some(summary), elapsed, out)?;
+        print_json(&run.report, Some(summary), elapsed, out)?;
     } else {
-        tell_outages(&run, &summary, out)?;
-        tell(&run.report, elapsed, out)?;
+        print_outages(&run, &summary, out)?;
+        print_report(&run.report, elapsed, out)?;
     }
     if run.report.violations.is_empty() {
         return Ok(Exit::Done);
@@ -172,7 +174,7 @@ fn run_closed_ports(
     Ok(Exit::Failed)
 }
 
-fn tell_outages(
+fn print_outages(
     run: &ClosedPortsReport,
     summary: &ClosedPortsSummary,
     out: &mut Output,
@@ -190,7 +192,7 @@ fn tell_outages(
     alerts.try_for_each(|mail| out.line(format_args!("  {mail}")))
 }
 
-fn summarise(
+fn print_json(
     report: &Report,
     closed_ports: Option<ClosedPortsSummary>,
     elapsed_ms: u128,
@@ -218,7 +220,7 @@ fn summarise(
     out.json("sim", &summary)
 }
 
-fn tell(report: &Report, elapsed_ms: u128, out: &mut Output) -> Result<(), Failure> {
+fn print_report(report: &Report, elapsed_ms: u128, out: &mut Output) -> Result<(), Failure> {
     let style = out.style();
     let options = &report.options;
     let network = format!(
@@ -284,7 +286,8 @@ fn tell(report: &Report, elapsed_ms: u128, out: &mut Output) -> Result<(), Failu
     Ok(())
 }
 
-/// The faults that it takes, and how to see it again.
+/// Prints a reduced set of faults that still causes a violation, and the command that replays the
+/// run.
 fn explain(report: &Report, runs_max: u32) {
     if runs_max > 0 && !report.plan.is_empty() {
         let least = hypernode_sim::shrink(report, runs_max);

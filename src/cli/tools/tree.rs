@@ -12,7 +12,7 @@ pub struct Entry {
     pub info: CommandInfoWithArgs,
 }
 
-/// What a value is, as far as a shell can help with it.
+/// The kind of an argument, which decides how a shell completes it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Value {
     /// A file or a directory.
@@ -21,7 +21,7 @@ pub enum Value {
     Word(&'static [&'static str]),
     /// One of these words, or a file.
     WordOrPath(&'static [&'static str]),
-    /// Something else.
+    /// A value that a shell cannot complete.
     Other,
 }
 
@@ -33,7 +33,7 @@ pub fn entries() -> Vec<Entry> {
 }
 
 /// The commands of a group in the order of the help, each before those below it.
-pub fn of_group<'a>(entries: &'a [Entry], group: &Group) -> Vec<&'a Entry> {
+pub fn entries_in_group<'a>(entries: &'a [Entry], group: &Group) -> Vec<&'a Entry> {
     let of = |name| entries.iter().filter(move |entry| entry.words.first() == Some(name));
     group.commands.iter().flat_map(|(name, _)| of(name)).collect()
 }
@@ -48,29 +48,24 @@ fn collect(words: Vec<&'static str>, info: CommandInfoWithArgs, found: &mut Vec<
 }
 
 impl Entry {
-    /// The words with something between them.
-    pub fn joined(&self, between: &str) -> String {
-        self.words.join(between)
-    }
-
     /// The words as a path, such as `/registry/list`; empty for the program itself.
     pub fn path(&self) -> String {
         self.words.iter().map(|word| format!("/{word}")).collect()
     }
 
-    /// Names of the commands below.
+    /// The names of the subcommands.
     pub fn commands(&self) -> Vec<&'static str> {
         self.info.commands.iter().map(|command| command.name).collect()
     }
 
-    /// Its options, `--help` among them.
+    /// The command's visible options, including `--help`.
     pub fn options(&self) -> impl Iterator<Item = &'static FlagInfo<'static>> + use<> {
         self.info.flags.iter().filter(|flag| !flag.hidden)
     }
 
-    /// How it is typed, with all that it takes; what may be left out stands in brackets.
+    /// The command's usage line, with optional parts in brackets.
     pub fn usage(&self) -> String {
-        let mut usage = format!("hypernode {}", self.joined(" "));
+        let mut usage = format!("hypernode {}", self.words.join(" "));
         let mut add = |text: String, optionality: &Optionality| {
             usage.push_str(&match optionality {
                 Optionality::Required => format!(" {text}"),
@@ -79,7 +74,7 @@ impl Entry {
             });
         };
         for flag in self.options().filter(|flag| flag.long != "--help") {
-            add(form(flag), &flag.optionality);
+            add(option_usage(flag), &flag.optionality);
         }
         for positional in self.info.positionals {
             add(positional.name.to_uppercase(), &positional.optionality);
@@ -87,21 +82,21 @@ impl Entry {
         usage
     }
 
-    /// What it takes besides options, when a shell can help with it.
+    /// The kind of the command's first positional argument.
     pub fn positional(&self) -> Value {
         self.info.positionals.first().map_or(Value::Other, |first| value_of(first.name))
     }
 }
 
 /// An option as it is typed: `--config CONFIG`.
-pub fn form(flag: &FlagInfo<'_>) -> String {
+pub fn option_usage(flag: &FlagInfo<'_>) -> String {
     match flag.kind {
         FlagInfoKind::Switch => flag.long.to_owned(),
         FlagInfoKind::Option { arg_name } => format!("{} {}", flag.long, arg_name.to_uppercase()),
     }
 }
 
-/// What an option takes; nothing for one without a value.
+/// The kind of an option's value, or `None` for a switch.
 pub fn value_of_option(flag: &FlagInfo<'_>) -> Option<Value> {
     match flag.kind {
         FlagInfoKind::Switch => None,
@@ -109,7 +104,7 @@ pub fn value_of_option(flag: &FlagInfo<'_>) -> Option<Value> {
     }
 }
 
-/// A name means the same in every command.
+/// The kind of an argument by its name, which means the same in every command.
 fn value_of(name: &str) -> Value {
     match name {
         "config" | "api" | "dir" | "data-dir" | "ledger" | "file" | "remember" | "on-change" => {
@@ -143,7 +138,7 @@ mod tests {
                 .filter_map(|flag| Some((flag.long, flag.description, value_of_option(flag)?)));
             for (name, description, value) in named.chain(options) {
                 let words = ["file", "directory", "socket", "configuration", "path of"];
-                // A file that is spoken of, and one that is meant.
+                // Only a description that starts with such a word describes a path.
                 let is_path = words.iter().any(|word| description.starts_with(word))
                     || ["the ", "unix "].iter().any(|head| {
                         let rest = description.strip_prefix(head).unwrap_or_default();
@@ -152,7 +147,7 @@ mod tests {
                 assert!(
                     !is_path || value != Value::Other,
                     "{} {name}: {description}",
-                    entry.joined(" ")
+                    entry.words.join(" ")
                 );
             }
         }

@@ -3,9 +3,9 @@
 use argh::{ArgsInfo, FromArgs};
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::Outcome;
-use crate::cli::text::output::Output;
+use crate::base::exit::Exit;
+use crate::base::failure::Outcome;
+use crate::base::text::output::Output;
 
 /// Say what this binary is: version, target, and commit where known.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -24,7 +24,6 @@ struct Report {
 }
 
 impl Version {
-    /// Prints it.
     pub fn run(self, out: &mut Output) -> Outcome {
         let report = Report {
             version: env!("CARGO_PKG_VERSION"),

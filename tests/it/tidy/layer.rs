@@ -6,19 +6,21 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use super::circle::in_circles;
 use super::import::{imports, is_in, module, paths};
-use super::source::Source;
+use super::source::{Source, has_word};
 
 /// The modules whose children are layers.
-const HOUSES: [&str; 5] = [
+const LAYERED: [&str; 7] = [
     "hypernode_core",
     "hypernode_sim::scenario",
     "hypernode",
     "hypernode::shell",
+    "hypernode::base",
+    "hypernode::services",
     "hypernode::cli",
 ];
 
-/// No layers: the paths of release 0.1.0, and what tests share.
-const OTHERS: [&str; 2] = ["hypernode_core::machine", "hypernode_core::fixture"];
+/// Modules that are not layers: the paths of release 0.1.0, and what tests share.
+const EXEMPT: [&str; 2] = ["hypernode_core::machine", "hypernode_core::fixture"];
 
 const SENTENCE: &str = "May import:";
 
@@ -26,9 +28,9 @@ pub fn layers(files: &[Source]) -> Vec<String> {
     let mut complaints = Vec::new();
     let mut layers: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for file in files {
-        let Some(name) = module(file).filter(|name| !OTHERS.contains(&&name[..])) else { continue };
-        let Some(house) = house_of(&name) else { continue };
-        let allowed = allowed(file, house).unwrap_or_else(|| {
+        let Some(name) = module(file).filter(|name| !EXEMPT.contains(&&name[..])) else { continue };
+        let Some(parent) = parent_of_layer(&name) else { continue };
+        let allowed = allowed(file, parent).unwrap_or_else(|| {
             complaints.push(format!("{}: its opening comment lacks {SENTENCE:?}", file.path));
             BTreeSet::new()
         });
@@ -38,10 +40,11 @@ pub fn layers(files: &[Source]) -> Vec<String> {
         let Some(name) = module(file) else { continue };
         for import in imports(file).iter().filter(|import| !import.is_of_tests) {
             for (layer, allowed) in layers.iter().filter(|(layer, _)| is_in(&name, layer)) {
-                let is_sibling = |it: &&String| *it != layer && house_of(it) == house_of(layer);
+                let is_sibling =
+                    |it: &&String| *it != layer && parent_of_layer(it) == parent_of_layer(layer);
                 let sibling = layers.keys().filter(is_sibling).find(|it| is_in(&import.path, it));
                 // The simulator is a layer of the program, too: a node runs without it.
-                let simulator = (house_of(layer) == Some("hypernode")
+                let simulator = (parent_of_layer(layer) == Some("hypernode")
                     && is_in(&import.path, "hypernode_sim"))
                 .then(|| "hypernode::hypernode_sim".to_owned());
                 if sibling.or(simulator.as_ref()).is_some_and(|it| !allowed.contains(it)) {
@@ -51,6 +54,7 @@ pub fn layers(files: &[Source]) -> Vec<String> {
             }
         }
     }
+    complaints.extend(files.iter().filter_map(work_of_commands));
     let circle = in_circles(layers);
     if !circle.is_empty() {
         complaints.push(format!("layers allow each other in a circle: {}", circle.join(", ")));
@@ -58,15 +62,24 @@ pub fn layers(files: &[Source]) -> Vec<String> {
     complaints
 }
 
-fn house_of(module: &str) -> Option<&str> {
-    module.rsplit_once("::").map(|(parent, _)| parent).filter(|parent| HOUSES.contains(parent))
+/// Only commands parse arguments, and a service leaves the printing of its results to its command.
+fn work_of_commands(file: &Source) -> Option<String> {
+    let name = module(file).filter(|it| is_in(it, "hypernode") && !is_in(it, "hypernode::cli"))?;
+    let prints = is_in(&name, "hypernode::services")
+        && imports(file).iter().any(|it| is_in(&it.path, "hypernode::base::text::output::Output"));
+    (prints || has_word(&file.code, "argh"))
+        .then(|| format!("{}: arguments and their output belong in src/cli", file.path))
+}
+
+fn parent_of_layer(module: &str) -> Option<&str> {
+    module.rsplit_once("::").map(|(parent, _)| parent).filter(|parent| LAYERED.contains(parent))
 }
 
 /// The siblings that the opening comment of a layer names.
-fn allowed(file: &Source, house: &str) -> Option<BTreeSet<String>> {
+fn allowed(file: &Source, parent: &str) -> Option<BTreeSet<String>> {
     let opening: String = file.text.lines().map_while(|line| line.strip_prefix("//!")).collect();
     let sentence = opening.split_once(SENTENCE)?.1.split('.').next()?;
-    Some(sentence.split('`').skip(1).step_by(2).map(|name| format!("{house}::{name}")).collect())
+    Some(sentence.split('`').skip(1).step_by(2).map(|name| format!("{parent}::{name}")).collect())
 }
 
 /// The paths that are kept for programs written against a release are hidden from rustdoc. Only
@@ -114,6 +127,22 @@ fn import_that_its_folder_does_not_allow_is_reported() {
     assert_eq!(run(nothing, nothing, "#[cfg(test)]\nmod tests {\nuse crate::shell::net;\n}"), 0);
     assert_eq!(run(nothing, nothing, "use hypernode_sim::run;"), 1);
     assert_eq!(run("//! May import: `disk`.", net, ""), 1);
+}
+
+#[test]
+fn service_that_does_the_work_of_a_command_is_reported() {
+    let run = |text: &str| {
+        layers(&[
+            Source::new("src/cli.rs", "//! May import: `services`.\nuse argh::FromArgs;"),
+            Source::new("src/services.rs", "//! May import: `base`."),
+            Source::new("src/services/update/apply.rs", text),
+        ])
+        .len()
+    };
+    assert_eq!(run("use crate::base::text::output::note;"), 0);
+    assert_eq!(run("use crate::base::text::output::{Output, note};"), 1);
+    assert_eq!(run("use crate::cli::Exit;"), 1);
+    assert_eq!(run("use argh::FromArgs;"), 1);
 }
 
 #[test]

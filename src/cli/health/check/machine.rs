@@ -13,12 +13,12 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::network::{ClockSource, Source};
 use hypernode_core::types::sign::ProtectionState;
-use rustix::fs::{Access, access, statvfs};
+use rustix::fs::{Access, access};
 
-use super::super::system_support::{self, Support};
-use super::{Finding, Level};
-use crate::cli::failure::Failure;
-use crate::cli::input::config::Config;
+use crate::base::check::{Finding, Level, MIB, SYS, disk, sensors};
+use crate::base::failure::Failure;
+use crate::base::input::config::Config;
+use crate::cli::health::system_support::{self, Support};
 use crate::shell::disk::key_file::{self, KeyError};
 use crate::shell::disk::ledger::LedgerFile;
 use crate::shell::disk::sign_state_file::{SignStateError, SignStateFile};
@@ -28,24 +28,17 @@ use crate::shell::host::process;
 use crate::shell::http::document::StatusDocument;
 use crate::shell::net::tcp;
 
-mod sensors;
-
-const MIB: u64 = 1 << 20;
-/// Below this a database cannot grow for a day; below that not at all.
-const DISK_LOW: u64 = 1024 * MIB;
-const DISK_OUT: u64 = 128 * MIB;
-/// What a node of the smallest class takes.
+/// Less available memory than this is a warning. A node of the smallest class needs that much.
 const MEMORY_LOW: u64 = 64 * MIB;
-/// Connections, database, sockets, and as much again.
+/// A lower limit on open files is a warning. It is twice what connections, database and sockets
+/// need.
 const FILES_LOW: u64 = 1024;
-/// Where sysfs is mounted.
-const SYS: &str = "/sys";
-/// One look at a ledger.
-const LOOK: Duration = Duration::from_millis(50);
+/// The time limit for the test read of the PoW ledger.
+const LEDGER_READ_TIME: Duration = Duration::from_millis(50);
 
-/// All of it.
-pub fn look(config: &Config, status: &Result<StatusDocument, Failure>) -> Vec<Finding> {
-    let user = Onlooker::of(config, status);
+/// Runs all checks of the machine.
+pub fn check(config: &Config, status: &Result<StatusDocument, Failure>) -> Vec<Finding> {
+    let user = Caller::detect(config, status);
     let mut findings = vec![key(&config.key, user)];
     findings.push(match mount::check(&config.sign_dir, &config.data_dir) {
         Ok(()) => directory("database", &config.data_dir, user),
@@ -56,45 +49,39 @@ pub fn look(config: &Config, status: &Result<StatusDocument, Failure>) -> Vec<Fi
     findings.push(sign_state(&config.sign_dir, user));
     findings.push(disk(&config.data_dir));
     findings.extend(memory(config));
-    findings.extend(files(status));
+    findings.extend(open_files(status));
     findings.push(clock(config.network.constants.clock));
-    // Whether a node runs decides what a port in use means.
+    // A running node occupies its own port, so the port is tested only when it is stopped.
     if !is_running(status) {
         findings.push(port(config.listen));
     }
     if config.network.source == Source::Ledger {
         findings.push(ledger(config.ledger.as_deref()));
     }
-    findings.extend(sensors::look(Path::new(SYS)));
+    findings.extend(sensors::check(Path::new(SYS)));
     findings.extend(system());
     findings
 }
 
-/// Disk, temperature and power supply: what gets worse by itself while a node runs.
-pub fn wear(data_dir: Option<PathBuf>) -> Vec<Finding> {
-    let disk = data_dir.map(|path| disk(&path));
-    disk.into_iter().chain(sensors::look(Path::new(SYS))).collect()
-}
-
-/// The relation of the user who runs `check` to the node: it decides what a file means that this user may not read.
+/// Who runs `check`. This decides whether an unreadable file is a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Onlooker {
-    /// The user of the node: it needs them.
-    Node,
-    /// Somebody else, while the node runs: it uses them.
-    OfRunning,
-    /// Somebody else, and nobody knows how they are.
-    OfStopped,
+enum Caller {
+    /// The node's own user, who must be able to read its files.
+    NodeUser,
+    /// Another user, while the node runs, which shows that the node can read its files.
+    OtherWhileRunning,
+    /// Another user, while the node does not answer, so the state of its files is unknown.
+    OtherWhileStopped,
 }
 
-impl Onlooker {
-    fn of(config: &Config, status: &Result<StatusDocument, Failure>) -> Onlooker {
+impl Caller {
+    fn detect(config: &Config, status: &Result<StatusDocument, Failure>) -> Caller {
         let own = rustix::process::geteuid().as_raw();
         let is_own = |path: &PathBuf| fs::metadata(path).is_ok_and(|found| found.uid() == own);
         match [&config.key, &config.data_dir, &config.sign_dir].into_iter().any(is_own) {
-            true => Onlooker::Node,
-            false if status.is_ok() => Onlooker::OfRunning,
-            false => Onlooker::OfStopped,
+            true => Caller::NodeUser,
+            false if status.is_ok() => Caller::OtherWhileRunning,
+            false => Caller::OtherWhileStopped,
         }
     }
 
@@ -108,14 +95,18 @@ impl Onlooker {
         }
         let message = format!("{} is not for this user to see", path.display());
         match self {
-            Onlooker::Node => Finding::critical(subject, message, file_permissions::ACTION),
-            Onlooker::OfRunning => Finding::good(subject, format!("{message}; the node uses it")),
-            Onlooker::OfStopped => Finding::warning(subject, message, file_permissions::ACTION),
+            Caller::NodeUser => Finding::critical(subject, message, file_permissions::ACTION),
+            Caller::OtherWhileRunning => {
+                Finding::good(subject, format!("{message}; the node uses it"))
+            }
+            Caller::OtherWhileStopped => {
+                Finding::warning(subject, message, file_permissions::ACTION)
+            }
         }
     }
 }
 
-fn key(path: &Path, user: Onlooker) -> Finding {
+fn key(path: &Path, user: Caller) -> Finding {
     match key_file::read_key(path) {
         Ok(_) => Finding::good("key", path.display().to_string()),
         Err(KeyError::Io { error, .. }) if file_permissions::is_denied(&error) => {
@@ -125,7 +116,7 @@ fn key(path: &Path, user: Onlooker) -> Finding {
     }
 }
 
-fn directory(subject: &'static str, path: &Path, user: Onlooker) -> Finding {
+fn directory(subject: &'static str, path: &Path, user: Caller) -> Finding {
     let shown = path.display();
     let all = Access::READ_OK | Access::WRITE_OK | Access::EXEC_OK;
     let found = fs::metadata(path).and_then(|found| match found.is_dir() {
@@ -160,8 +151,8 @@ fn directory(subject: &'static str, path: &Path, user: Onlooker) -> Finding {
     }
 }
 
-/// Its directory, and whether the node may sign with what is in it.
-fn sign_state(dir: &Path, user: Onlooker) -> Finding {
+/// Checks the sign state's directory, and whether the state allows the node to sign.
+fn sign_state(dir: &Path, user: Caller) -> Finding {
     let found = directory("sign_state", dir, user);
     if found.level != Level::Good {
         return found;
@@ -174,31 +165,11 @@ fn sign_state(dir: &Path, user: Onlooker) -> Finding {
         Err(SignStateError::Io { source, .. }) if file_permissions::is_denied(&source) => {
             user.denied("sign_state", dir)
         }
-        // A key that was never used here has none: the node makes it.
+        // A key that was never used here has no sign state yet. The node creates it.
         Err(error @ SignStateError::Missing { .. }) => {
             Finding::warning("sign_state", error.to_string(), error.action())
         }
         Err(error) => Finding::critical("sign_state", error.to_string(), error.action()),
-    }
-}
-
-fn disk(path: &Path) -> Finding {
-    // What is not there yet will be made where its parent is.
-    let there = path.ancestors().find(|path| path.exists()).unwrap_or(Path::new("/"));
-    let free = match statvfs(there) {
-        Ok(found) => found.f_bavail.saturating_mul(found.f_frsize),
-        Err(error) => {
-            let message = format!("{}: {error}", there.display());
-            return Finding::warning("disk", message, "look at it with `df`");
-        }
-    };
-    let message = format!("{} MiB free at {}", free / MIB, there.display());
-    match free {
-        ..DISK_OUT => {
-            Finding::critical("disk", message, "make room: with a full disk the node signs nothing")
-        }
-        DISK_OUT..DISK_LOW => Finding::warning("disk", message, "make room soon"),
-        _ => Finding::good("disk", message),
     }
 }
 
@@ -216,7 +187,7 @@ fn memory(config: &Config) -> Option<Finding> {
     })
 }
 
-/// Bytes that /proc/meminfo says can be had.
+/// Parses the available bytes from the text of `/proc/meminfo`.
 fn available(text: &str) -> Option<u64> {
     let line = text.lines().find_map(|line| line.strip_prefix("MemAvailable:"))?;
     line.split_whitespace().next()?.parse::<u64>().ok()?.checked_mul(1024)
@@ -226,8 +197,9 @@ fn is_running(status: &Result<StatusDocument, Failure>) -> bool {
     !status.as_ref().is_err_and(Failure::is_not_running)
 }
 
-/// A service has a limit of its own, not that of this command. Nothing of a node that does not say.
-fn files(status: &Result<StatusDocument, Failure>) -> Option<Finding> {
+/// Checks the limit on open files: the running node's if it reports one, or ours if the node is
+/// stopped.
+fn open_files(status: &Result<StatusDocument, Failure>) -> Option<Finding> {
     let limit = match status {
         Ok(status) => status.open_files_max?,
         Err(_) if is_running(status) => return None,
@@ -261,7 +233,7 @@ fn clock(source: ClockSource) -> Finding {
     }
 }
 
-/// Whether the node that does not run could listen.
+/// Checks that the stopped node's port can be bound.
 fn port(listen: Endpoint) -> Finding {
     match tcp::bind(listen) {
         Ok(_) => Finding::good("port", format!("{listen} is free")),
@@ -282,7 +254,7 @@ fn ledger(path: Option<&Path>) -> Finding {
         let message = "none is configured: registrations come by the seals of others";
         return Finding::good("ledger", message);
     };
-    match LedgerFile::new(path).read(None, LOOK) {
+    match LedgerFile::new(path).read(None, LEDGER_READ_TIME) {
         LedgerNews::Fault(LedgerFault::Locked) => Finding::good("ledger", "it is being written"),
         LedgerNews::Fault(fault) => {
             let message = format!("{}: {fault}", path.display());
@@ -321,9 +293,9 @@ mod tests {
     fn key_that_others_may_read_and_a_port_in_use_are_critical() {
         let dir = tempfile::tempdir().expect("a folder");
         let path = dir.path().join("key.pem");
-        assert_eq!(key(&path, Onlooker::Node).level, Level::Critical);
+        assert_eq!(key(&path, Caller::NodeUser).level, Level::Critical);
         fs::write(&path, "x").expect("it is ours");
-        let wide = key(&path, Onlooker::Node);
+        let wide = key(&path, Caller::NodeUser);
         assert!(wide.level == Level::Critical && wide.action.is_some(), "{wide:?}");
         let taken = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
         let port_of = taken.local_addr().expect("it has one").port();
@@ -331,12 +303,12 @@ mod tests {
         assert_eq!(port(listen).level, Level::Critical);
         drop(taken);
         assert_eq!(port(listen).level, Level::Good);
-        assert_eq!(directory("database", &path, Onlooker::Node).level, Level::Critical);
+        assert_eq!(directory("database", &path, Caller::NodeUser).level, Level::Critical);
         assert_eq!(
-            directory("database", &dir.path().join("x"), Onlooker::Node).level,
+            directory("database", &dir.path().join("x"), Caller::NodeUser).level,
             Level::Warning
         );
-        assert_eq!(directory("database", dir.path(), Onlooker::Node).level, Level::Good);
+        assert_eq!(directory("database", dir.path(), Caller::NodeUser).level, Level::Good);
         assert_eq!(ledger(Some(&path)).level, Level::Warning);
         assert_eq!(ledger(None).level, Level::Good);
     }
@@ -344,7 +316,7 @@ mod tests {
     #[test]
     fn sign_state_that_keeps_the_node_from_signing_is_not_called_good() {
         let dir = tempfile::tempdir().expect("a folder");
-        let look = || sign_state(dir.path(), Onlooker::Node);
+        let look = || sign_state(dir.path(), Caller::NodeUser);
         assert_eq!(look().level, Level::Warning, "there is none");
         let open = || SignStateFile::open(dir.path(), Hash([1; 32]), PublicKey([2; 32])).map(drop);
         open().expect("a new one");
@@ -363,7 +335,7 @@ mod tests {
     fn missing_permissions_and_foreign_address_are_reported_with_an_action() {
         let dir = tempfile::tempdir().expect("a folder");
         let action = |finding: Finding| finding.action.expect("there is something to do");
-        let denied = action(Onlooker::Node.denied("database", dir.path()));
+        let denied = action(Caller::NodeUser.denied("database", dir.path()));
         assert!(denied.contains("chmod -R u+rwX"), "{denied}");
         let listen = Endpoint { ip: [192, 0, 2, 1].into(), port: 4000 };
         let elsewhere = action(port(listen));

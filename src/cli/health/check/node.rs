@@ -1,23 +1,24 @@
-//! What a running node says of itself.
+//! Turns the status of a running node into findings for `check`.
 
 use hypernode_core::contract::status::Status;
 use hypernode_core::monitor::health::Health;
 use hypernode_core::types::name::title;
 use hypernode_core::types::peer_record::PortState;
 
-use super::super::status::{reach, storage};
-use super::{Finding, Level};
-use crate::cli::failure::Failure;
-use crate::cli::health::alerts::{self, Fact, Weight};
-use crate::cli::text::duration::words;
-use crate::cli::text::number::count;
+use crate::base::check::{Finding, Level};
+use crate::base::failure::Failure;
+use crate::base::text::duration::words;
+use crate::base::text::number::count;
+use crate::cli::health::alerts::{self, Severity, Statement};
+use crate::cli::health::status::{reach, storage};
 use crate::shell::http::document::StatusDocument;
 
-/// Peers whose clocks differ by more make the clock doubtful.
+/// A larger offset from the peers' clocks is a warning.
 const OFFSET_MS: u64 = 2_000;
 
-/// All of it; one finding when there is no node, or it does not answer. `is_ready`: nothing speaks against a start.
-pub fn look(status: &Result<StatusDocument, Failure>, is_ready: bool) -> Vec<Finding> {
+/// Runs all checks on a node's status. `is_ready` means that no earlier check has found a reason
+/// against starting it.
+pub fn check(status: &Result<StatusDocument, Failure>, is_ready: bool) -> Vec<Finding> {
     let document = match status {
         Ok(document) => document,
         Err(failure) if failure.is_not_running() => {
@@ -27,7 +28,7 @@ pub fn look(status: &Result<StatusDocument, Failure>, is_ready: bool) -> Vec<Fin
             };
             return vec![Finding::critical("node", "it is not running", action)];
         }
-        Err(failure) => return vec![Finding::of("node", failure)],
+        Err(failure) => return vec![Finding::from_failure("node", failure)],
     };
     let mut findings = health(document);
     if let Some(status) = &document.status {
@@ -36,7 +37,7 @@ pub fn look(status: &Result<StatusDocument, Failure>, is_ready: bool) -> Vec<Fin
         findings.extend(readers(status));
         findings.extend(clock(status));
         findings.extend(duties(status));
-        findings.extend(alerts::facts(status).into_iter().map(alert));
+        findings.extend(alerts::describe(status).into_iter().map(alert));
     }
     findings
 }
@@ -82,13 +83,14 @@ fn open_ports(status: &Status) -> impl Iterator<Item = Finding> {
     open.map(|port| Finding::good("port", reach::port(port)))
 }
 
-/// A database that is about to be full is among the reasons of the node's health.
+/// A note on the database's size. The warning about a nearly full one comes from the node's health.
 fn database(status: &Status) -> Option<Finding> {
     let message = Some(storage::sentences(status).join("; ")).filter(|it| !it.is_empty())?;
     Some(Finding { subject: "size", level: Level::Note, message, action: None })
 }
 
-/// Who can read. A network with a PoW ledger is public on purpose.
+/// Reports who can read records. A network with a PoW ledger is public on purpose, and gets no
+/// finding.
 fn readers(status: &Status) -> Option<Finding> {
     let rules = status.rules.as_ref().filter(|_| status.ledger.is_none())?;
     if rules.private {
@@ -108,11 +110,11 @@ fn readers(status: &Status) -> Option<Finding> {
     })
 }
 
-fn alert((weight, message, action): Fact) -> Finding {
+fn alert((weight, message, action): Statement) -> Finding {
     let level = match weight {
-        Weight::Good => Level::Good,
-        Weight::Note => Level::Note,
-        Weight::Warning => Level::Warning,
+        Severity::Good => Level::Good,
+        Severity::Note => Level::Note,
+        Severity::Warning => Level::Warning,
     };
     Finding { subject: "alerts", level, message, action: action.map(str::to_owned) }
 }

@@ -6,13 +6,13 @@ use hypernode_runner::Phase;
 use serde::Deserialize;
 
 use super::wrapped;
-use crate::cli::failure::Failure;
+use crate::base::failure::Failure;
+use crate::base::input::api;
+use crate::base::text::date;
+use crate::base::text::number::bytes;
+use crate::base::text::rules::describe_switch;
+use crate::base::text::style::Style;
 use crate::cli::health::system_support::{ACTION, Support};
-use crate::cli::input::api;
-use crate::cli::text::date;
-use crate::cli::text::number::bytes;
-use crate::cli::text::rules::switch_sentence;
-use crate::cli::text::style::Style;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::host::tasks::TaskReport;
 use crate::shell::http::document::{AwayDocument, SpaceDocument};
@@ -20,7 +20,7 @@ use crate::shell::http::document::{AwayDocument, SpaceDocument};
 /// The parts of a status that older nodes do not have.
 #[derive(Default, Deserialize)]
 #[serde(default)]
-struct Beside {
+struct ExtraStatus {
     spaces: Vec<SpaceDocument>,
     tasks: Vec<TaskReport>,
     switch: Option<SwitchStatus>,
@@ -29,19 +29,21 @@ struct Beside {
 
 /// A sentence about each member that the JSON of a status calls away.
 pub fn away(json: &str) -> Vec<String> {
-    api::parse::<Beside>(json).unwrap_or_default().away.iter().map(away_sentence).collect()
+    api::parse::<ExtraStatus>(json).unwrap_or_default().away.iter().map(away_sentence).collect()
 }
 
-/// The lines for the JSON of a status, each after a line end.
+/// Formats upgrade, absent members, key spaces, tasks and system support. Each line starts with a
+/// newline.
 pub fn lines(json: &str, style: Style) -> Result<String, Failure> {
-    let (Beside { spaces, tasks, switch, away }, mut lines) = (api::parse(json)?, String::new());
+    let (ExtraStatus { spaces, tasks, switch, away }, mut lines) =
+        (api::parse(json)?, String::new());
     let mut add = |mut name: &str, (text, is_well): (String, bool)| {
         for line in wrapped(&plain(&text)) {
             let line = if is_well { line } else { style.warn(line) };
             lines += &format!("\n{:<9} {line}", std::mem::take(&mut name));
         }
     };
-    switch.iter().filter_map(switch_sentence).for_each(|it| add("upgrade", (it, true)));
+    switch.iter().filter_map(describe_switch).for_each(|it| add("upgrade", (it, true)));
     away.iter().for_each(|member| add("away", (away_sentence(member), false)));
     spaces.iter().for_each(|space| add("space", sentence(space)));
     for task in tasks {

@@ -4,21 +4,21 @@ use std::time::Duration;
 
 use hypernode_core::types::clock::Timestamp;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::Outcome;
-use crate::cli::input::api::Api;
-use crate::cli::text::date;
-use crate::cli::text::duration::words;
-use crate::cli::text::output::{Output, note};
-use crate::cli::text::table::Table;
+use crate::base::exit::Exit;
+use crate::base::failure::Outcome;
+use crate::base::input::api::Api;
+use crate::base::text::date;
+use crate::base::text::duration::words;
+use crate::base::text::output::{Output, note};
+use crate::base::text::table::Table;
 use crate::shell::disk::status_history::{HOUR_MS, HOURS, Row};
 use crate::shell::http::api::HistoryDocument;
 
 const DAY_HOURS: u64 = 24;
-/// Up to so many hours each has its row.
+/// Up to this many hours, each hour has a row. Longer periods have a row for each day.
 const HOURLY_MAX: u64 = 72;
 
-/// Prints the rows of some time.
+/// Prints the node's history over the `last` period, a day by default.
 pub fn show(api: &Api, last: Option<Duration>, json: bool, out: &mut Output) -> Outcome {
     let hours = last.map_or(DAY_HOURS, |last| last.as_secs().div_ceil(3600)).clamp(1, HOURS);
     let path = format!("/v1/history?hours={hours}");

@@ -1,10 +1,9 @@
 //! The lines of `status` about the PoW ledger.
 
-use hypernode_core::contract::status::RegistryMismatch;
-use hypernode_core::contract::status::{LedgerState, LedgerStatus};
+use hypernode_core::contract::status::{LedgerState, LedgerStatus, RegistryMismatch};
 
-use crate::cli::text::number::count;
-use crate::cli::text::style::Style;
+use crate::base::text::number::count;
+use crate::base::text::style::Style;
 
 /// How the ledger is followed, what is wrong with it, and why a proposed registry is not taken.
 pub fn lines(ledger: &LedgerStatus, style: Style) -> Vec<String> {

@@ -16,7 +16,7 @@ pub fn port(port: &PortStatus) -> String {
         (_, Mapping::Granted(outer)) if outer == port.endpoint => {
             format!("{outer} {state}; the router has agreed to open it")
         }
-        // It does not matter then what the router has said.
+        // If the port is open, the result of port mapping does not matter.
         (Some(PortState::Open), _) => format!("{} {state}", port.endpoint),
         (_, mapping) => format!("{} {state}; {mapping}", port.endpoint),
     }

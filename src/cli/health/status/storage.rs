@@ -3,10 +3,10 @@
 use hypernode_core::contract::status::{DiskLimit, DiskStatus, JumpState, KeptStatus, Status};
 use hypernode_core::types::clock::{DAY_MS, Height, Timestamp};
 
-use crate::cli::text::duration::words;
-use crate::cli::text::number::bytes;
+use crate::base::text::duration::words;
+use crate::base::text::number::bytes;
 
-/// A sentence about each. A node of an older version tells neither.
+/// One sentence on the database's size and one on its blocks. Older nodes report neither.
 pub fn sentences(status: &Status) -> Vec<String> {
     let size = status.disk.map(|disk| size(&disk, status.time));
     let will_prune = status.disk.map(|disk| disk.will_prune);

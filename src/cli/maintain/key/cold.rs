@@ -10,20 +10,20 @@ use hypernode_core::types::network::{Network, Source};
 use serde::Serialize;
 use smol::Timer;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::input::config::Layers;
+use crate::base::input::{file, secret};
+use crate::base::text::duration::words;
+use crate::base::text::output::{Output, note, shown};
 use crate::cli::input::cold_file::{ColdFile, too_many_orders};
-use crate::cli::input::config::Layers;
-use crate::cli::input::{file, secret};
-use crate::cli::text::duration::words;
-use crate::cli::text::output::{Output, note, shown};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{ColdKeyDocument, MembersDocument, NewRecord};
 
 /// How many rounds the command waits for the seal.
 const ROUNDS_MAX: u64 = 10;
-const AGAIN: &str = "keep the file, and give the same command again later";
+const RETRY_ADVICE: &str = "keep the file, and give the same command again later";
 
 /// Make a cold key. With it alone, `hypernode join --cold-key` gives your place to a new board.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -67,7 +67,7 @@ impl Cold {
         let board = secret::read(&layers.key())?;
         let present = own_cold_key(&members)?;
         let old = self.old.as_deref().map(ColdFile::read).transpose()?.map(|it| it.key);
-        let key = match self.kept(&network, &members, old.as_ref())? {
+        let key = match self.existing_key(&network, &members, old.as_ref())? {
             Some(kept) if present.is_some_and(|it| it.public_key == kept.public()) => kept,
             kept => {
                 let old = old_key(present, old)?;
@@ -101,13 +101,13 @@ impl Cold {
     }
 
     /// The key in the file, if an earlier run of this command has made it.
-    fn kept(
+    fn existing_key(
         &self,
         network: &Network,
         known: &MembersDocument,
         old: Option<&SecretKey>,
     ) -> Result<Option<SecretKey>, Failure> {
-        if !file::is_there(&self.file)? {
+        if !file::exists(&self.file)? {
             return Ok(None);
         }
         let taken = |what: &str| {
@@ -140,15 +140,15 @@ fn old_key(
         (None, Some(_)) => Err(Failure::usage("--old: this member has no cold key yet")),
         (Some(it), _) if it.orders >= ORDERS_MAX => Err(too_many_orders()),
         (Some(it), Some(old)) if it.public_key == old.public() => Ok(Some((old, it.orders))),
-        (Some(it), Some(_)) => Err(has_another(&it).after("--old holds another key")),
-        (Some(it), None) => Err(has_another(&it)),
+        (Some(it), Some(_)) => Err(other_key_failure(&it).after("--old holds another key")),
+        (Some(it), None) => Err(other_key_failure(&it)),
     }
 }
 
-/// Writes the order, and waits until this key counts.
+/// Writes the order as a record, and waits until `key` is the member's cold key.
 fn write(api: &Api, order: &ColdOrder, key: PublicKey, network: &Network) -> Result<(), Failure> {
     let record = NewRecord { topic: TOPIC.to_owned(), content: order.to_text(), number: None };
-    api.post("/v1/records", &record).map_err(|it| it.action(AGAIN))?;
+    api.post("/v1/records", &record).map_err(|it| it.action(RETRY_ADVICE))?;
     let (clock, round_ms) = (SystemClock::start(), network.clock.round_ms());
     note(format_args!(
         "the key counts when its round is sealed; a round takes {}",
@@ -157,13 +157,13 @@ fn write(api: &Api, order: &ColdOrder, key: PublicKey, network: &Network) -> Res
     loop {
         match own_cold_key(&api.value("/v1/members")?)? {
             Some(it) if it.public_key == key => return Ok(()),
-            Some(it) if it.orders >= order.number => return Err(has_another(&it)),
+            Some(it) if it.orders >= order.number => return Err(other_key_failure(&it)),
             Some(_) | None => {}
         }
         let is_late = clock.now().mono.0 > ROUNDS_MAX * round_ms;
         if let Some(why) = api.why_no_seal().or(is_late.then(|| "no seal has brought it".into())) {
             let message = format!("it is not sealed: {why}");
-            return Err(Failure::new(Exit::Later, "not_sealed", message).action(AGAIN));
+            return Err(Failure::new(Exit::Later, "not_sealed", message).action(RETRY_ADVICE));
         }
         smol::block_on(Timer::after(Duration::from_millis(500)));
     }
@@ -176,7 +176,7 @@ fn own_cold_key(known: &MembersDocument) -> Result<Option<ColdKeyDocument>, Fail
     })
 }
 
-fn has_another(present: &ColdKeyDocument) -> Failure {
+fn other_key_failure(present: &ColdKeyDocument) -> Failure {
     failed("has_cold_key", format!("this member has the cold key {}", present.public_key)).action(
         "only that key can name another: give its file with --old. If it is lost or not yours, see docs/use/members.md#replace-a-lost-key",
     )

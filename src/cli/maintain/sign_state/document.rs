@@ -11,24 +11,24 @@ use serde::{Deserialize, Serialize};
 
 const SCHEMA: &str = "hypernode.sign-state/1";
 
-/// One sign state, whose it is, and whether it is all.
+/// An exported sign state, with its key and network.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Document {
     schema: String,
-    /// Its name, for people.
+    /// The name of the network, which is only for display.
     network: String,
     network_id: Hash,
     public_key: PublicKey,
     /// `proven`, `new`, `waiting` or `unproven`.
     #[serde(rename = "standing")]
     protection: String,
-    /// Why it is unproven; null when it is not.
+    /// Why the state is unproven, or null.
     #[serde(rename = "doubt")]
     reason: Option<UnprovenReason>,
     /// The latest slot signed.
     block: Option<BlockRecord>,
-    /// Slots before that one which are known to be unsigned. Without them all slots before it count as signed.
+    /// Slots before `block` that are known to be unsigned. All other earlier slots count as signed.
     #[serde(default)]
     gaps: Vec<Gap>,
     /// Up to this slot nothing is known, even where no block was signed.
@@ -64,17 +64,18 @@ impl Document {
         }
     }
 
-    /// The same of a state that may belong to another network.
+    /// Replaces the network id, for a state that may belong to another network than the configured
+    /// one.
     pub fn with_id(self, network_id: Hash) -> Document {
         Document { network_id, ..self }
     }
 
-    /// One line.
+    /// Serialises the document as one line of JSON.
     pub fn to_json(&self) -> String {
         serde_json::to_string(self).expect("plain data")
     }
 
-    /// A document from its text; why it is none, otherwise.
+    /// Parses a document, and checks its schema.
     pub fn parse(text: &str) -> Result<Document, String> {
         let document: Document =
             serde_json::from_str(text).map_err(|error| format!("no sign state: {error}"))?;
@@ -84,7 +85,7 @@ impl Document {
         }
     }
 
-    /// What is in it, when it is of this key and network.
+    /// Returns the sign state, if it is consistent and belongs to this key and network.
     pub fn state(&self, network: &Network, key: PublicKey) -> Result<SignState, String> {
         if self.network_id != network.id() {
             return Err(format!("it is of network {} ({})", self.network, self.network_id));
@@ -109,7 +110,7 @@ impl Document {
     }
 }
 
-/// The one word for a state in the manual: the reason, when it is unproven.
+/// The manual's name for a protection state. An unproven state is named by its reason.
 pub fn word(protection: ProtectionState) -> &'static str {
     match protection {
         ProtectionState::Proven => "proven",

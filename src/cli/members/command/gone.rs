@@ -10,16 +10,16 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::types::name::title;
 use smol::Timer;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::{self, Api};
-use crate::cli::input::config::Layers;
-use crate::cli::input::{choice, file};
-use crate::cli::text::output::{Output, note};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::{self, Api};
+use crate::base::input::config::Layers;
+use crate::base::input::{file, network_file};
+use crate::base::text::output::{Output, note};
 use crate::shell::http::document::{ListingDocument, RecoveryOrder};
 
 const PAUSE: Duration = Duration::from_secs(1);
-/// How many rounds the node gets for a block of its own, and how many seconds to take the new file.
+/// How many rounds to wait for the node to forge the block that the checkpoint needs.
 const ROUNDS_MAX: u64 = 8;
 const RELOAD_SECONDS: u32 = 120;
 
@@ -34,7 +34,7 @@ pub struct Gone {
 }
 
 impl Gone {
-    /// Lists the checkpoint, and has the node take it.
+    /// Adds the recovery checkpoint to the network file, and has the node reload it.
     pub fn run(self, api: &Api, config: Option<&Path>, json: bool, out: &mut Output) -> Outcome {
         api.require_local()?;
         let gone = self.members.iter().flat_map(|word| word.split(',')).filter(|it| !it.is_empty());
@@ -52,9 +52,9 @@ impl Gone {
             )
             .action("see \"List a checkpoint\" in the manual"));
         };
-        let text = ask(api, &order)?;
+        let text = request_checkpoint(api, &order)?;
         let listing: ListingDocument = api::parse(&text)?;
-        list(&path, &listing)?;
+        append_checkpoint(&path, &listing)?;
         api.reload()?;
         wait_for_seal(api, listing.index)?;
         if json {
@@ -78,7 +78,7 @@ impl Gone {
 }
 
 /// The checkpoint as JSON. The node may need some rounds before it has the block for it.
-fn ask(api: &Api, order: &RecoveryOrder) -> Result<String, Failure> {
+fn request_checkpoint(api: &Api, order: &RecoveryOrder) -> Result<String, Failure> {
     let mut answer = api.post("/v1/recovery", order);
     for second in 0..ROUNDS_MAX * api.status()?.round_ms / 1000 {
         match &answer {
@@ -95,13 +95,13 @@ fn ask(api: &Api, order: &RecoveryOrder) -> Result<String, Failure> {
 }
 
 /// Adds a checkpoint to a network file, unless the file has it.
-fn list(path: &Path, listing: &ListingDocument) -> Result<(), Failure> {
-    let listed = choice::load_file(path)?.listed(listing.index).map(|it| it.checkpoint.id());
+fn append_checkpoint(path: &Path, listing: &ListingDocument) -> Result<(), Failure> {
+    let listed = network_file::load_file(path)?.listed(listing.index).map(|it| it.checkpoint.id());
     if listed == Some(listing.id) {
         return Ok(());
     }
-    let text = format!("{}\n\n{}", choice::read(path)?.trim_end(), listing.toml);
-    choice::parse(&text).map_err(|error| {
+    let text = format!("{}\n\n{}", network_file::read(path)?.trim_end(), listing.toml);
+    network_file::parse(&text).map_err(|error| {
         let message = format!("{} cannot take seal {}", path.display(), listing.index);
         let failure = Failure::new(Exit::Configuration, "network", message).because(&error);
         failure.action("it lists that seal or a later one already: restart the node, so that it reads the file")

@@ -6,16 +6,20 @@ use hypernode_core::types::clock::Timestamp;
 use hypernode_core::types::name::title;
 
 use super::work;
-use crate::cli::failure::Failure;
-use crate::cli::input::api::{self, Api};
-use crate::cli::text::duration::words;
-use crate::cli::text::output::{Output, shell_word};
-use crate::cli::text::rules;
-use crate::cli::text::table::Table;
+use crate::base::failure::Failure;
+use crate::base::input::api::{self, Api};
+use crate::base::text::duration::words;
+use crate::base::text::output::{Output, shell_quote};
+use crate::base::text::rules;
+use crate::base::text::table::Table;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{
     DecisionDocument, MemberDocument, MemberState, MembersDocument, RequestDocument, WithReach,
 };
+
+/// Members choose their names and addresses. Without this ending, one called `localhost` or `printer` could redirect the owner's programs.
+/// `.internal` is reserved for private use.
+const DOMAIN: &str = "hypernode.internal";
 
 /// The members and what they are deciding.
 pub fn text(api: &Api, config: Option<&Path>, json: bool, out: &Output) -> Result<String, Failure> {
@@ -28,7 +32,7 @@ pub fn text(api: &Api, config: Option<&Path>, json: bool, out: &Output) -> Resul
     answer.members.sort_by_key(|member| member.name);
     let mut text = members(&answer.members, &reach.unknown, &work::Month::read(api), out);
     if let Some(rules) = &answer.rules {
-        text += &format!("\n\nRules {}.", rules::sentence(rules, None));
+        text += &format!("\n\nRules {}.", rules::describe(rules, None));
     }
     text += &cold_keys(&answer.members, out);
     for MemberDocument { name, address, .. } in &answer.leaving {
@@ -39,7 +43,7 @@ pub fn text(api: &Api, config: Option<&Path>, json: bool, out: &Output) -> Resul
     }
     if !answer.requests.is_empty() {
         text += &format!("\n\n{}", requests(&answer.requests, out));
-        text += &ways_to_admit(&answer, config);
+        text += &admit_commands(&answer, config);
     }
     if !answer.decisions.is_empty() {
         text += &format!("\n\n{}", decisions(&answer.decisions, out));
@@ -66,8 +70,8 @@ fn cold_keys(list: &[MemberDocument], out: &Output) -> String {
 }
 
 /// A command for each request that this node has not voted for.
-fn ways_to_admit(answer: &MembersDocument, config: Option<&Path>) -> String {
-    let config = config.map(|path| format!(" --config {}", shell_word(path))).unwrap_or_default();
+fn admit_commands(answer: &MembersDocument, config: Option<&Path>) -> String {
+    let config = config.map(|path| format!(" --config {}", shell_quote(path))).unwrap_or_default();
     let way = |RequestDocument { name, public_key, .. }: &RequestDocument| {
         let admit = format!("hypernode members{config} admit {name}");
         let is_taken = answer.members.iter().any(|member| member.name == Some(*name));
@@ -121,7 +125,7 @@ fn members(
     table.text_within(out.columns())
 }
 
-/// Who wants to join.
+/// A table of the requests to join.
 fn requests(list: &[RequestDocument], out: &Output) -> String {
     let mut table = Table::new(&["wants to join", "invited by", "public key"]);
     for RequestDocument { name, public_key, invited_by, .. } in list {
@@ -136,7 +140,7 @@ fn time_since(seconds: u64) -> String {
     words(now.since(Timestamp::from_secs(seconds)))
 }
 
-/// What is open, and who is for it.
+/// A table of the open decisions and who has voted for each.
 pub fn decisions(list: &[DecisionDocument], out: &Output) -> String {
     let mut table = Table::new(&[
         "decision", "about", "name", ">weight", ">value", "replaces", ">percent", ">needed",
@@ -157,4 +161,17 @@ pub fn decisions(list: &[DecisionDocument], out: &Output) -> String {
     }
     let warnings = list.iter().filter_map(|decision| decision.warning.as_ref());
     warnings.fold(table.text_within(out.columns()), |text, it| format!("{text}\nWarning: {it}."))
+}
+
+/// A line for each address, and a comment for each member of which none is known.
+pub fn hosts_file(document: &MembersDocument) -> String {
+    document.members.iter().flat_map(host_lines).collect::<Vec<_>>().join("\n")
+}
+
+fn host_lines(member: &MemberDocument) -> Vec<String> {
+    let name = member.name.map_or_else(|| member.address.clone(), |name| name.to_string());
+    if member.ips.is_empty() {
+        return vec![format!("# no address of {name} is known")];
+    }
+    member.ips.iter().map(|ip| format!("{ip:<15} {name}.{DOMAIN}")).collect()
 }

@@ -8,11 +8,11 @@ use hypernode_core::types::name::{Name, is_called, title};
 use serde::Deserialize;
 
 use super::list;
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::{self, Api};
-use crate::cli::input::host_name::typed;
-use crate::cli::text::output::{Output, note};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::{self, Api};
+use crate::base::input::host_name::parse_name;
+use crate::base::text::output::{Output, note};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::http::document::{
     EndedInvitations, InvitationChange, MembersDocument, RequestDocument, VoteOrder, WantedDecision,
@@ -32,7 +32,6 @@ struct Admissions {
 }
 
 impl Ballot<'_> {
-    /// Votes for new members.
     pub fn admit(&self, who: &[String], weight: u8, is_for: bool, out: &mut Output) -> Outcome {
         if !(1..=3).contains(&weight) {
             return Err(Failure::usage("--weight: expected 1, 2 or 3"));
@@ -63,8 +62,7 @@ impl Ballot<'_> {
         Ok(Exit::Done)
     }
 
-    /// Votes for rules 2.
-    pub fn upgrade(&self, force: bool, is_for: bool, out: &mut Output) -> Outcome {
+    pub(crate) fn upgrade(&self, force: bool, is_for: bool, out: &mut Output) -> Outcome {
         if self.api.status()?.kept.is_none() {
             return Err(Failure::new(
                 Exit::Failed,
@@ -157,7 +155,7 @@ impl Ballot<'_> {
     }
 }
 
-/// Where an admission stands, as its newcomer is told.
+/// Describes the progress of an admission, in the words that the newcomer sees too.
 fn progress(admission: &Admission, now: Timestamp) -> Option<String> {
     let name = admission.name?;
     match admission.stage {
@@ -169,7 +167,7 @@ fn progress(admission: &Admission, now: Timestamp) -> Option<String> {
     }
 }
 
-/// What a member should know about seals before it votes for a decision.
+/// Warns if dropping, voiding or replacing a member would endanger sealing.
 fn warning(decision: &WantedDecision, known: &MembersDocument) -> Option<String> {
     let (who, is_dropped) = match decision {
         WantedDecision::Drop { member } => (member.as_str(), true),
@@ -197,7 +195,8 @@ fn applicants(
 ) -> Result<Vec<(Name, PublicKey)>, Failure> {
     let (mut found, mut words) = (Vec::new(), words.iter().peekable());
     while let Some(word) = words.next() {
-        let name = typed(word).map_err(|error| Failure::usage(format!("{word:?}: {error}")))?;
+        let name =
+            parse_name(word).map_err(|error| Failure::usage(format!("{word:?}: {error}")))?;
         let key = match words.next_if(|next| is_like_key(next)) {
             Some(key) => key.parse().map_err(|error| {
                 Failure::usage(format!("{key} is no public key: {error}"))

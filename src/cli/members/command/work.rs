@@ -6,17 +6,18 @@ use hypernode_core::types::clock::DAY_MS;
 use hypernode_core::types::name::{is_called, title};
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::text::output::Output;
 use crate::cli::members::outages::{self, Since};
-use crate::cli::text::output::Output;
 use crate::shell::http::document::{FigureDocument, FiguresDocument, OutagesDocument};
 
 const DAYS: u64 = 30;
 const A_MONTH_AGO: Since = Since::Ago(DAYS * DAY_MS / 1000);
-/// A member that was there in so many percent of the rounds of a day was there all day: a restart costs a round.
-const ALL_DAY: u64 = 90;
+/// A member that was present for this percentage of a day counts as present all day, since a
+/// restart costs a round.
+const FULL_DAY_PERCENT: u64 = 90;
 /// A day of which the record of outages covers less than this keeps the mark of the sealed figures.
 const KNOWN_MIN_MS: u64 = 60_000;
 
@@ -31,24 +32,24 @@ struct History<'a> {
 
 #[derive(Serialize)]
 struct Day {
-    /// Rounds with blocks, and those in which the member was there.
+    /// How many rounds of the day had blocks. The member was present in `there` of them.
     rounds: u64,
     there: u64,
 }
 
 /// What the node knows about the members' last 30 days.
 pub struct Month {
-    /// The sealed figures. Nothing before the first seal.
+    /// The sealed figures. `None` before the first seal.
     figures: Option<FiguresDocument>,
-    /// Nothing if the node is too old to keep outages.
+    /// `None` if the node is too old to keep outages.
     outages: Option<OutagesDocument>,
 }
 
 impl Month {
-    /// Asks the node.
+    /// Fetches the figures and outages of the last 30 days from the node.
     pub fn read(api: &Api) -> Month {
         Month {
-            figures: api.status().ok().and_then(|status| of_days(api, &status, (DAYS, 0))),
+            figures: api.status().ok().and_then(|status| fetch_figures(api, &status, DAYS, 0)),
             outages: api.value(&outages::path(None, Some(A_MONTH_AGO))).ok(),
         }
     }
@@ -74,8 +75,8 @@ impl Month {
     }
 }
 
-/// The figures from so many days ago to so many days ago. Nothing for days before the network began.
-fn of_days(api: &Api, status: &Status, (from, to): (u64, u64)) -> Option<FiguresDocument> {
+/// Fetches the figures between `from` and `to` days ago. `None` for days before the network began.
+fn fetch_figures(api: &Api, status: &Status, from: u64, to: u64) -> Option<FiguresDocument> {
     let last = status.seal.round.0;
     let rounds = |days: u64| days * DAY_MS / status.round_ms;
     let to = last.checked_sub(rounds(to))?;
@@ -118,14 +119,14 @@ fn describe_tests(member: &FigureDocument) -> String {
 }
 
 fn percent(part: u64, of: u64) -> String {
-    // Nobody gets 100 % for 99.9 %.
+    // Round down, so that 99.9 % is not shown as 100 %.
     (part * 100).checked_div(of).map_or_else(|| "-".to_owned(), |percent| format!("{percent} %"))
 }
 
 /// Prints what a member did in the last 30 days, with a mark for each of them.
 pub fn print(api: &Api, who: &str, json: bool, out: &mut Output) -> Outcome {
     let status = api.status()?;
-    let Some(month) = of_days(api, &status, (DAYS, 0)) else {
+    let Some(month) = fetch_figures(api, &status, DAYS, 0) else {
         return Err(Failure::new(Exit::Later, "no_seal", "no round is sealed yet")
             .action("wait until the first one is: `hypernode status` says when"));
     };
@@ -136,7 +137,7 @@ pub fn print(api: &Api, who: &str, json: bool, out: &mut Output) -> Outcome {
             .action("see who there is with `hypernode members`"));
     };
     let days = (0..DAYS).rev().map(|day| {
-        let figures = of_days(api, &status, (day + 1, day))?;
+        let figures = fetch_figures(api, &status, day + 1, day)?;
         let member = figures.members.iter().find(|it| it.address == member.address)?;
         Some((member.of_rounds, member.rounds))
     });
@@ -162,7 +163,7 @@ pub fn print(api: &Api, who: &str, json: bool, out: &mut Output) -> Outcome {
     Ok(Exit::Done)
 }
 
-/// How much of the time a member was there, as a line. Nothing if the node does not know.
+/// How much of the time a member was there, as a line. `None` if the node does not know.
 fn describe_presence(api: &Api, address: &str) -> Option<String> {
     let answer: OutagesDocument =
         api.value(&outages::path(Some(address), Some(A_MONTH_AGO))).ok()?;
@@ -177,7 +178,7 @@ fn describe_presence(api: &Api, address: &str) -> Option<String> {
 
 /// Takes the marks from the record of outages, for the days that it covers. The sealed figures know only whole rounds.
 fn correct_marks(marks: &mut [char], api: &Api, address: &str) {
-    // The milliseconds in which the member was there, and all that are known, in so many days up to now.
+    // Returns the member's present time and all known time in the last `days`, in milliseconds.
     let sums = |days: u64| {
         let since = Some(Since::Ago(days * DAY_MS / 1000));
         let answer: OutagesDocument = api.value(&outages::path(Some(address), since)).ok()?;
@@ -187,7 +188,7 @@ fn correct_marks(marks: &mut [char], api: &Api, address: &str) {
     for (days, old) in (1..).zip(marks.iter_mut().rev()) {
         let Some((there, known)) = sums(days) else { return };
         let day = (known.saturating_sub(later.1), there.saturating_sub(later.0));
-        // Each answer ends a moment later than the one before.
+        // Each answer ends a moment later than the one before, so a tiny difference is not data.
         if day.0 >= KNOWN_MIN_MS || days == 1 && day.0 > 0 {
             *old = mark(Some(day));
         }
@@ -195,12 +196,12 @@ fn correct_marks(marks: &mut [char], api: &Api, address: &str) {
     }
 }
 
-/// The mark of a day, of which these are all rounds, and those in which the member was there.
+/// The symbol for a day, from its total and the part in which the member was present.
 fn mark(figures: Option<(u64, u64)>) -> char {
     match figures {
         None | Some((0, _)) => ' ',
         Some((_, 0)) => '·',
-        Some((all, there)) if there * 100 >= all * ALL_DAY => '■',
+        Some((all, there)) if there * 100 >= all * FULL_DAY_PERCENT => '■',
         Some(_) => '▪',
     }
 }

@@ -10,15 +10,15 @@ use argh::{ArgsInfo, FromArgs};
 use hypernode_core::contract::ledger_news::LedgerFault;
 use serde::Serialize;
 
-use super::replay::patiently;
-use super::{failure, source_of};
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::text::output::{Output, note};
+use super::replay::retry_while_locked;
+use super::{failure, ledger_and_network};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::text::output::{Output, note};
 use crate::shell::disk::draft::Draft;
 use crate::shell::disk::ledger::{Colors as Lists, LedgerFile};
 
-/// Between two looks at the ledger.
+/// The time between two polls of the ledger.
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// Print the coloured lists that the controller has published on a PoW ledger, as Bismuth's colored.json.
@@ -52,16 +52,16 @@ struct Report<'a> {
 }
 
 impl Colors {
-    /// Gives the lists once, or until it is stopped.
+    /// Outputs the lists once, or on every change with `--follow`.
     #[allow(clippy::disallowed_methods, reason = "the command does nothing else")]
     pub fn run(self, out: &mut Output) -> Outcome {
-        let (path, network) = source_of(self.ledger.as_deref(), self.network.as_deref())?;
+        let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
         let controller = network.ledger.controller;
         let mut file = LedgerFile::new(&path);
         let mut stamp = file.stamp();
-        let mut lists =
-            patiently(|| file.colors(&controller)).map_err(|fault| failure(file.path(), &fault))?;
-        self.give(&lists, out)?;
+        let mut lists = retry_while_locked(|| file.colors(&controller))
+            .map_err(|fault| failure(file.path(), &fault))?;
+        self.output(&lists, out)?;
         if !self.follow {
             return Ok(Exit::Done);
         }
@@ -78,7 +78,7 @@ impl Colors {
                     (stamp, last_fault) = (now, None);
                     if found != lists {
                         lists = found;
-                        self.give(&lists, out)?;
+                        self.output(&lists, out)?;
                     }
                 }
                 Err(LedgerFault::Locked) => {}
@@ -93,7 +93,7 @@ impl Colors {
         }
     }
 
-    fn give(&self, colors: &Lists, out: &mut Output) -> Result<(), Failure> {
+    fn output(&self, colors: &Lists, out: &mut Output) -> Result<(), Failure> {
         let text = ascii(&serde_json::to_string(colors).expect("they are plain data"));
         if let Some(path) = &self.out {
             write(path, &text)?;
@@ -107,7 +107,8 @@ impl Colors {
     }
 }
 
-/// JSON as Python writes it, so that a plugin reads it in any locale.
+/// Escapes all non-ASCII characters in JSON, as Python does, so that a plugin reads it in any
+/// locale.
 fn ascii(json: &str) -> String {
     let unit = |unit: u16| match u8::try_from(unit) {
         Ok(byte @ b' '..=b'~') => char::from(byte).to_string(),

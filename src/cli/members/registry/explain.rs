@@ -1,4 +1,5 @@
-//! `registry explain`: every row that asks for something, with its verdict, and who is registered in the end.
+//! `registry explain`: lists each registration and unregistration in the ledger with its result,
+//! and the final registry.
 
 use std::path::PathBuf;
 
@@ -9,12 +10,12 @@ use hypernode_core::types::pow::Order;
 use serde::Serialize;
 
 use super::replay::{Extent, Replay, replay};
-use super::{RegisteredRow, source_of};
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::text::number::{count, whole};
-use crate::cli::text::output::{Output, note};
-use crate::cli::text::table::Table;
+use super::{RegisteredRow, ledger_and_network};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::text::number::{count, whole};
+use crate::base::text::output::{Output, note};
+use crate::base::text::table::Table;
 
 /// Characters of a data field in the table.
 const DATA_SHOWN: usize = 72;
@@ -75,10 +76,9 @@ struct Dropped {
 }
 
 impl Explain {
-    /// Prints it.
     pub fn run(self, out: &mut Output) -> Outcome {
-        let extent = Extent::of(self.height, self.round)?.unwrap_or(Extent::Everything);
-        let (path, network) = source_of(self.ledger.as_deref(), self.network.as_deref())?;
+        let extent = Extent::from_args(self.height, self.round)?.unwrap_or(Extent::Everything);
+        let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
         let replay = replay(&path, &network, extent)?;
         if let (Some(round), true) = (self.round, replay.is_open) {
             note(format_args!(
@@ -166,7 +166,7 @@ fn print(report: &Report, height: u64, out: &mut Output) -> Result<(), Failure> 
     Ok(())
 }
 
-/// Text that a stranger wrote, short and without control characters.
+/// Truncates untrusted text, and escapes its control characters.
 fn shown(text: &str, most: usize) -> String {
     let short: String = text.chars().take(most).flat_map(char::escape_debug).collect();
     if text.chars().count() > most { short + "…" } else { short }

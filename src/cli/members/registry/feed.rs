@@ -13,16 +13,16 @@ use hypernode_core::types::pow::PowBlock;
 use serde::Serialize;
 use smol::Timer;
 
-use super::{failure, source_of};
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::text::number::whole;
-use crate::cli::text::output::{Output, note};
+use super::{failure, ledger_and_network};
+use crate::base::failure::{Failure, Outcome};
+use crate::base::text::number::whole;
+use crate::base::text::output::{Output, note};
 use crate::shell::disk::ledger::LedgerFile;
 
-/// Between two looks at a ledger that had nothing new.
+/// The time to wait after reaching the end of the ledger.
 const PAUSE: Duration = Duration::from_secs(1);
-/// One look.
-const SLICE: Duration = Duration::from_millis(100);
+/// The time limit for one read of the ledger.
+const READ_TIME: Duration = Duration::from_millis(100);
 
 /// Follow a PoW ledger and print registrations as they come, until Ctrl-C.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -49,7 +49,7 @@ pub struct Feed {
     pub json: bool,
 }
 
-/// One line.
+/// One event of the feed.
 #[derive(Serialize)]
 struct Entry {
     height: u64,
@@ -61,29 +61,29 @@ struct Entry {
     code: &'static str,
 }
 
-struct Watch {
+struct Printer {
     json: bool,
     ip: Option<String>,
-    /// Nothing up to here is printed; nothing at all before the first end.
+    /// Only blocks above this height are printed. Without `--height` it is set when the end of the
+    /// ledger is first reached.
     above: Option<u64>,
 }
 
 impl Feed {
-    /// Prints until it is stopped.
     pub fn run(self, out: &mut Output) -> Outcome {
-        let (path, network) = source_of(self.ledger.as_deref(), self.network.as_deref())?;
+        let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
         let mut file = LedgerFile::new(&path);
         let mut follower = LedgerFollower::new(Rc::new(network));
-        let mut watch = Watch { json: self.json, ip: self.ip, above: self.height };
+        let mut printer = Printer { json: self.json, ip: self.ip, above: self.height };
         let mut last_fault = None;
         let follow = async {
             loop {
-                let news = file.read(follower.tip(), SLICE);
+                let news = file.read(follower.tip(), READ_TIME);
                 let pause = match &news {
                     LedgerNews::Blocks { end, .. } => *end,
                     LedgerNews::Gone { .. } | LedgerNews::Anew => false,
                     LedgerNews::Fault(fault) => {
-                        // A lock is let go of; what is no ledger will not become one.
+                        // A lock is temporary. Any other fault would not go away by waiting.
                         if *fault != LedgerFault::Locked {
                             return Err(failure(&path, fault));
                         }
@@ -94,19 +94,19 @@ impl Feed {
                         true
                     }
                 };
-                watch.take(&mut follower, &news, out)?;
+                printer.handle_news(&mut follower, &news, out)?;
                 if pause {
                     Timer::after(PAUSE).await;
                 }
             }
         };
-        // No signal is caught: one that comes while nobody reads the output ends it too.
+        // No signal handler is installed, so Ctrl-C works even while the output is blocked.
         smol::block_on(follow)
     }
 }
 
-impl Watch {
-    fn take(
+impl Printer {
+    fn handle_news(
         &mut self,
         follower: &mut LedgerFollower,
         news: &LedgerNews,
@@ -121,7 +121,7 @@ impl Watch {
         let applied = follower.receive(news);
         for (block, applied) in blocks.iter().zip(applied) {
             if self.above.is_some_and(|above| block.height > above) {
-                self.tell(follower, block, &applied, out)?;
+                self.print_block(follower, block, &applied, out)?;
             }
         }
         if let (Some((height, what)), false) = (follower.damage(), damaged) {
@@ -145,7 +145,7 @@ impl Watch {
         Ok(())
     }
 
-    fn tell(
+    fn print_block(
         &self,
         follower: &LedgerFollower,
         block: &PowBlock,

@@ -1,4 +1,4 @@
-//! `registry list`: the HNs that a PoW ledger has for a round.
+//! `registry list`: the members that a PoW ledger has for a round.
 
 use std::path::PathBuf;
 
@@ -8,12 +8,12 @@ use hypernode_core::types::network::Network;
 use serde::Serialize;
 
 use super::replay::{Extent, replay};
-use super::{RegisteredRow, source_of};
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::text::number::{count, whole};
-use crate::cli::text::output::{Output, note};
-use crate::cli::text::table::Table;
+use super::{RegisteredRow, ledger_and_network};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::text::number::{count, whole};
+use crate::base::text::output::{Output, note};
+use crate::base::text::table::Table;
 use crate::shell::host::clock::SystemClock;
 
 /// List the members that a PoW ledger has for a round, the present one by default.
@@ -50,22 +50,21 @@ struct Report {
     network: String,
     /// Null when a height was asked for.
     round: Option<u64>,
-    /// The last height that counts.
+    /// The last block of the ledger that this list takes into account.
     height: u64,
-    /// Whether no block to come changes it.
+    /// Whether future blocks of the ledger can no longer change the list.
     settled: bool,
     registry: Vec<RegisteredRow>,
 }
 
 impl List {
-    /// Prints it.
     pub fn run(self, out: &mut Output) -> Outcome {
-        let (path, network) = source_of(self.ledger.as_deref(), self.network.as_deref())?;
-        let (extent, round) = match Extent::of(self.height, self.round)? {
+        let (path, network) = ledger_and_network(self.ledger.as_deref(), self.network.as_deref())?;
+        let (extent, round) = match Extent::from_args(self.height, self.round)? {
             Some(extent) => (extent, self.round),
             None => {
                 let round = present_round(&network)?;
-                (Extent::of(None, Some(round))?.expect("a round is given"), Some(round))
+                (Extent::from_args(None, Some(round))?.expect("a round is given"), Some(round))
             }
         };
         let replay = replay(&path, &network, extent)?;
@@ -96,7 +95,6 @@ impl List {
     }
 }
 
-/// members as people read them.
 pub fn table(registry: &[RegisteredRow]) -> Table {
     let mut table = Table::new(&["address", "listens on", ">weight", "owner", "reward"]);
     for hn in registry {

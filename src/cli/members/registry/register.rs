@@ -1,4 +1,4 @@
-//! `registry register`: what to send to the PoW ledger to register an HN, and what is wrong with it.
+//! `registry register`: builds and checks the PoW transaction that registers a member.
 
 use std::path::PathBuf;
 
@@ -11,11 +11,11 @@ use serde::Serialize;
 use sha2::{Digest, Sha256};
 
 use super::replay::{Extent, replay};
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::choice;
-use crate::cli::text::number::whole;
-use crate::cli::text::output::Output;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::network_file;
+use crate::base::text::number::whole;
+use crate::base::text::output::Output;
 
 /// Print what to send to the PoW ledger to register a member, and check it. With a ledger also whether it would be accepted.
 #[derive(FromArgs, ArgsInfo, Debug)]
@@ -65,7 +65,7 @@ pub struct Register {
 #[derive(Serialize)]
 struct Report {
     network: String,
-    /// Who has to send it, to whom it likes.
+    /// The address that must send the transaction. The recipient does not matter.
     sender: String,
     operation: &'static str,
     data: String,
@@ -76,22 +76,22 @@ struct Report {
     /// `ok`, or the code that the row would get.
     code: &'static str,
     message: String,
-    /// Null without a ledger.
+    /// The owner's balance, or null if no ledger was given.
     balance: Option<String>,
-    /// After the fee.
+    /// The weight that the owner's balance gives after the fee.
     weight: Option<u8>,
     /// Set if the fee costs the owner a weight: the coins that would make up for it.
     short_by: Option<String>,
 }
 
 impl Register {
-    /// Prints it; what would be refused ends with 1.
+    /// Prints the transaction. Exits with 1 if the registration would be refused.
     pub fn run(mut self, out: &mut Output) -> Outcome {
         // Copied texts often have spaces around them.
         let texts = [&mut self.owner, &mut self.address, &mut self.ip, &mut self.port];
         texts.into_iter().chain(&mut self.reward).for_each(|text| *text = text.trim().to_owned());
-        let extent = Extent::of(self.height, self.round)?.unwrap_or(Extent::Everything);
-        let network = choice::load(&self.network)?;
+        let extent = Extent::from_args(self.height, self.round)?.unwrap_or(Extent::Everything);
+        let network = network_file::load(&self.network)?;
         let reward = self.reward.as_ref().map(|reward| format!(",reward={reward}"));
         let reward = reward.unwrap_or_default();
         let data = format!("{}:{}:{}{reward}", self.ip, self.port, self.address);
@@ -144,7 +144,7 @@ impl Register {
         Ok(if verdict == Verdict::Ok { Exit::Done } else { Exit::Failed })
     }
 
-    /// What the rules say to the row alone.
+    /// Validates the registration as far as is possible without a ledger.
     fn check(&self, data: &str, network: &Network) -> Result<Registration, Verdict> {
         let kind = OrderKind::Register;
         let (sender, data) = (self.owner.clone(), data.to_owned());

@@ -14,45 +14,46 @@ use hypernode_core::types::network::Network;
 use hypernode_core::types::pow::{Order, PowBlock};
 
 use super::failure;
-use crate::cli::exit::Exit;
-use crate::cli::failure::Failure;
-use crate::cli::text::output::note;
-use crate::cli::text::progress::Progress;
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::text::output::note;
+use crate::base::text::progress::Progress;
 use crate::shell::disk::ledger::LedgerFile;
 
-/// So long between two words of how far it is.
-const SLICE: Duration = Duration::from_millis(500);
-/// A ledger that rolls back each time it is read is given up.
+/// The time between two updates of the progress line.
+const READ_TIME: Duration = Duration::from_millis(500);
+/// How often to start over if the ledger rolls back while it is read.
 const ATTEMPTS: usize = 3;
-/// The companion locks its ledger while it writes a block, which takes milliseconds. A command waits for 5 s at most.
+/// The PoW node locks its ledger while it writes a block, which takes milliseconds. A command waits
+/// for 5 s at most.
 const LOCK_TRIES: usize = 100;
 const LOCK_PAUSE: Duration = Duration::from_millis(50);
 
-/// How far to read.
+/// How much of the ledger to replay.
 #[derive(Debug, Clone, Copy)]
 pub enum Extent {
     Everything,
     Height(u64),
-    /// What counts for a round, as far as the ledger goes.
+    /// Up to the last block that counts for this round's registry.
     Round(Round),
 }
 
-/// What was read.
+/// The result of replaying a ledger.
 pub struct Replay {
     pub registry: Registry,
     /// Rows with a verdict, in ledger order.
     pub rows: Vec<(Order, Verdict)>,
-    /// Blocks that took somebody's collateral away.
+    /// Members that were dropped for lack of collateral, each with the height of the block.
     pub dropped: Vec<(u64, Registered)>,
-    /// The last height that counts.
+    /// The last block of the ledger that the registry takes into account.
     pub height: u64,
-    /// Whether a longer ledger may say something else of the round asked for.
+    /// Whether future blocks of the ledger may still change the registry of the requested round.
     pub is_open: bool,
 }
 
 impl Extent {
     /// What `--height` and `--round` mean together.
-    pub fn of(height: Option<u64>, round: Option<u64>) -> Result<Option<Extent>, Failure> {
+    pub fn from_args(height: Option<u64>, round: Option<u64>) -> Result<Option<Extent>, Failure> {
         match (height, round) {
             (Some(_), Some(_)) => {
                 let message = "--height and --round exclude each other";
@@ -65,11 +66,12 @@ impl Extent {
     }
 }
 
-/// Reads a ledger as far as asked. What a damaged block says, and all behind it, does not count: that is noted.
+/// Replays a ledger up to `extent`. It stops at a damaged block, with a warning.
 pub fn replay(path: &Path, network: &Network, extent: Extent) -> Result<Replay, Failure> {
     for _ in 0..ATTEMPTS {
         let mut file = LedgerFile::new(path);
-        // The first look may find that rows are out of order: then the file knows, and is read again.
+        // The first pass may find that rows are out of order. `file` remembers that, so a second
+        // pass can succeed.
         for _ in 0..2 {
             if let Some(replay) = attempt(&mut file, network, extent)? {
                 return Ok(replay);
@@ -80,7 +82,7 @@ pub fn replay(path: &Path, network: &Network, extent: Extent) -> Result<Replay, 
     Err(Failure::new(Exit::Later, "ledger_moves", message).action("try again"))
 }
 
-/// One attempt; nothing when the ledger has to be read from the start again.
+/// One attempt; `None` when the ledger has to be read from the start again.
 fn attempt(
     file: &mut LedgerFile,
     network: &Network,
@@ -145,9 +147,11 @@ fn attempt(
     Ok(is_read.then_some(replay))
 }
 
-/// Asks a ledger something, and waits while the companion writes.
+/// Calls `ask` again while the PoW node has the ledger locked.
 #[allow(clippy::disallowed_methods, reason = "the command does nothing else")]
-pub fn patiently<T>(mut ask: impl FnMut() -> Result<T, LedgerFault>) -> Result<T, LedgerFault> {
+pub fn retry_while_locked<T>(
+    mut ask: impl FnMut() -> Result<T, LedgerFault>,
+) -> Result<T, LedgerFault> {
     for _ in 0..LOCK_TRIES {
         match ask() {
             Err(LedgerFault::Locked) => std::thread::sleep(LOCK_PAUSE),
@@ -157,12 +161,13 @@ pub fn patiently<T>(mut ask: impl FnMut() -> Result<T, LedgerFault>) -> Result<T
     ask()
 }
 
-/// Hands over block after block until the end, or until one is not wanted. False when they have to come again.
+/// Passes each block to `wants`, until that returns false or the ledger ends. Returns false if
+/// reading must start over.
 fn read(file: &mut LedgerFile, mut wants: impl FnMut(&PowBlock) -> bool) -> Result<bool, Failure> {
     let mut tip: Option<PowBlockRef> = None;
     let mut progress = Progress::new();
     loop {
-        let news = patiently(|| match file.read(tip, SLICE) {
+        let news = retry_while_locked(|| match file.read(tip, READ_TIME) {
             LedgerNews::Fault(fault) => Err(fault),
             news @ (LedgerNews::Blocks { .. } | LedgerNews::Anew | LedgerNews::Gone { .. }) => {
                 Ok(news)

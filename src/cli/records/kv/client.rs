@@ -6,8 +6,8 @@ use std::time::Duration;
 use ct_codecs::{Base64, Decoder};
 use serde_json::Value;
 
-use crate::cli::failure::Failure;
-use crate::cli::input::api::{self, Api, TOKEN};
+use crate::base::failure::Failure;
+use crate::base::input::api::{self, Api, TOKEN};
 
 /// The time limit of a request. It exceeds the store's own, since a write may have to wait out the
 /// slot of a dead member.

@@ -13,12 +13,12 @@ use hypernode_runner::{Error, Node, Program, Space};
 use smol::future::FutureExt;
 use smol::stream::StreamExt;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::api::Api;
-use crate::cli::input::config::{Layers, value};
-use crate::cli::input::parent;
-use crate::cli::text::output::start_log;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::api::Api;
+use crate::base::input::config::{Layers, value};
+use crate::base::input::parent;
+use crate::base::text::output::start_log;
 use crate::shell::disk::tokens::Tokens;
 use crate::shell::http::api::DEFAULT_SPACE;
 use crate::shell::net::tcp;
@@ -47,7 +47,7 @@ impl Serve {
         let at =
             value::etcd(&self.listen).map_err(|why| Failure::usage(format!("--listen: {why}")))?;
         let layers = Layers::read(self.config.as_deref())?;
-        parent::be_a_child(&layers)?;
+        parent::exit_with_parent(&layers)?;
         let config = layers.validate()?;
         start_log(config.log)?;
         // Where memory runs out, the kernel shall end this process and not the node.

@@ -10,21 +10,19 @@ use hypernode_core::types::contact::Contact;
 use hypernode_core::types::endpoint::Endpoint;
 use hypernode_core::types::key::PublicKey;
 use hypernode_core::types::name::Name;
-use hypernode_core::types::network::Profile;
-use hypernode_core::types::network::{ClockSource, Founder, Network};
+use hypernode_core::types::network::{ClockSource, Founder, Network, Profile};
 use serde::Serialize;
 
-use crate::cli::exit::Exit;
-use crate::cli::failure::{Failure, Outcome};
-use crate::cli::input::config::PORT;
-use crate::cli::input::config::value::{endpoint, typed_contact};
-use crate::cli::input::host_name::{self, typed};
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::input::config::PORT;
+use crate::base::input::config::value::{endpoint, parse_contact};
+use crate::base::input::host_name::{self, parse_name};
+use crate::base::text::duration::{self, words};
+use crate::base::text::number::positive;
+use crate::base::text::output::{Output, note, shell_quote};
 use crate::cli::start::launch;
-use crate::cli::start::new_node::{NewNode, anywhere};
-use crate::cli::text::duration::{self, words};
-use crate::cli::text::number::positive;
-use crate::cli::text::output::shell_word;
-use crate::cli::text::output::{Output, note};
+use crate::cli::start::new_node::{NewNode, all_addresses};
 use crate::shell::host::clock::SystemClock;
 use crate::shell::net::discovery::route::local_ip;
 
@@ -37,7 +35,7 @@ pub struct New {
     pub name: String,
 
     /// how the others call you, such as anna; the name of this machine by default
-    #[argh(option, long = "as", from_str_fn(typed))]
+    #[argh(option, long = "as", from_str_fn(parse_name))]
     pub member: Option<Name>,
 
     /// friends (boards in different homes) or programs (machines in one room, with SSDs). At a terminal you are asked; a script
@@ -63,7 +61,7 @@ pub struct New {
     pub members: Vec<OtherMember>,
 
     /// where you are told when this node fails: a mail address, or a page such as https://ntfy.sh/a-long-name
-    #[argh(option, from_str_fn(typed_contact))]
+    #[argh(option, from_str_fn(parse_contact))]
     pub contact: Option<Contact>,
 
     /// everything in this one directory; otherwise where an installed node has it
@@ -103,15 +101,15 @@ struct Report<'a> {
 }
 
 impl New {
-    /// Makes it.
     pub fn run(mut self, out: &mut Output) -> Outcome {
-        let member = self.member.map_or_else(|| host_name::own("--as"), Ok)?;
+        let member = self.member.map_or_else(|| host_name::from_hostname("--as"), Ok)?;
         if self.profile.is_none() && !self.json {
             self.profile = ask_profile(out)?;
         }
-        let listen = self.listen.unwrap_or(anywhere(PORT));
+        let listen = self.listen.unwrap_or(all_addresses(PORT));
         let now = SystemClock::start().now();
-        // Checked with a key that means nothing, so that a wrong argument leaves no files behind.
+        // The network is first validated with a dummy key, so that a wrong argument leaves no files
+        // behind.
         let origin = (now.wall.0 + ms(self.start())).div_ceil(1000);
         let network = |key| self.network(member, key, listen, origin);
         network(PublicKey([0; 32]))?;
@@ -184,7 +182,7 @@ impl New {
         })?;
         node.advise_contact(self.contact.as_ref(), out)?;
         let config = match &self.dir {
-            Some(_) => format!(" --config {}", shell_word(&node.config)),
+            Some(_) => format!(" --config {}", shell_quote(&node.config)),
             None => String::new(),
         };
         if self.no_start {
@@ -255,7 +253,8 @@ fn profile(text: &str) -> Result<Profile, String> {
     found.ok_or_else(|| format!("{text:?} is neither friends nor programs"))
 }
 
-/// Asks a person. A script gets the network of release 0.1.0, whose blocks it may count on.
+/// Asks at a terminal what the network is for. A script gets no profile, as in release 0.1.0, since
+/// it may rely on a block in every slot.
 fn ask_profile(out: &mut Output) -> Result<Option<Profile>, Failure> {
     if !(io::stdin().is_terminal() && out.is_terminal()) {
         note(
@@ -294,7 +293,7 @@ impl FromStr for OtherMember {
 
     fn from_str(text: &str) -> Result<OtherMember, String> {
         let (name, key) = text.split_once('=').ok_or("expected NAME=PUBLIC-KEY")?;
-        let name = typed(name).map_err(|error| format!("{name:?}: {error}"))?;
+        let name = parse_name(name).map_err(|error| format!("{name:?}: {error}"))?;
         let public_key = key.parse().map_err(|_| {
             format!(
                 "{key:?} is no public key, which `hypernode key show` prints on the other machine"

@@ -1,27 +1,26 @@
-//! Reading a network file critically: its errors, and what is allowed but hardly meant, each with its line.
+//! Finds errors and probable mistakes in a network file, each with its line.
 
 use std::fmt;
 
 use hypernode_core::types::endpoint::Endpoint;
-use hypernode_core::types::network::Profile;
-use hypernode_core::types::network::{ClockSource, Founder, Network, NetworkError};
+use hypernode_core::types::network::{ClockSource, Founder, Network, NetworkError, Profile};
 use serde::Serialize;
 use toml::de::{DeTable, DeValue};
 
-use crate::cli::input::choice;
-use crate::cli::text::date;
+use crate::base::input::network_file;
+use crate::base::text::date;
 
 /// No network began before this, which is in 2001. An earlier origin is a date that was written as a number.
 const ORIGIN_MS_LOW: u64 = 1_000_000_000_000;
 /// Slots shorter than this leave a board little time to forge, send and check.
 const SLOT_MS_LOW: u64 = 2_000;
 
-/// Something to tell about a file.
+/// An error or a warning about a network file.
 #[derive(Debug, PartialEq, Eq, Serialize)]
 pub struct Finding {
-    /// From 1; null when it is about no line.
+    /// The line number, counted from 1, or null if there is none.
     pub line: Option<usize>,
-    /// The key that it is about; null when the text itself is the matter.
+    /// The key concerned, or null for a syntax error.
     pub key: Option<String>,
     pub message: String,
 }
@@ -37,7 +36,7 @@ impl fmt::Display for Finding {
 
 /// Errors and warnings of the text of a network file. A text with an error has no warnings.
 pub fn review(text: &str) -> (Vec<Finding>, Vec<Finding>) {
-    match choice::parse(text) {
+    match network_file::parse(text) {
         Ok(network) => (Vec::new(), warnings(&network, text)),
         Err(NetworkError::Syntax { line, why }) => {
             (vec![Finding { line, key: None, message: why }], Vec::new())
@@ -110,14 +109,14 @@ fn warnings(network: &Network, text: &str) -> Vec<Finding> {
     found
 }
 
-/// The line, from 1, where a key stands whose path is joined by dots; `item` picks one in the list that comes first.
+/// The line number of a dotted key. If its first part is an array, `item` selects the element.
 fn line_of(text: &str, key: &str, item: Option<usize>) -> Option<usize> {
     let document = DeTable::parse(text).ok()?;
     let mut table = document.get_ref();
     let mut at = None;
     for (depth, part) in key.split('.').enumerate() {
         let entry = table.iter().find(|(name, _)| name.get_ref() == part);
-        // A key that is not written has the line of what it would stand in.
+        // A missing key gets the line of its parent table.
         let Some((name, value)) = entry else { break };
         at = Some(name.span().start);
         let value = match (depth, item, value.get_ref()) {

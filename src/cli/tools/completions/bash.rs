@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use crate::cli::tools::tree::{Entry, Value, value_of_option};
 
-/// The script; `@ARMS@` are replaced by what follows from the commands.
+/// The script's template. Placeholders such as `@COMMANDS@` are filled in from the commands.
 const SCRIPT: &str = r#"# Completions of hypernode for bash, by `hypernode completions bash`.
 # Now: source <(hypernode completions bash)
 # For good: hypernode completions bash > /usr/share/bash-completion/completions/hypernode
@@ -36,7 +36,7 @@ _hypernode() {
 complete -F _hypernode hypernode
 "#;
 
-/// What bash sources.
+/// Generates the completion script for bash.
 pub fn script(entries: &[Entry]) -> String {
     let commands: Vec<String> = entries[1..].iter().map(Entry::path).collect();
     let (mut values, mut choices) = (String::new(), String::new());

@@ -4,7 +4,7 @@ use std::fmt::Write;
 
 use crate::cli::tools::tree::{Entry, Value, plain, value_of_option};
 
-/// Before the lines: whether the words so far are a command, or begin with one.
+/// The start of the script, with functions that test which command has been typed.
 const HEAD: &str = r"# Completions of hypernode for fish, by `hypernode completions fish`.
 # Now: hypernode completions fish | source
 # For good: hypernode completions fish > /usr/share/fish/vendor_completions.d/hypernode.fish
@@ -26,12 +26,12 @@ end
 complete -c hypernode -f
 ";
 
-/// What fish sources.
+/// Generates the completion script for fish.
 pub fn script(entries: &[Entry]) -> String {
     let mut text = HEAD.to_owned();
     let mut line = |line: String| writeln!(text, "{line}").expect("a string takes all text");
     for entry in entries {
-        let words = entry.joined(" ");
+        let words = entry.words.join(" ");
         let group = !entry.info.commands.is_empty();
         let is = if group { "is" } else { "begins" };
         let head = format!(

@@ -33,7 +33,7 @@ else
 fi
 "#;
 
-/// What zsh sources.
+/// Generates the completion script for zsh.
 pub fn script(entries: &[Entry]) -> String {
     let commands: Vec<String> = entries[1..].iter().map(Entry::path).collect();
     let (mut values, mut choices) = (String::new(), String::new());

@@ -2,23 +2,29 @@
 
 use std::fmt::Write;
 
-use super::date;
+use hypernode_core::types::clock::Timestamp;
 
-/// Letters of a line: what those who read the source of a page expect.
+use crate::base::text::date;
+
+/// The line width of the roff source.
 const LINE_MAX: usize = 78;
 
-/// A page that grows at its end.
+/// A man page under construction.
 pub struct Page {
     text: String,
-    /// Whether a head has just been set, behind which a paragraph begins by itself.
-    is_begun: bool,
+    /// Whether the last line was a heading, after which a paragraph needs no `.P`.
+    is_after_heading: bool,
 }
 
 impl Page {
-    /// A page of section 1, with its line of names.
+    /// Starts a page of section 1 with its NAME section.
     pub fn new(name: &str, title: &str) -> Page {
-        let (date, version) = (date::built(), env!("CARGO_PKG_VERSION"));
-        let mut page = Page { text: String::new(), is_begun: false };
+        let date = match env!("HYPERNODE_BUILT").parse().expect("build.rs writes a number") {
+            0 => String::new(),
+            seconds => date::to_day(Timestamp::from_secs(seconds)),
+        };
+        let version = env!("CARGO_PKG_VERSION");
+        let mut page = Page { text: String::new(), is_after_heading: false };
         let capitals = escape(&name.to_uppercase());
         page.line(&format!(
             ".TH {capitals} 1 \"{date}\" \"hypernode {version}\" \"User Commands\""
@@ -28,54 +34,50 @@ impl Page {
         page
     }
 
-    /// A head.
     pub fn section(&mut self, name: &str) {
         self.line(&format!(".SH {}", escape(name)));
-        self.is_begun = true;
+        self.is_after_heading = true;
     }
 
-    /// A head below a head.
     pub fn subsection(&mut self, name: &str) {
         self.line(&format!(".SS \"{}\"", escape(name)));
-        self.is_begun = true;
+        self.is_after_heading = true;
     }
 
-    /// Some sentences.
     pub fn paragraph(&mut self, text: &str) {
         self.begin();
         self.sentence(text);
     }
 
-    /// A command as it is typed.
+    /// Adds a command line in bold.
     pub fn command(&mut self, text: &str) {
         self.begin();
         self.line(&format!("\\fB{}\\fR", escape(text)));
     }
 
-    /// Something and what it is.
+    /// Adds a term with its indented description.
     pub fn term(&mut self, name: &str, what: &str) {
         self.line(".TP");
         self.line(&format!("\\fB{}\\fR", escape(name)));
         self.sentence(what);
     }
 
-    /// Lines as they are.
+    /// Adds preformatted text.
     pub fn verbatim(&mut self, text: &str) {
         self.begin();
         self.line(".EX");
         for line in text.lines() {
-            self.line(&guarded(&escape(line)));
+            self.line(&escape_line_start(&escape(line)));
         }
         self.line(".EE");
     }
 
-    /// The whole page.
     pub fn text(self) -> String {
         self.text
     }
 
     fn begin(&mut self) {
-        if !self.is_begun {
+        if !self.is_after_heading {
             self.line(".P");
         }
     }
@@ -85,7 +87,7 @@ impl Page {
         let mut line = String::new();
         for word in inline(&text).split(' ') {
             if !line.is_empty() && line.len() + 1 + word.len() > LINE_MAX {
-                self.line(&guarded(&line));
+                self.line(&escape_line_start(&line));
                 line.clear();
             }
             if !line.is_empty() {
@@ -93,17 +95,17 @@ impl Page {
             }
             line.push_str(word);
         }
-        self.line(&guarded(&line));
+        self.line(&escape_line_start(&line));
     }
 
     fn line(&mut self, line: &str) {
-        self.is_begun = false;
+        self.is_after_heading = false;
         writeln!(self.text, "{line}").expect("a string takes all text");
     }
 }
 
-/// A line of text that begins like a request is none.
-fn guarded(line: &str) -> String {
+/// Escapes a leading `.` or `'`, which roff would read as a request.
+fn escape_line_start(line: &str) -> String {
     if line.starts_with(['.', '\'']) { format!("\\&{line}") } else { line.to_owned() }
 }
 
@@ -117,7 +119,7 @@ fn inline(text: &str) -> String {
     parts.collect()
 }
 
-/// Characters that mean something to roff, and those beyond ASCII.
+/// Escapes roff's special characters and everything beyond ASCII.
 fn escape(text: &str) -> String {
     let mut escaped = String::with_capacity(text.len());
     for letter in text.chars() {

@@ -1,0 +1,10 @@
+//! What commands and services both build on: failures, text formats, the configuration, and the
+//! client of a node's API.
+//!
+//! May import: `shell`.
+
+pub(crate) mod check;
+pub(crate) mod exit;
+pub(crate) mod failure;
+pub(crate) mod input;
+pub(crate) mod text;

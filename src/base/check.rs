@@ -1,0 +1,105 @@
+//! Findings about a machine, and the checks of what can get worse while a node runs: free disk
+//! space, temperature and power supply. `check` prints them, and the watch service alerts on them.
+//!
+//! May import: `failure`, `input`.
+
+use std::path::Path;
+
+use rustix::fs::statvfs;
+use serde::Serialize;
+
+use crate::base::failure::Failure;
+use crate::base::input::config::Layers;
+
+pub(crate) mod sensors;
+
+pub(crate) const MIB: u64 = 1 << 20;
+/// Free space below `DISK_LOW` is a warning, and below `DISK_OUT` critical.
+const DISK_LOW: u64 = 1024 * MIB;
+const DISK_OUT: u64 = 128 * MIB;
+/// Where sysfs is mounted.
+pub const SYS: &str = "/sys";
+
+/// The severity of a finding, in ascending order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Level {
+    /// Worth knowing, and no fault: it does not change the exit code.
+    Note,
+    Good,
+    Warning,
+    Critical,
+}
+
+/// The result of one check.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize)]
+pub struct Finding {
+    /// What was checked. Scripts rely on these names.
+    pub subject: &'static str,
+    pub level: Level,
+    pub message: String,
+    /// Null where nothing is to be done.
+    pub action: Option<String>,
+}
+
+impl Finding {
+    pub(crate) fn good(subject: &'static str, message: impl Into<String>) -> Finding {
+        Finding { subject, level: Level::Good, message: message.into(), action: None }
+    }
+
+    pub(crate) fn warning(
+        subject: &'static str,
+        message: impl Into<String>,
+        action: &str,
+    ) -> Finding {
+        let action = Some(action.to_owned());
+        Finding { subject, level: Level::Warning, message: message.into(), action }
+    }
+
+    pub(crate) fn critical(
+        subject: &'static str,
+        message: impl Into<String>,
+        action: &str,
+    ) -> Finding {
+        Finding { level: Level::Critical, ..Finding::warning(subject, message, action) }
+    }
+
+    /// Converts a failure into a critical finding.
+    pub fn from_failure(subject: &'static str, failure: &Failure) -> Finding {
+        let action = failure.advice().map(ToOwned::to_owned);
+        Finding { subject, level: Level::Critical, message: failure.message().to_owned(), action }
+    }
+}
+
+/// The subject and text of each warning about disk, temperature and power supply. `config` is the
+/// node's configuration file.
+pub fn warnings(config: Option<&Path>) -> Vec<(&'static str, String)> {
+    let disk = Layers::read(config).ok().map(|layers| disk(&layers.data_dir()));
+    let findings = disk.into_iter().chain(sensors::check(Path::new(SYS)));
+    let text = |finding: Finding| match finding.action {
+        Some(action) => format!("{}: {}; {action}.", finding.subject, finding.message),
+        None => format!("{}: {}.", finding.subject, finding.message),
+    };
+    let bad = findings.filter(|finding| finding.level > Level::Good);
+    bad.map(|finding| (finding.subject, text(finding))).collect()
+}
+
+pub(crate) fn disk(path: &Path) -> Finding {
+    // A directory that does not exist yet will be on the disk of its nearest ancestor.
+    let there = path.ancestors().find(|path| path.exists()).unwrap_or(Path::new("/"));
+    let free = match statvfs(there) {
+        Ok(found) => found.f_bavail.saturating_mul(found.f_frsize),
+        Err(error) => {
+            let message = format!("{}: {error}", there.display());
+            return Finding::warning("disk", message, "look at it with `df`");
+        }
+    };
+    let message = format!("{} MiB free at {}", free / MIB, there.display());
+    match free {
+        ..DISK_OUT => {
+            Finding::critical("disk", message, "make room: with a full disk the node signs nothing")
+        }
+        DISK_OUT..DISK_LOW => Finding::warning("disk", message, "make room soon"),
+        _ => Finding::good("disk", message),
+    }
+}

@@ -1,0 +1,297 @@
+//! Asking a running node, over its Unix socket or its HTTP port: which one, and what its answers mean for a command.
+
+use std::net::SocketAddr;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use hypernode_core::contract::status::Status;
+use hypernode_core::monitor::health;
+use hypernode_core::types::clock::Height;
+use hypernode_core::types::point::Point;
+use rustix::process::{Signal, kill_process};
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use super::config::Layers;
+use crate::base::exit::Exit;
+use crate::base::failure::{Failure, Outcome};
+use crate::base::text::output::Output;
+use crate::shell::disk::tokens::Tokens;
+use crate::shell::http::api::SOCKET_PATH_MAX;
+use crate::shell::http::client::{self, Answer, ClientError, Remote};
+use crate::shell::http::document::{HeadersDocument, StatusDocument};
+
+const BAD_REQUEST: u16 = 400;
+const DENIED: [u16; 2] = [401, 403];
+/// The environment variable with the token for `--api http://…`.
+pub(crate) const TOKEN: &str = "HYPERNODE_TOKEN";
+
+/// A command's client for the API of one node.
+#[derive(Debug)]
+pub struct Api {
+    /// The path of the node's socket. For a remote node it holds the URL, which only messages use.
+    socket: PathBuf,
+    remote: Option<Remote>,
+    /// The time limit of a whole request.
+    time: Duration,
+}
+
+/// The body of a refusal.
+#[derive(Deserialize)]
+struct Refusal {
+    error: Reason,
+}
+
+#[derive(Deserialize)]
+struct Reason {
+    code: String,
+    message: String,
+    action: Option<String>,
+}
+
+impl Api {
+    /// The node of `--api SOCKET`, of `--config FILE`, or the installed one.
+    pub fn choose(api: Option<&Path>, config: Option<&Path>) -> Result<Api, Failure> {
+        if let (Some(url), None) =
+            (api.and_then(Path::to_str).filter(|it| it.contains("://")), config)
+        {
+            let remote = remote("--api", url, variable(TOKEN))?;
+            let socket = format!("http://{}", remote.host).into();
+            return Ok(Api { socket, remote: Some(remote), time: client::TIME });
+        }
+        let local = |socket| Api { socket, remote: None, time: client::TIME };
+        match (api, config) {
+            (Some(_), Some(_)) => Err(Failure::usage("--api and --config exclude each other")),
+            (Some(socket), None) if socket.as_os_str().len() > SOCKET_PATH_MAX => {
+                let message = format!(
+                    "{}: a socket's path has {SOCKET_PATH_MAX} bytes at most",
+                    socket.display()
+                );
+                Err(Failure::usage(message)
+                    .action("name it by a shorter path, such as a relative one"))
+            }
+            (Some(socket), None) => Ok(local(socket.to_owned())),
+            (None, config) => Ok(local(Layers::read(config)?.api_socket()?)),
+        }
+    }
+
+    /// Sends a GET, and returns the JSON text of the answer without a line end.
+    pub fn text(&self, path: &str) -> Result<String, Failure> {
+        self.ask(path, None, None)
+    }
+
+    /// Sends a body as JSON. The result is the JSON text of the answer, without a line end.
+    pub fn post<T: Serialize>(&self, path: &str, body: &T) -> Result<String, Failure> {
+        self.post_once(path, None, body)
+    }
+
+    /// Like [`Api::post`], with an idempotency key: the node carries out requests with the same key
+    /// only once.
+    pub fn post_once<T: Serialize>(
+        &self,
+        path: &str,
+        key: Option<&str>,
+        body: &T,
+    ) -> Result<String, Failure> {
+        self.ask(path, key, Some(&serde_json::to_vec(body).expect("plain data")))
+    }
+
+    /// Sets the time limit of each request.
+    pub(crate) fn waiting(self, time: Duration) -> Api {
+        Api { time, ..self }
+    }
+
+    fn ask(&self, path: &str, key: Option<&str>, body: Option<&[u8]>) -> Result<String, Failure> {
+        let answer = match &self.remote {
+            Some(remote) => remote.ask(path, key, body, self.time),
+            None => client::ask(&self.socket, path, key, body, self.time),
+        };
+        answer_text(answer.map_err(|error| self.unreachable(&error))?)
+    }
+
+    /// Sends a GET, and parses the answer.
+    pub fn value<T: DeserializeOwned>(&self, path: &str) -> Result<T, Failure> {
+        parse(&self.text(path)?)
+    }
+
+    /// The status of the node. Fails with the node's reasons if its storage has failed.
+    pub fn status(&self) -> Result<Status, Failure> {
+        let StatusDocument { status, verdict, .. } = self.value("/v1/status")?;
+        status.ok_or_else(|| {
+            let texts: Vec<String> = verdict.reasons.into_iter().map(|it| it.text).collect();
+            Failure::new(Exit::Storage, "storage", texts.join("; "))
+        })
+    }
+
+    /// Why no seal can be expected at present, if the node says so.
+    pub fn why_no_seal(&self) -> Option<String> {
+        let StatusDocument { verdict, .. } = self.value("/v1/status").ok()?;
+        health::why_no_seal(&verdict).map(str::to_owned)
+    }
+
+    /// Refuses a node on another machine, for a command that changes the node's files.
+    pub(crate) fn require_local(&self) -> Result<(), Failure> {
+        self.remote.as_ref().map_or(Ok(()), |_| {
+            Err(Failure::usage("this command works on the files of the node")
+                .action("give it on the node's machine, without --api http://…"))
+        })
+    }
+
+    /// Has the node read its configuration and its network file again.
+    pub fn reload(&self) -> Result<(), Failure> {
+        let process = client::process_of(&self.socket).map_err(|error| self.unreachable(&error))?;
+        kill_process(process, Signal::HUP).map_err(|error| {
+            Failure::new(
+                Exit::Permission,
+                "permission",
+                "the node cannot be told to read its files again",
+            )
+            .because(&error)
+            .action("give the command again with sudo, or restart the node")
+        })
+    }
+
+    /// The version of the program that the node runs.
+    pub fn version(&self) -> Result<String, Failure> {
+        self.value("/v1/status").map(|StatusDocument { version, .. }| version)
+    }
+
+    /// The block of the best chain at a height; nothing above its tip.
+    pub fn point_at(&self, height: Height) -> Result<Option<Point>, Failure> {
+        let path = format!("/v1/headers?start={height}&count=1");
+        let answer: HeadersDocument = self.value(&path)?;
+        let hash = answer.headers.first().and_then(|header| header.hash);
+        Ok(hash.map(|hash| Point { height, hash }))
+    }
+
+    /// Prints the answer as it is, which is the JSON form of most commands.
+    pub fn print(&self, path: &str, out: &mut Output) -> Outcome {
+        out.line(self.text(path)?)?;
+        Ok(Exit::Done)
+    }
+
+    fn unreachable(&self, error: &ClientError) -> Failure {
+        let message = format!("no answer from the node at {}", self.socket.display());
+        match error {
+            // Somebody has named a file or a directory of the node.
+            ClientError::NotRunning if self.socket.is_file() || self.socket.is_dir() => {
+                let message = format!("{} is no socket", self.socket.display());
+                Failure::new(Exit::Usage, "no_socket", message).action(
+                    "--api takes the socket of a node, api.sock; its configuration goes to --config",
+                )
+            }
+            ClientError::NotRunning
+                if self.socket.to_str().is_some_and(|it| it.parse::<SocketAddr>().is_ok()) =>
+            {
+                Failure::new(Exit::Unreachable, "not_running", message)
+                    .action("for a TCP port, write --api http://HOST:PORT")
+            }
+            ClientError::Malformed if self.remote.is_some() => {
+                Failure::new(Exit::Unreachable, "unreachable", message).action(
+                    "name the port that `http` has in its configuration, not that of `listen`",
+                )
+            }
+            ClientError::NotRunning if self.remote.is_some() => {
+                Failure::new(Exit::Unreachable, "not_running", message)
+                    .action("see whether it runs, and has `http` in its configuration")
+            }
+            ClientError::NotRunning => Failure::new(
+                Exit::Unreachable,
+                "not_running",
+                format!("no node is running at {}", self.socket.display()),
+            )
+            .action("start one with `hypernode run`, or name another with --config or --api"),
+            ClientError::Permission => Failure::new(Exit::Permission, "permission", message)
+                .because(error)
+                .action("run it as the user of the node, or as a member of its group"),
+            ClientError::Timeout
+            | ClientError::TooLong
+            | ClientError::Malformed
+            | ClientError::Io(_) => Failure::new(Exit::Unreachable, "unreachable", message)
+                .because(error)
+                .action("look at its log; start it again when it stays so"),
+        }
+    }
+}
+
+/// The value of an environment variable, unless it is unset or blank.
+#[allow(
+    clippy::disallowed_methods,
+    reason = "a secret must not stand on a command line, where all users see it"
+)]
+pub(crate) fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().filter(|it| !it.trim().is_empty())
+}
+
+/// Parses the URL of a node's port, given with `option`. A token at its end, as in the links of
+/// `hypernode page`, overrides `token`.
+pub(crate) fn remote(option: &str, url: &str, token: Option<String>) -> Result<Remote, Failure> {
+    let (address, linked) =
+        url.split_once("#token=").map_or((url, None), |(it, token)| (it, Some(token)));
+    let (scheme, host) = address.split_once("://").unwrap_or_default();
+    if !scheme.eq_ignore_ascii_case("http") {
+        return Err(Failure::usage(format!("{option} takes {}http://HOST:PORT", if option == "--api" { "a socket or " } else { "" }))
+            .action("commands speak no TLS: reach the port through a tunnel, such as `ssh -L 8080:127.0.0.1:8080`"));
+    }
+    let host = host.trim_end_matches('/').trim_end_matches("/v1").to_owned();
+    if host.is_empty()
+        || !host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_:[]".contains(&byte))
+    {
+        return Err(Failure::usage(format!(
+            "{option} takes http://HOST:PORT, without a user or a path"
+        ))
+        .action(format!("put the token into the environment variable {TOKEN}")));
+    }
+    let token = linked.map(str::to_owned).or(token);
+    let token = token.map(|it| Tokens::unquoted(&it).to_owned()).filter(|it| !it.is_empty());
+    if token.as_ref().is_some_and(|it| !it.bytes().all(|byte| byte.is_ascii_graphic())) {
+        return Err(Failure::usage(format!("{TOKEN} holds more than a token"))
+            .action("it is the last line that `hypernode token new` prints"));
+    }
+    Ok(Remote { host, token })
+}
+
+fn answer_text(answer: Answer) -> Result<String, Failure> {
+    if answer.status >= 300 {
+        return Err(failure_from_answer(&answer));
+    }
+    let text = String::from_utf8(answer.body).map_err(|_| malformed())?;
+    Ok(text.trim_end().to_owned())
+}
+
+/// Parses the JSON text of a node's answer.
+pub fn parse<T: DeserializeOwned>(text: &str) -> Result<T, Failure> {
+    serde_json::from_str(text).map_err(|error| malformed().because(&error))
+}
+
+fn malformed() -> Failure {
+    Failure::new(Exit::Unreachable, "malformed", "the node's answer is not understood")
+        .action("use the same version for commands and node")
+}
+
+fn failure_from_answer(answer: &Answer) -> Failure {
+    match serde_json::from_slice(&answer.body) {
+        Ok(Refusal { error: Reason { code, message, action } }) => {
+            let exit = match code.as_str() {
+                "storage_failed" => Exit::Storage,
+                "fetching_records" | "rules_1" | "unavailable" => Exit::Later,
+                // The request was built from the user's arguments, so they are at fault.
+                _ if answer.status == BAD_REQUEST => Exit::Usage,
+                _ if DENIED.contains(&answer.status) => Exit::Permission,
+                _ => Exit::Failed,
+            };
+            let action = match answer.status == DENIED[0] {
+                true => Some(format!(
+                    "make one with `hypernode token new NAME` on the node's machine, and set {TOKEN} to it"
+                )),
+                false => action,
+            };
+            let failure = Failure::new(exit, code, message);
+            match action {
+                Some(action) => failure.action(action),
+                None => failure,
+            }
+        }
+        Err(_) => malformed(),
+    }
+}

@@ -1,0 +1,464 @@
+//! Configuration of a node: raw texts in, checked values out. Every error names its source.
+//!
+//! Relative paths count from the directory of the configuration file, so that a directory can be moved as a whole.
+
+use std::fs;
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+
+use hypernode_core::retention::policy::Keep;
+use hypernode_core::types::contact::Contact;
+use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::host_port::{self, HostPort};
+use hypernode_core::types::network::Network;
+use log::LevelFilter;
+
+use super::{home, network_file};
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::shell::disk::directory::folder_of;
+use crate::shell::http::api::{HttpPort, SOCKET_PATH_MAX};
+use crate::shell::memory::{Bounds, MemoryClass};
+use crate::shell::net::discovery::DiscoveryOptions;
+use crate::shell::telemetry::parts::Levels;
+use fault::Fault;
+use raw::{Key, Raw, Source};
+use value::{
+    AUTO, contact, endpoint, etcd, http, http_names, is_metered, is_on, keep, level, lives_with,
+    map_size, memory, peers, public,
+};
+
+pub(crate) mod fault;
+mod key;
+pub mod raw;
+pub(crate) mod value;
+
+/// The configuration file of an installed node.
+pub const FILE: &str = "/etc/hypernode/hypernode.toml";
+/// The name of the configuration file in a node's own directory.
+pub(crate) const NAME: &str = "hypernode.toml";
+/// The Unix socket of an installed node.
+pub const API_SOCKET: &str = "/run/hypernode/api.sock";
+/// The key of an installed node.
+pub const KEY_FILE: &str = "/etc/hypernode/key.pem";
+/// The database of an installed node.
+pub const DATA_DIR: &str = "/var/lib/hypernode";
+/// The sign state of an installed node.
+pub const SIGN_DIR: &str = "/var/lib/hypernode-sign";
+/// The default port of the peer protocol.
+pub const PORT: u16 = host_port::PORT;
+/// Where a node listens: at every address, IPv4 and IPv6.
+const LISTEN: &str = "[::]:6969";
+
+/// The validated configuration of a node.
+#[derive(Debug, Clone)]
+pub struct Config {
+    pub network: Network,
+    pub key: PathBuf,
+    pub listen: Endpoint,
+    /// Where other nodes listen, for a node that knows nobody yet.
+    pub peers: Vec<HostPort>,
+    /// The name or address under which other members should dial this node, if the operator has configured one.
+    pub public: Option<HostPort>,
+    pub discovery: DiscoveryOptions,
+    /// Where the owner wants to be told when the node is away.
+    pub contact: Option<Contact>,
+    /// Whether the owner pays for traffic.
+    pub is_metered: bool,
+    pub data_dir: PathBuf,
+    pub sign_dir: PathBuf,
+    pub api_socket: PathBuf,
+    /// The PoW ledger to read; a node needs none to follow, forge and vote.
+    pub ledger: Option<PathBuf>,
+    /// Limits on buffers and peers for the memory class, and the initial size of the database's
+    /// map.
+    pub bounds: Bounds,
+    pub memory: MemoryClass,
+    pub log: LevelFilter,
+    /// The id of a process, usually a devnet's. The node exits when that process does.
+    pub lives_with: Option<u32>,
+}
+
+impl Config {
+    /// The keys whose values differ and take effect only after a restart, not on SIGHUP.
+    pub fn changed(&self, other: &Config) -> Vec<&'static str> {
+        let pairs = [
+            (Key::Secret, self.key == other.key),
+            (Key::Listen, self.listen == other.listen),
+            (Key::Peers, self.peers == other.peers),
+            (Key::Public, self.public == other.public),
+            (Key::PortMapping, self.discovery.port_mapping == other.discovery.port_mapping),
+            (
+                Key::LocalDiscovery,
+                self.discovery.local_discovery == other.discovery.local_discovery,
+            ),
+            (Key::Contact, self.contact == other.contact),
+            (Key::Line, self.is_metered == other.is_metered),
+            (Key::DataDir, self.data_dir == other.data_dir),
+            (Key::SignDir, self.sign_dir == other.sign_dir),
+            (Key::ApiSocket, self.api_socket == other.api_socket),
+            (Key::Ledger, self.ledger == other.ledger),
+            (Key::Memory, self.memory == other.memory),
+            (Key::MapSize, self.bounds.map_bytes == other.bounds.map_bytes),
+        ];
+        pairs.into_iter().filter(|(_, is_same)| !is_same).map(|(key, _)| key.name()).collect()
+    }
+}
+
+/// All settings of a running node: [`Config`], which is released and cannot gain fields, and the
+/// keys that are newer than it.
+pub(crate) struct NodeSettings {
+    pub config: Config,
+    pub levels: Levels,
+    pub http: Option<HttpPort>,
+    pub keep: Keep,
+    pub etcd: Option<Endpoint>,
+}
+
+impl NodeSettings {
+    pub(crate) fn read(layers: &Layers) -> Result<NodeSettings, Failure> {
+        Ok(NodeSettings {
+            config: layers.validate()?,
+            levels: layers.value(Key::Log, value::levels)?,
+            http: layers.http()?,
+            keep: layers.keep()?,
+            etcd: layers.etcd()?,
+        })
+    }
+
+    /// All keys whose values differ and take effect only after a restart, not on SIGHUP.
+    pub(crate) fn changed(&self, other: &NodeSettings) -> Vec<&'static str> {
+        let mut keys = self.config.changed(&other.config);
+        keys.extend((self.http != other.http).then(|| Key::Http.name()));
+        keys.extend((self.keep != other.keep).then(|| Key::Keep.name()));
+        keys.extend((self.etcd != other.etcd).then(|| Key::Etcd.name()));
+        keys
+    }
+}
+
+/// The texts that `--config` and the environment give. Without `--config` the file of an installed node counts, if there
+/// is one, and otherwise that in the present directory.
+#[derive(Debug)]
+pub struct Layers {
+    pub raw: Raw,
+    /// The main configuration file, if one was found.
+    pub(crate) file: Option<PathBuf>,
+    /// The directory against which relative paths are resolved.
+    base: PathBuf,
+}
+
+impl Layers {
+    /// Reads the files and the environment, and fails on the first error in them.
+    pub fn read(file: Option<&Path>) -> Result<Layers, Failure> {
+        let layers = Layers::read_leniently(file)?;
+        let fault = layers.raw.faults().first().cloned().or_else(|| layers.path_faults().next());
+        match fault {
+            None => Ok(layers),
+            Some(fault) => Err(fault.failure()),
+        }
+    }
+
+    /// Like [`Layers::read`], but keeps errors in the files for [`Layers::faults`] instead of
+    /// failing.
+    pub(crate) fn read_leniently(file: Option<&Path>) -> Result<Layers, Failure> {
+        let file = choose_file(file, Path::new(FILE), Path::new(NAME));
+        let file = file.as_deref();
+        let mut raw = match file {
+            Some(file) => Raw::read(file)?,
+            None => Raw::default(),
+        };
+        raw.read_environment(std::env::vars_os());
+        Layers::of(raw, file)
+    }
+
+    /// Wraps settings that were already read. Relative paths are resolved from the directory of
+    /// `file`, or else of the installed configuration.
+    pub fn of(raw: Raw, file: Option<&Path>) -> Result<Layers, Failure> {
+        let path = std::path::absolute(file.unwrap_or(Path::new(FILE))).map_err(|error| {
+            Failure::new(Exit::Failed, "directory", "the working directory is gone")
+                .because(&error)
+                .action("change to a directory that exists")
+        })?;
+        let base = path.parent().unwrap_or(&path).to_owned();
+        Ok(Layers { raw, file: file.map(Path::to_owned), base })
+    }
+
+    /// The path of the key file.
+    pub fn key(&self) -> PathBuf {
+        self.path(Key::Secret)
+    }
+
+    /// The path of the PoW ledger, unless it is unset or empty.
+    pub fn ledger(&self) -> Option<PathBuf> {
+        self.text(Key::Ledger).filter(|text| !text.is_empty()).map(|_| self.path(Key::Ledger))
+    }
+
+    /// The directory of the database.
+    pub fn data_dir(&self) -> PathBuf {
+        self.path(Key::DataDir)
+    }
+
+    /// The directory of the sign state.
+    pub(crate) fn sign_dir(&self) -> PathBuf {
+        self.path(Key::SignDir)
+    }
+
+    /// The path of the API's Unix socket. Fails if it is too long for the kernel.
+    pub fn api_socket(&self) -> Result<PathBuf, Failure> {
+        let path = self.path(Key::ApiSocket);
+        if path.as_os_str().len() > SOCKET_PATH_MAX {
+            let message =
+                format!("{}: the kernel takes {SOCKET_PATH_MAX} bytes at most", path.display());
+            return Err(Failure::new(Exit::Configuration, "api_socket", message)
+                .action("set api_socket to a shorter path"));
+        }
+        Ok(path)
+    }
+
+    /// Parses all values, and fails on the first invalid one.
+    pub fn validate(&self) -> Result<Config, Failure> {
+        self.http()?;
+        self.keep()?;
+        self.etcd()?;
+        let memory = self.value(Key::Memory, memory)?;
+        let mut bounds = memory.bounds();
+        bounds.map_bytes = self.value(Key::MapSize, map_size)?.unwrap_or(bounds.map_bytes);
+        Ok(Config {
+            network: self.network()?,
+            key: self.key(),
+            listen: self.value(Key::Listen, endpoint)?,
+            peers: self.value(Key::Peers, peers)?,
+            public: self.value(Key::Public, public)?,
+            discovery: DiscoveryOptions {
+                port_mapping: self.value(Key::PortMapping, is_on)?,
+                local_discovery: self.value(Key::LocalDiscovery, is_on)?,
+            },
+            contact: self.contact()?,
+            is_metered: self.value(Key::Line, is_metered)?,
+            data_dir: self.data_dir(),
+            sign_dir: self.sign_dir(),
+            api_socket: self.api_socket()?,
+            ledger: self.ledger(),
+            bounds,
+            memory,
+            log: self.value(Key::Log, level)?,
+            lives_with: self.value(Key::LivesWith, lives_with)?,
+        })
+    }
+
+    /// The TCP port of the API, if there is to be one.
+    pub(crate) fn http(&self) -> Result<Option<HttpPort>, Failure> {
+        let names = self.value(Key::HttpNames, http_names)?;
+        Ok(self.value(Key::Http, http)?.map(|port| HttpPort { names, ..port }))
+    }
+
+    /// The address on which the key-value store serves etcd's clients, if that is enabled.
+    pub(crate) fn etcd(&self) -> Result<Option<Endpoint>, Failure> {
+        self.value(Key::Etcd, etcd)
+    }
+
+    /// For how long blocks without records are kept.
+    pub(crate) fn keep(&self) -> Result<Keep, Failure> {
+        self.value(Key::Keep, keep)
+    }
+
+    /// All errors in the configuration. [`Layers::validate`] returns only the first.
+    pub fn faults(&self) -> Vec<Fault> {
+        let values = Key::ALL.into_iter().filter_map(|key| {
+            let failure = match key {
+                Key::Network => self.network().err(),
+                Key::Listen => self.value(key, endpoint).err(),
+                Key::Peers => self.value(key, peers).err(),
+                Key::Public => self.value(key, public).err(),
+                Key::PortMapping | Key::LocalDiscovery => self.value(key, is_on).err(),
+                Key::Contact => self.value(key, contact).err(),
+                Key::Line => self.value(key, is_metered).err(),
+                Key::ApiSocket => self.api_socket().err(),
+                Key::Http => self.value(key, http).err(),
+                Key::HttpNames => self.value(key, http_names).err(),
+                Key::Keep => self.keep().err(),
+                Key::Etcd => self.etcd().err(),
+                Key::Memory => self.value(key, memory).err(),
+                Key::MapSize => self.value(key, map_size).err(),
+                Key::Log => self.value(key, level).err(),
+                Key::LivesWith => self.value(key, lives_with).err(),
+                Key::Secret | Key::DataDir | Key::SignDir | Key::Ledger => None,
+            }?;
+            // Defaults are valid, so an invalid value always has a source.
+            let source = self.raw.setting(key)?.source.clone();
+            Some(Fault::invalid_value(source, key, &failure))
+        });
+        self.raw.faults().iter().cloned().chain(self.path_faults()).chain(values).collect()
+    }
+
+    /// The value in effect for a key, and its source. A default has no source.
+    pub fn effective(&self, key: Key) -> (Option<String>, Option<&Source>) {
+        let source = self.raw.setting(key).map(|setting| &setting.source);
+        let path = |path: PathBuf| path.to_string_lossy().into_owned();
+        let value = match key {
+            Key::Network => self.text(key).map(|text| match text {
+                "main" | "test" => text.to_owned(),
+                _ => path(self.path(key)),
+            }),
+            Key::Secret | Key::DataDir | Key::SignDir | Key::ApiSocket => {
+                Some(path(self.path(key)))
+            }
+            Key::Ledger => self.ledger().map(path),
+            Key::Listen
+            | Key::Http
+            | Key::HttpNames
+            | Key::Keep
+            | Key::Etcd
+            | Key::Peers
+            | Key::Public
+            | Key::PortMapping
+            | Key::LocalDiscovery
+            | Key::Contact
+            | Key::Line
+            | Key::Memory
+            | Key::MapSize
+            | Key::Log
+            | Key::LivesWith => self.text(key).map(str::to_owned),
+        };
+        (value, source)
+    }
+
+    /// The network, by its name or its file.
+    pub fn network(&self) -> Result<Network, Failure> {
+        match self.network_file() {
+            Some(file) => network_file::load_file(&file),
+            None => network_file::load(self.text(Key::Network).unwrap_or_default()),
+        }
+    }
+
+    /// The file of the network; `None` if it is built in.
+    pub(crate) fn network_file(&self) -> Option<PathBuf> {
+        let is_built_in = matches!(self.text(Key::Network), Some("main" | "test"));
+        (!is_built_in).then(|| self.path(Key::Network))
+    }
+
+    /// Where alerts for the owner are sent.
+    pub(crate) fn contact(&self) -> Result<Option<Contact>, Failure> {
+        self.value(Key::Contact, contact)
+    }
+
+    /// The configured text of a key, or its default.
+    fn text(&self, key: Key) -> Option<&str> {
+        self.raw.setting(key).map(|setting| setting.text.as_str()).or(built_in(key))
+    }
+
+    fn path(&self, key: Key) -> PathBuf {
+        let text = self.text(key).unwrap_or_default();
+        home::expand(text, &self.base).unwrap_or_else(|_| self.base.join(text))
+    }
+
+    /// Errors for paths whose `~` cannot be expanded.
+    fn path_faults(&self) -> impl Iterator<Item = Fault> {
+        let keys =
+            [Key::Network, Key::Secret, Key::DataDir, Key::SignDir, Key::ApiSocket, Key::Ledger];
+        keys.into_iter().filter_map(|key| {
+            let setting = self.raw.setting(key)?;
+            let why = home::expand(&setting.text, &self.base).err()?;
+            Some(Fault::invalid_value(
+                setting.source.clone(),
+                key,
+                &Failure::new(Exit::Configuration, "configuration", why),
+            ))
+        })
+    }
+
+    /// Parses the value of a key. An error says where the value came from.
+    fn value<T>(&self, key: Key, parse: fn(&str) -> Result<T, String>) -> Result<T, Failure> {
+        parse(self.text(key).unwrap_or_default().trim()).map_err(|why| {
+            let setting = self.raw.setting(key);
+            let source =
+                setting.map_or("built in".to_owned(), |setting| setting.source.to_string());
+            let message = format!("{source}: {}: {why}", key.name());
+            Failure::new(Exit::Configuration, "configuration", message)
+                .action("correct it; `hypernode config example` shows every key")
+        })
+    }
+}
+
+/// The default value of a key, if it has one.
+pub(crate) fn built_in(key: Key) -> Option<&'static str> {
+    match key {
+        Key::Network => Some("main"),
+        Key::Secret => Some(KEY_FILE),
+        Key::Listen => Some(LISTEN),
+        Key::DataDir => Some(DATA_DIR),
+        Key::SignDir => Some(SIGN_DIR),
+        Key::ApiSocket => Some(API_SOCKET),
+        Key::Memory | Key::MapSize | Key::Keep => Some(AUTO),
+        Key::Line => Some("unmetered"),
+        Key::Http | Key::Etcd => Some("off"),
+        Key::Log => Some("info"),
+        Key::PortMapping | Key::LocalDiscovery => Some("on"),
+        Key::Peers | Key::Public | Key::Contact | Key::HttpNames | Key::Ledger | Key::LivesWith => {
+            None
+        }
+    }
+}
+
+/// Picks the file given with `--config`, else the installed one, else the one in the working
+/// directory.
+fn choose_file(named: Option<&Path>, installed: &Path, here: &Path) -> Option<PathBuf> {
+    match named {
+        // Whoever has made a node with --dir may name that directory.
+        Some(dir) if dir.is_dir() => Some(dir.join(NAME)),
+        Some(file) => Some(file.to_owned()),
+        // If we lack permission to check, assume that the file exists. Reading it then reports the
+        // error.
+        None if installed.try_exists().unwrap_or(true) => Some(installed.to_owned()),
+        None => is_trusted(here, rustix::process::geteuid().as_raw()).then(|| here.to_owned()),
+    }
+}
+
+/// Whether a configuration in the working directory is safe to use unasked. It says where commands
+/// write, so one that another user has left in a place like `/tmp` is ignored.
+fn is_trusted(file: &Path, user: u32) -> bool {
+    let is_open_to_all = fs::metadata(folder_of(file)).is_ok_and(|it| it.mode() & 0o002 != 0);
+    let owner = fs::symlink_metadata(file).map(|it| it.uid());
+    file.is_file() && (!is_open_to_all || owner.is_ok_and(|owner| owner == user))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::Ipv6Addr;
+    use std::os::unix::fs::PermissionsExt;
+
+    use super::*;
+
+    #[test]
+    fn built_in_configuration_is_valid() {
+        let layers = Layers { raw: Raw::default(), file: None, base: "/".into() };
+        let config = layers.validate().expect("it is right");
+        assert_eq!(config.listen, Endpoint { ip: Ipv6Addr::UNSPECIFIED.into(), port: PORT });
+        assert_eq!(config.memory, MemoryClass::of_machine());
+        assert_eq!(config.bounds, config.memory.bounds());
+        assert_eq!(layers.faults(), Vec::new());
+    }
+
+    #[test]
+    fn file_that_is_here_counts_only_if_none_is_named_or_installed() {
+        let dir = tempfile::tempdir().unwrap();
+        let [named, installed, here] = ["named", "installed", NAME].map(|it| dir.path().join(it));
+        assert_eq!(choose_file(None, &installed, &here), None);
+        fs::write(&here, "").unwrap();
+        assert_eq!(choose_file(None, &installed, &here), Some(here.clone()));
+        fs::write(&installed, "").unwrap();
+        assert_eq!(choose_file(None, &installed, &here), Some(installed.clone()));
+        assert_eq!(choose_file(Some(&named), &installed, &here), Some(named));
+    }
+
+    #[test]
+    fn file_of_another_user_does_not_count_where_anybody_can_write() {
+        let dir = tempfile::tempdir().unwrap();
+        let here = dir.path().join(NAME);
+        fs::write(&here, "").unwrap();
+        let owner = fs::metadata(&here).unwrap().uid();
+        assert!(is_trusted(&here, owner + 1));
+        fs::set_permissions(&dir, fs::Permissions::from_mode(0o1777)).unwrap();
+        assert!(is_trusted(&here, owner) && !is_trusted(&here, owner + 1));
+    }
+}

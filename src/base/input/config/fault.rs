@@ -1,0 +1,64 @@
+//! What can be wrong with a configuration: where, which key, why, and what to do about it.
+
+use super::key::{Key, Source};
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+
+/// The default advice for an invalid setting.
+const EXAMPLE: &str = "`hypernode config example` shows every key";
+
+/// One error in the configuration.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Fault {
+    pub source: Source,
+    /// The key as the user wrote it, or `None` for a syntax error.
+    pub key: Option<String>,
+    pub why: String,
+    pub action: String,
+}
+
+impl Fault {
+    /// The error for a line that is not valid TOML.
+    pub fn syntax(source: Source, why: &str) -> Fault {
+        let action = format!("a line is `key = \"value\"`; {EXAMPLE}");
+        // Messages of a parser may span lines.
+        let why = why.split_whitespace().collect::<Vec<_>>().join(" ");
+        Fault { source, key: None, why, action }
+    }
+
+    /// The error for an unknown key, which suggests the nearest known one.
+    pub fn unknown(source: Source, name: &str, nearest: &str) -> Fault {
+        let action = format!("the nearest known key is {nearest:?}");
+        Fault { source, key: Some(name.to_owned()), why: format!("unknown key {name:?}"), action }
+    }
+
+    /// The error for a value of the wrong TOML type.
+    pub fn wrong_type(source: Source, key: Key) -> Fault {
+        let why = "the value must be a text in quotes".to_owned();
+        Fault { source, key: Some(key.name().to_owned()), why, action: EXAMPLE.to_owned() }
+    }
+
+    /// The error for a value that could not be parsed.
+    pub fn invalid_value(source: Source, key: Key, failure: &Failure) -> Fault {
+        // The source and the key stand at the head of some messages already.
+        let head = format!("{source}: {}: ", key.name());
+        let why = failure.message().strip_prefix(&head).unwrap_or(failure.message()).to_owned();
+        let action = failure.advice().unwrap_or(EXAMPLE).to_owned();
+        Fault { source, key: Some(key.name().to_owned()), why, action }
+    }
+
+    /// The error message, prefixed with the key.
+    pub fn message(&self) -> String {
+        match &self.key {
+            // The message "unknown key" already names the key.
+            Some(key) if !self.why.starts_with("unknown key") => format!("{key}: {}", self.why),
+            Some(_) | None => self.why.clone(),
+        }
+    }
+
+    /// Converts the error into the failure of a command.
+    pub fn failure(&self) -> Failure {
+        let message = format!("{}: {}", self.source, self.message());
+        Failure::new(Exit::Configuration, "configuration", message).action(self.action.as_str())
+    }
+}

@@ -1,0 +1,261 @@
+//! Configuration as written: texts by key, each with its source. Layers: file, `conf.d`, environment, flags;
+//! a later one wins. What the texts mean is not known here.
+
+use std::collections::BTreeMap;
+use std::ffi::OsString;
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use toml::de::{DeTable, DeValue};
+
+use super::fault::Fault;
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::{file, toml_text};
+
+pub use super::key::{Key, Source};
+
+/// The largest configuration file that is read, in bytes.
+const FILE_MAX: u64 = 64 * 1024;
+/// The most syntax errors that are reported for one file.
+const FAULTS_MAX: usize = 20;
+/// The most files that `conf.d` may hold.
+const FILES_MAX: usize = 64;
+/// The prefix of environment variables that set configuration keys.
+pub const ENVIRONMENT: &str = "HYPERNODE_";
+
+/// An unparsed value, and where it came from.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Setting {
+    pub text: String,
+    pub source: Source,
+}
+
+/// The unparsed settings of all layers, merged.
+#[derive(Debug, Default)]
+pub struct Raw {
+    settings: BTreeMap<Key, Setting>,
+    /// The files that were read, in this order.
+    files: Vec<PathBuf>,
+    /// Errors found while reading, ordered by file and line.
+    faults: Vec<Fault>,
+}
+
+impl Raw {
+    /// Reads `file`, then `conf.d/*.toml` beside it in name order. Errors in their contents are
+    /// collected in [`Raw::faults`].
+    pub fn read(file: &Path) -> Result<Raw, Failure> {
+        let mut raw = Raw::default();
+        for file in [vec![file.to_owned()], drop_ins(file)?].concat() {
+            raw.read_file(&file)?;
+            raw.files.push(file);
+        }
+        Ok(raw)
+    }
+
+    /// The files that were read: a later one wins.
+    pub fn files(&self) -> &[PathBuf] {
+        &self.files
+    }
+
+    /// Syntax errors, unknown keys and wrong types. Values have not been parsed yet.
+    pub fn faults(&self) -> &[Fault] {
+        &self.faults
+    }
+
+    /// What is set for a key.
+    pub fn setting(&self, key: Key) -> Option<&Setting> {
+        self.settings.get(&key)
+    }
+
+    /// Applies the `HYPERNODE_*` variables. Unknown names are ignored, since the prefix has other
+    /// uses too.
+    pub fn read_environment(&mut self, variables: impl Iterator<Item = (OsString, OsString)>) {
+        for (name, value) in variables {
+            let (Some(name), Some(text)) = (name.to_str(), value.to_str()) else { continue };
+            let Some(key) = name.strip_prefix(ENVIRONMENT) else { continue };
+            if let Some(key) = Key::from_name(&key.to_ascii_lowercase()) {
+                let source = Source::Environment(name.to_owned());
+                self.settings.insert(key, Setting { text: text.to_owned(), source });
+            }
+        }
+    }
+
+    /// Applies a command-line flag, if it was given.
+    pub fn flag(&mut self, name: &'static str, key: Key, value: Option<String>) {
+        if let Some(text) = value {
+            self.settings.insert(key, Setting { text, source: Source::Flag(name) });
+        }
+    }
+
+    fn read_file(&mut self, path: &Path) -> Result<(), Failure> {
+        let text =
+            toml_text::read(path, FILE_MAX, "configuration").map_err(|failure| {
+                match failure.exit() {
+                    Exit::Missing => failure
+                        .action("name another with --config, or make it with `hypernode init`"),
+                    _ => failure,
+                }
+            })?;
+        self.read_text(path, &text);
+        Ok(())
+    }
+
+    /// Applies the contents of one file. Errors are collected in [`Raw::faults`].
+    pub fn read_text(&mut self, path: &Path, text: &str) {
+        let line = |start: usize| toml_text::line_of(text, start);
+        let (table, errors) = DeTable::parse_recoverable(text);
+        let mut faults: BTreeMap<usize, Fault> = BTreeMap::new();
+        for error in errors {
+            let at = error.span().map_or(1, |span| line(span.start));
+            let source = Source::Line(path.to_owned(), at);
+            // The first error of a line is the cause of those behind it.
+            let why = || toml_text::explain(text, at, error.message());
+            if faults.len() < FAULTS_MAX {
+                faults.entry(at).or_insert_with(|| Fault::syntax(source, &why()));
+            }
+        }
+        for (at, _) in (1..).zip(text.lines()).filter(|(_, it)| toml_text::has_control_code(it)) {
+            let source = Source::Line(path.to_owned(), at);
+            faults.entry(at).or_insert_with(|| Fault::syntax(source, toml_text::BACKSLASH));
+        }
+        for (name, value) in table.get_ref() {
+            let at = line(name.span().start);
+            let source = Source::Line(path.to_owned(), at);
+            if faults.contains_key(&at) {
+                continue;
+            }
+            match setting(name.get_ref(), value.get_ref(), source) {
+                Ok((key, setting)) => {
+                    self.settings.insert(key, setting);
+                }
+                Err(fault) => {
+                    faults.insert(at, fault);
+                }
+            }
+        }
+        self.faults.extend(faults.into_values());
+    }
+}
+
+/// Converts one TOML entry into a setting.
+fn setting(name: &str, value: &DeValue<'_>, source: Source) -> Result<(Key, Setting), Fault> {
+    let Some(key) = Key::from_name(name) else {
+        let (typed, names) = (name.to_lowercase().replace('-', "_"), Key::ALL.map(Key::name));
+        let meant = Key::from_alias(&typed).map_or_else(|| nearest(&typed, &names), Key::name);
+        return Err(Fault::unknown(source, &name.chars().take(80).collect::<String>(), meant));
+    };
+    let text = match (value, key) {
+        (DeValue::String(text), _) => Some(text.clone().into_owned()),
+        (DeValue::Integer(number), _) if number.radix() == 10 => Some(number.as_str().to_owned()),
+        (
+            DeValue::Boolean(is_on),
+            Key::PortMapping | Key::LocalDiscovery | Key::Http | Key::Etcd,
+        ) => Some(if *is_on { "on" } else { "off" }.to_owned()),
+        (DeValue::Array(items), Key::Peers | Key::HttpNames) => {
+            let hosts: Option<Vec<&str>> = items.iter().map(|it| it.get_ref().as_str()).collect();
+            hosts.map(|hosts| hosts.join(", "))
+        }
+        _ => None,
+    };
+    match text {
+        Some(text) => Ok((key, Setting { text, source })),
+        None => Err(Fault::wrong_type(source, key)),
+    }
+}
+
+fn drop_ins(beside: &Path) -> Result<Vec<PathBuf>, Failure> {
+    let Some(folder) = beside.parent().map(|parent| parent.join("conf.d")) else {
+        return Ok(Vec::new());
+    };
+    let entries = match std::fs::read_dir(&folder) {
+        Ok(entries) => entries,
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(error) => {
+            let message = format!("{} cannot be read", folder.display());
+            return Err(file::io_failure("file", message, &error));
+        }
+    };
+    // Editors and macOS put hidden files of theirs beside a file (`.#x.toml`, `._x.toml`).
+    let is_hidden = |path: &Path| {
+        path.file_name().is_some_and(|name| name.as_encoded_bytes().starts_with(b"."))
+    };
+    let is_toml = |path: &PathBuf| {
+        !is_hidden(path) && path.extension().is_some_and(|extension| extension == "toml")
+    };
+    let mut files: Vec<PathBuf> =
+        entries.flatten().map(|entry| entry.path()).filter(is_toml).collect();
+    if files.len() > FILES_MAX {
+        let message = format!("{} holds more than {FILES_MAX} files", folder.display());
+        return Err(Failure::new(Exit::Configuration, "configuration", message)
+            .action("put their lines together"));
+    }
+    files.sort();
+    Ok(files)
+}
+
+/// The name most similar to `text`. Substring matches come first, then edit distance decides.
+fn nearest<'a>(text: &str, names: &[&'a str]) -> &'a str {
+    let apart = |name: &str| !name.contains(text) && !text.contains(name);
+    let nearest = names.iter().min_by_key(|name| (apart(name), edit_distance(text, name)));
+    nearest.copied().unwrap_or_default()
+}
+
+fn edit_distance(left: &str, right: &str) -> usize {
+    let right: Vec<char> = right.chars().collect();
+    let mut row: Vec<usize> = (0..=right.len()).collect();
+    for (i, a) in left.chars().enumerate() {
+        let mut diagonal = row[0];
+        row[0] = i + 1;
+        for (j, b) in right.iter().enumerate() {
+            let replaced = diagonal + usize::from(a != *b);
+            diagonal = row[j + 1];
+            row[j + 1] = replaced.min(row[j] + 1).min(row[j + 1] + 1);
+        }
+    }
+    row[right.len()]
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn misspelt_key_is_answered_with_the_nearest_key() {
+        let names = Key::ALL.map(Key::name);
+        assert_eq!(nearest("netwrok", &names), "network");
+        assert_eq!(nearest("datadir", &names), "data_dir");
+        assert_eq!(nearest("socket", &names), "api_socket");
+        assert_eq!(nearest("key_file", &names), "key");
+        assert_eq!(edit_distance("kitten", "sitting"), 3);
+        assert_eq!(edit_distance("", "abc"), 3);
+    }
+
+    #[test]
+    fn later_layer_overrides_earlier_ones_and_names_its_source() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let file = folder.path().join("hypernode.toml");
+        std::fs::write(&file, "# one\nlisten = \"127.0.0.1:1\"\nlog = \"info\"\n").unwrap();
+        std::fs::create_dir(folder.path().join("conf.d")).unwrap();
+        std::fs::write(folder.path().join("conf.d/20.toml"), "log = \"warn\"\n").unwrap();
+        std::fs::write(folder.path().join("conf.d/10.toml"), "log = \"debug\"\n").unwrap();
+        for other in ["30.off", "._20.toml", ".#20.toml"] {
+            std::fs::write(folder.path().join("conf.d").join(other), "nonsense").unwrap();
+        }
+        let mut raw = Raw::read(&file).expect("it is right");
+        let drop_ins = ["conf.d/10.toml", "conf.d/20.toml"].map(|name| folder.path().join(name));
+        assert_eq!(raw.files(), [&[file.clone()][..], &drop_ins].concat());
+        assert_eq!(raw.faults(), []);
+        let listen = raw.setting(Key::Listen).expect("it is set");
+        assert_eq!(listen.source, Source::Line(file.clone(), 2));
+        assert_eq!(raw.setting(Key::Log).map(|log| log.text.as_str()), Some("warn"));
+        let variables = [("HYPERNODE_LOG", "error"), ("HYPERNODE_OTHER", "x"), ("PATH", "y")];
+        raw.read_environment(variables.into_iter().map(|(a, b)| (a.into(), b.into())));
+        assert_eq!(raw.setting(Key::Log).map(|log| log.text.as_str()), Some("error"));
+        raw.flag("--log", Key::Log, Some("trace".to_owned()));
+        assert_eq!(
+            raw.setting(Key::Log).map(|log| log.source.clone()),
+            Some(Source::Flag("--log"))
+        );
+    }
+}

@@ -1,0 +1,357 @@
+//! Parsers for configuration values. They accept capital letters, spaces and common other
+//! spellings.
+
+use std::net::{IpAddr, Ipv4Addr};
+
+use hypernode_core::retention::policy::Keep;
+use hypernode_core::types::contact::Contact;
+use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::host_port::{HostPort, PEERS_MAX, PORT};
+use log::LevelFilter;
+
+use crate::base::text::duration;
+use crate::base::text::number::{size, whole};
+use crate::shell::disk::store::MAP_MAX_BYTES;
+use crate::shell::http::api::{HTTP_PORT, HttpPort};
+use crate::shell::memory::MemoryClass;
+use crate::shell::telemetry::parts::Levels;
+
+/// The value that lets the node choose a setting to suit the machine.
+pub const AUTO: &str = "auto";
+/// The default port of etcd's clients.
+pub(crate) const ETCD_PORT: u16 = 2379;
+const MIB: u64 = 1 << 20;
+/// The smallest size in bytes that the `memory` setting accepts.
+const MEMORY_MIN: u64 = 256 * MIB;
+
+/// Parses `listen`. A port alone means all addresses, and an address alone the default port.
+pub fn endpoint(text: &str) -> Result<Endpoint, String> {
+    let named =
+        text.to_ascii_lowercase().replacen("localhost", &Ipv4Addr::LOCALHOST.to_string(), 1);
+    let port = named.trim_start_matches(['*', ':']);
+    let alone =
+        named.trim_matches(['[', ']']).parse::<IpAddr>().ok().map(|ip| Endpoint { ip, port: PORT });
+    let endpoint =
+        alone.or_else(|| named.parse().ok()).or_else(|| format!("[::]:{port}").parse().ok());
+    match endpoint {
+        Some(Endpoint { port: 0, .. }) => Err("0 is no port".to_owned()),
+        Some(endpoint) => Ok(endpoint),
+        None => {
+            Err(format!("{text:?} is neither a port nor IP:PORT, such as {PORT} or 0.0.0.0:{PORT}"))
+        }
+    }
+}
+
+/// The TCP port of the API. A port alone is for this machine only, and `home` is for the home network.
+pub(crate) fn http(text: &str) -> Result<Option<HttpPort>, String> {
+    let lower = text.to_ascii_lowercase();
+    let bare = lower.trim_start_matches("http://").trim_end_matches('/');
+    if bare.is_empty() || is_on(bare) == Ok(false) {
+        return Ok(None);
+    }
+    let home = bare.strip_prefix("home");
+    let at = match home {
+        Some("") => endpoint("80"),
+        Some(port) if port.starts_with(':') => endpoint(port),
+        Some(_) | None => endpoint_or_localhost(bare, HTTP_PORT),
+    };
+    let at = at.map_err(|_| {
+        format!(
+            "{text:?}: write IP:PORT such as 127.0.0.1:{HTTP_PORT}, or home:{HTTP_PORT}, or off"
+        )
+    })?;
+    Ok(Some(HttpPort { at, is_home_only: home.is_some(), names: Vec::new() }))
+}
+
+/// The port for etcd's clients. A port alone is for this machine only.
+pub(crate) fn etcd(text: &str) -> Result<Option<Endpoint>, String> {
+    let lower = text.to_ascii_lowercase();
+    let bare = lower.trim_start_matches("http://").trim_end_matches('/');
+    let is_off = bare.is_empty() || is_on(bare) == Ok(false);
+    let at = (!is_off).then(|| endpoint_or_localhost(bare, ETCD_PORT)).transpose();
+    at.map_err(|_| format!("{text:?}: write IP:PORT such as 127.0.0.1:{ETCD_PORT}, or off"))
+}
+
+/// Parses an address, a port, both, or `on`. The address defaults to localhost.
+fn endpoint_or_localhost(text: &str, default_port: u16) -> Result<Endpoint, String> {
+    let is_ip = text == "localhost" || text.trim_matches(['[', ']']).parse::<IpAddr>().is_ok();
+    match whole(text) {
+        _ if is_on(text) == Ok(true) => endpoint(&format!("localhost:{default_port}")),
+        Ok(port) => endpoint(&format!("localhost:{port}")),
+        Err(_) if is_ip => endpoint(text).map(|at| Endpoint { port: default_port, ..at }),
+        Err(_) => endpoint(text),
+    }
+}
+
+/// Parses a list of host names, dropping any scheme, port or path.
+pub(crate) fn http_names(text: &str) -> Result<Vec<String>, String> {
+    let name = |word: &str| {
+        let host =
+            word.rsplit("://").next().unwrap_or(word).split([':', '/']).next().unwrap_or(word);
+        let is_plain =
+            host.bytes().all(|byte| byte.is_ascii_alphanumeric() || b".-_".contains(&byte));
+        let name = host.trim_end_matches('.').to_ascii_lowercase();
+        (is_plain && !name.is_empty())
+            .then_some(name)
+            .ok_or_else(|| format!("{word:?} is no name such as node.example.org"))
+    };
+    text.split([',', ' ']).filter(|word| !word.is_empty()).map(name).collect()
+}
+
+/// Parses the node's public address. An empty text lets the node discover it.
+pub fn public(text: &str) -> Result<Option<HostPort>, String> {
+    (!text.is_empty()).then(|| HostPort::typed(text)).transpose()
+}
+
+/// Parses a boolean such as `on`, `yes` or `0`.
+pub fn is_on(text: &str) -> Result<bool, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "on" | "true" | "yes" | "1" => Ok(true),
+        "off" | "false" | "no" | "0" => Ok(false),
+        _ => Err(format!("{text:?}: write on or off")),
+    }
+}
+
+/// Parses a list of hosts, which may be empty.
+pub fn peers(text: &str) -> Result<Vec<HostPort>, String> {
+    let list = HostPort::typed_list(text)?;
+    if list.len() > PEERS_MAX {
+        return Err(format!("{} peers are given, and {PEERS_MAX} are possible", list.len()));
+    }
+    Ok(list)
+}
+
+/// Parses `line`: whether the owner pays for internet traffic by volume.
+pub fn is_metered(text: &str) -> Result<bool, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "metered" => Ok(true),
+        "unmetered" => Ok(false),
+        _ => Err(format!("{text:?}: write metered or unmetered")),
+    }
+}
+
+/// Parses where alerts for the owner go. An empty text means no contact.
+pub fn contact(text: &str) -> Result<Option<Contact>, String> {
+    (!text.is_empty()).then(|| parse_contact(text)).transpose()
+}
+
+/// Parses a mail address or a webhook URL. `mailto:` and `https://` may be left out.
+pub fn parse_contact(text: &str) -> Result<Contact, String> {
+    // As mail programs show it: Anna <anna@example.org>.
+    let inner = text.trim().strip_suffix('>').and_then(|it| it.rsplit_once('<'));
+    let bare = inner.map_or(text.trim(), |(_, address)| address);
+    let (scheme, rest) = bare.split_once(':').unwrap_or_default();
+    let whole = match scheme.to_ascii_lowercase().as_str() {
+        "mailto" => format!("mailto:{}", rest.trim_start_matches([' ', '/'])),
+        scheme @ ("https" | "http") => format!("{scheme}:{rest}"),
+        _ if bare.contains('@') && !bare.contains('/') => format!("mailto:{bare}"),
+        _ if bare.contains('/') && !bare.contains("://") => format!("https://{bare}"),
+        _ => bare.to_owned(),
+    };
+    Contact::parse_own(&whole).map_err(|error| format!("{text:?}: {error}"))
+}
+
+/// Parses `memory`: the name of a class, an amount of RAM, or `auto` for this machine's.
+pub fn memory(text: &str) -> Result<MemoryClass, String> {
+    if text.eq_ignore_ascii_case(AUTO) {
+        return Ok(MemoryClass::of_machine());
+    }
+    let joined = text.replace(' ', "");
+    let named =
+        MemoryClass::ALL.into_iter().find(|class| class.name().eq_ignore_ascii_case(&joined));
+    let sized =
+        || size(text).filter(|bytes| *bytes >= MEMORY_MIN).map(|it| MemoryClass::of(it, false));
+    named.or_else(sized).ok_or_else(|| {
+        let names = MemoryClass::ALL.map(MemoryClass::name).join(", ");
+        format!("{text:?} is not {AUTO}, nor one of {names}")
+    })
+}
+
+/// Parses the size of LMDB's map into bytes, rounded up to whole MiB. `auto` gives `None`.
+pub fn map_size(text: &str) -> Result<Option<u64>, String> {
+    if text.eq_ignore_ascii_case(AUTO) {
+        return Ok(None);
+    }
+    let bytes = size(text).filter(|bytes| *bytes >= MIB);
+    let bytes =
+        bytes.ok_or(format!("{text:?} is neither {AUTO} nor a size such as 512MiB or 1GiB"))?;
+    let what = match cfg!(target_pointer_width = "32") {
+        true => "a 32-bit process maps in one piece",
+        false => "a database may have",
+    };
+    match bytes <= MAP_MAX_BYTES {
+        true => Ok(Some(bytes.next_multiple_of(MIB))),
+        false => {
+            Err(format!("{text} is more than {}GiB, the most that {what}", MAP_MAX_BYTES >> 30))
+        }
+    }
+}
+
+/// Parses how long blocks are kept. Pruning cannot be undone, so ambiguous values are refused.
+pub(crate) fn keep(text: &str) -> Result<Keep, String> {
+    match text.to_ascii_lowercase().as_str() {
+        AUTO | "" => Ok(Keep::Auto),
+        "all" | "everything" | "forever" => Ok(Keep::All),
+        lower if lower.strip_suffix('m').is_some_and(|it| whole(it.trim()).is_ok()) => {
+            let number = lower.trim_end_matches(['m', ' ']);
+            Err(format!("{text:?} may be minutes or months: write {number}min or {number}months"))
+        }
+        _ => {
+            let time = duration::parse(text);
+            let time = time.map_err(|_| {
+                format!("{text:?}: write {AUTO}, all, or a time such as 30d or 12h")
+            })?;
+            if time.is_zero() {
+                return Err(format!(
+                    "{text:?} may mean nothing or no limit: write all, or a time such as 1d"
+                ));
+            }
+            Ok(Keep::For(u64::try_from(time.as_millis()).unwrap_or(u64::MAX)))
+        }
+    }
+}
+
+/// Parses `log`, and returns the level for components that have none of their own.
+pub fn level(text: &str) -> Result<LevelFilter, String> {
+    levels(text).map(|it| it.general)
+}
+
+/// Parses log levels such as `info,mempool=debug`.
+pub(super) fn levels(text: &str) -> Result<Levels, String> {
+    let mut levels = Levels::new(LevelFilter::Info);
+    for word in text.trim().trim_end_matches(',').split(',') {
+        match word.split_once('=') {
+            Some((part, level)) => levels.set(part.trim(), one_level(level.trim())?)?,
+            None => levels.general = one_level(word.trim())?,
+        }
+    }
+    Ok(levels)
+}
+
+fn one_level(text: &str) -> Result<LevelFilter, String> {
+    match text.to_ascii_lowercase().as_str() {
+        "error" | "errors" | "err" => Ok(LevelFilter::Error),
+        "warn" | "warning" | "warnings" => Ok(LevelFilter::Warn),
+        "info" => Ok(LevelFilter::Info),
+        "debug" => Ok(LevelFilter::Debug),
+        "trace" => Ok(LevelFilter::Trace),
+        _ => Err(format!("{text:?} is not error, warn, info, debug or trace")),
+    }
+}
+
+/// Parses a process id. An empty text gives `None`.
+pub fn lives_with(text: &str) -> Result<Option<u32>, String> {
+    if text.is_empty() {
+        return Ok(None);
+    }
+    u32::try_from(whole(text)?).map(Some).map_err(|_| format!("{text} is no process"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn other_spellings_mean_the_same() {
+        for (typed, clean) in [
+            ("6970", "[::]:6970"),
+            (":6970", "[::]:6970"),
+            ("localhost:1", "127.0.0.1:1"),
+            ("0.0.0.0", "0.0.0.0:6969"),
+            ("[::1]", "[::1]:6969"),
+        ] {
+            assert_eq!(endpoint(typed).unwrap().to_string(), clean);
+        }
+        assert_eq!(peers("anna.local; [::1] ::2"), peers("anna.local:6969, [::1]:6969,[::2]:6969"));
+        assert_eq!(peers(""), Ok(Vec::new()));
+        for (typed, clean) in [
+            ("anna@example.org", "mailto:anna@example.org"),
+            ("Anna B <anna@example.org>", "mailto:anna@example.org"),
+            ("MAILTO: anna@example.org", "mailto:anna@example.org"),
+            ("ntfy.sh/Anna", "https://ntfy.sh/Anna"),
+            ("Https://ntfy.example.org:8443/abc", "https://ntfy.example.org:8443/abc"),
+        ] {
+            assert_eq!(parse_contact(typed).unwrap().as_str(), clean);
+        }
+        for typed in ["512MiB", "512 mb", "0.5G"] {
+            assert_eq!(
+                (map_size(typed), memory(typed)),
+                (Ok(Some(512 << 20)), Ok(MemoryClass::Small))
+            );
+        }
+        for class in MemoryClass::ALL {
+            assert_eq!(memory(class.name()), Ok(class));
+        }
+        assert_eq!((map_size("Auto"), memory("2 GB")), (Ok(None), Ok(MemoryClass::Medium)));
+        assert_eq!((level("WARNING"), is_on("No")), (Ok(LevelFilter::Warn), Ok(false)));
+        assert_eq!((lives_with("12"), lives_with("")), (Ok(Some(12)), Ok(None)));
+    }
+
+    #[test]
+    fn what_has_no_meaning_or_two_is_refused() {
+        for bad in ["127.0.0.1:+6969", "127.0.0.1:0", "0", "70000", "example.org:1", ""] {
+            assert!(endpoint(bad).is_err(), "{bad:?}");
+        }
+        let over = map_size(&format!("{}MiB", (MAP_MAX_BYTES >> 20) + 1));
+        assert!(over.is_err_and(|why| why.contains("the most that")), "no map can be so large");
+        for bad in ["", "512", "0MiB", "1.024MiB", "1,5GiB", "-1GiB", "99999999999GiB"] {
+            assert!(map_size(bad).is_err() && memory(bad).is_err(), "{bad:?}");
+        }
+        for bad in ["anna", "example.org", "http://example.org/a", "ftp://example.org/a"] {
+            assert!(contact(bad).is_err(), "{bad:?}");
+        }
+        assert!(lives_with("4294967296").is_err());
+    }
+
+    #[test]
+    fn keep_is_a_time_or_a_word_and_is_never_guessed() {
+        for text in ["30d", "30 Days", "720h"] {
+            assert_eq!(keep(text), Ok(Keep::For(30 * 86_400_000)), "{text}");
+        }
+        assert_eq!(
+            [keep("ALL"), keep("auto"), keep("5min")],
+            [Keep::All, Keep::Auto, Keep::For(300_000)].map(Ok)
+        );
+        for bad in ["0", "30", "6m", "6 M", "off", "never", "true", "-1d", "1GiB"] {
+            assert!(keep(bad).is_err(), "{bad}");
+        }
+    }
+
+    #[test]
+    fn etcd_port_is_open_to_others_only_where_the_text_says_so() {
+        let read = |text: &str| etcd(text).map(|it| it.map(|it| it.to_string()));
+        for (text, at) in [
+            ("on", "127.0.0.1:2379"),
+            ("2479", "127.0.0.1:2479"),
+            ("http://0.0.0.0", "0.0.0.0:2379"),
+        ] {
+            assert_eq!(read(text), Ok(Some(at.to_owned())), "{text}");
+        }
+        assert_eq!(read("off"), Ok(None));
+        assert!(read("home").is_err() && read("https://127.0.0.1:2379").is_err());
+    }
+
+    #[test]
+    fn http_port_is_open_to_others_only_where_the_text_says_so() {
+        let read =
+            |text: &str| http(text).map(|it| it.map(|it| (it.at.to_string(), it.is_home_only)));
+        for (text, at, is_home_only) in [
+            ("8081", "127.0.0.1:8081", false),
+            ("on", "127.0.0.1:8080", false),
+            ("http://localhost:81/", "127.0.0.1:81", false),
+            ("0.0.0.0", "0.0.0.0:8080", false),
+            ("Home", "[::]:80", true),
+            ("home:8080", "[::]:8080", true),
+        ] {
+            assert_eq!(read(text), Ok(Some((at.to_owned(), is_home_only))), "{text}");
+        }
+        assert_eq!([read("off"), read("")], [Ok(None), Ok(None)]);
+        for bad in ["homely", "home:0", "99999", "https://127.0.0.1:1", "example.org:80"] {
+            assert!(read(bad).is_err(), "{bad}");
+        }
+        assert_eq!(
+            http_names("https://A.example:8443/, b.example").unwrap(),
+            ["a.example", "b.example"]
+        );
+    }
+}

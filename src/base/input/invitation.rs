@@ -1,0 +1,161 @@
+//! Finds the line of text with which a friend joins a network.
+//!
+//! People send it through chats, which break long lines, and read it from photos. So it is one word of small letters and digits with a
+//! checksum (bech32m, BIP 350), which finds it in a text also if it is in pieces. With IPv4 addresses it has at most 300 characters, which fit
+//! into a message everywhere. Each IPv6 address or name makes it about 20 longer.
+
+use std::collections::BTreeSet;
+use std::io::{self, IsTerminal};
+
+use bech32::primitives::decode::CheckedHrpstring;
+use bech32::{Bech32m, Checksum};
+use hypernode_core::types::codec;
+use hypernode_core::types::text::mailed_words;
+
+use super::file;
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::shell::disk::text_encoding;
+
+pub use crate::shell::http::document::{ENDPOINTS_MAX, Invitation, one_time_key};
+
+/// The longest text in which an invitation is looked for, in bytes.
+const TEXT_MAX: u64 = 1024 * 1024;
+/// How many places in a text are tried as the beginning of an invitation.
+const STARTS_MAX: usize = 64;
+/// The largest size of an invitation in bytes, before bech32m encoding.
+const BYTES_MAX: usize = 1024;
+
+impl Invitation {
+    /// The invitation in these arguments, or in standard input if there are none.
+    pub fn given(words: &[String]) -> Result<Invitation, Failure> {
+        if !words.is_empty() || io::stdin().is_terminal() {
+            return Invitation::parse(&words.join(" "));
+        }
+        Invitation::parse(&text_encoding::decode_leniently(&file::read_stdin_bytes(TEXT_MAX)?))
+    }
+
+    /// The invitation in a text, such as the mail in which it came.
+    pub fn parse(text: &str) -> Result<Invitation, Failure> {
+        let wrong = |why: &str| {
+            Failure::new(Exit::Usage, "invitation", format!("this is no invitation: {why}")).action(
+                "copy the whole line that `hypernode invite` has printed, from hn1 to its end",
+            )
+        };
+        let word = find(&text.to_lowercase()).map_err(wrong)?;
+        let parsed = CheckedHrpstring::new::<Bech32m>(&word).expect("that is how it was found");
+        let bytes: Vec<u8> = parsed.byte_iter().collect();
+        let invitation: Invitation = codec::decode(&bytes, BYTES_MAX)
+            .map_err(|_| wrong("another version of hypernode may have made it"))?;
+        if invitation.endpoints.is_empty() || invitation.endpoints.len() > ENDPOINTS_MAX {
+            return Err(wrong("it names no members"));
+        }
+        Ok(invitation)
+    }
+}
+
+/// The word in a text that begins with `hn1` and has its checksum. It may be in pieces, and end wherever one of them ends.
+fn find(text: &str) -> Result<String, &'static str> {
+    let (mut found, mut error) = (BTreeSet::new(), "it does not begin with hn1");
+    for (start, _) in text.match_indices("hn1").take(STARTS_MAX) {
+        error = "a character is missing or wrong";
+        // A page may hyphenate a long word.
+        let pieces = mailed_words(&text[start..]).flat_map(|word| word.split('-'));
+        let mut word = String::new();
+        for piece in pieces {
+            let letters =
+                piece.split(|it: char| !it.is_ascii_alphanumeric()).next().unwrap_or_default();
+            word += letters;
+            if CheckedHrpstring::new::<Bech32m>(&word)
+                .is_ok_and(|it| it.hrp() == Invitation::PREFIX)
+            {
+                found.insert(word.clone());
+            }
+            if letters.len() < piece.len() || word.len() > Bech32m::CODE_LENGTH {
+                break;
+            }
+        }
+    }
+    if found.len() > 1 {
+        return Err("the text holds several, and only one can be yours");
+    }
+    found.pop_first().ok_or(error)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use hypernode_core::types::hash::Hash;
+    use hypernode_core::types::invitation::Voucher;
+    use hypernode_core::types::key::Signature;
+    use hypernode_core::types::point::SealRef;
+
+    fn invitation() -> Invitation {
+        let endpoint = |number| format!("203.0.113.{number}:65535").parse().unwrap();
+        Invitation {
+            network_id: Hash([0xa5; 32]),
+            seal: SealRef { index: u64::from(u32::MAX), checkpoint: Hash([0x5a; 32]) },
+            secret: [7; 16],
+            voucher: Voucher {
+                inviter: [9; 4],
+                until_hour: 600_000,
+                signature: Signature([1; 64]),
+            },
+            endpoints: (1..=3).map(endpoint).collect(),
+        }
+    }
+
+    #[test]
+    fn ipv4_invitation_fits_into_a_message_and_survives_a_chat() {
+        let text = invitation().to_text();
+        assert!(text.len() <= 300, "{} characters", text.len());
+        assert!(text.bytes().all(|byte| byte.is_ascii_lowercase() || byte.is_ascii_digit()));
+        let (first, second) = text.split_at(100);
+        assert_eq!(Invitation::parse(&format!(" {first}\n  {second}\n")), Ok(invitation()));
+        assert_eq!(Invitation::parse(&text.to_uppercase()), Ok(invitation()));
+    }
+
+    #[test]
+    fn invitation_is_found_in_what_people_paste() {
+        let text = invitation().to_text();
+        let (first, second) = text.split_at(70);
+        for pasted in [
+            format!("Hi John1,\nhere it is: {text}.\n\nAnna"),
+            format!("> H{}\r\n> {second}\r\n\r\nthanks", &first[1..]),
+            format!("sudo hypernode join {text} --name ben"),
+            format!("“{first}=\n{second}”"),
+            format!("`{first}\u{200b}{second}` {text}"),
+        ] {
+            assert_eq!(Invitation::parse(&pasted), Ok(invitation()), "{pasted}");
+        }
+        let other = Invitation { secret: [8; 16], ..invitation() }.to_text();
+        assert!(
+            Invitation::parse(&format!("{text} {other}"))
+                .unwrap_err()
+                .message()
+                .contains("several")
+        );
+    }
+
+    #[test]
+    fn invitation_holds_the_longest_names() {
+        let name = format!("{}ab:65535", "a.".repeat(63)).parse().unwrap();
+        let long = Invitation { endpoints: vec![name; ENDPOINTS_MAX], ..invitation() };
+        assert_eq!(Invitation::parse(&long.to_text()), Ok(long));
+    }
+
+    #[test]
+    fn damaged_invitation_is_refused() {
+        let text = invitation().to_text();
+        let swapped = text.replacen("hn1", "hn1q", 1);
+        for bad in ["", "hn1", "hello", &text[..text.len() - 1], &text[1..], &swapped] {
+            assert!(Invitation::parse(bad).is_err(), "{bad:?}");
+        }
+        for at in [5, 50, text.len() - 1] {
+            let other = if text.as_bytes()[at] == b'q' { "p" } else { "q" };
+            let mut damaged = text.clone();
+            damaged.replace_range(at..=at, other);
+            assert!(Invitation::parse(&damaged).is_err(), "character {at}");
+        }
+    }
+}

@@ -1,0 +1,47 @@
+//! The network that `--network` means: `main` and `test` are compiled in, everything else is a file.
+
+use std::path::Path;
+
+use hypernode_core::types::network::{Network, NetworkError};
+
+use super::toml_text;
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+
+/// The largest network file in bytes. 4,096 founders and 400 sets of parameters take 1 MiB.
+pub const FILE_MAX: u64 = 2 * 1024 * 1024;
+
+/// A network by its name or its file.
+pub fn load(choice: &str) -> Result<Network, Failure> {
+    match choice {
+        "main" => Ok(Network::main()),
+        "test" => Ok(Network::test()),
+        file => load_file(Path::new(file)).map_err(|failure| match failure.exit() {
+            Exit::Missing => failure.action("a network is main, test, or the path of its file"),
+            _ => failure,
+        }),
+    }
+}
+
+pub(crate) fn load_file(path: &Path) -> Result<Network, Failure> {
+    parse(&read(path)?).map_err(|error| {
+        let message = format!("network file {} is wrong", path.display());
+        let check = format!("see `hypernode network check {}`", path.display());
+        Failure::new(Exit::Configuration, "network", message).because(&error).action(check)
+    })
+}
+
+pub(crate) fn read(path: &Path) -> Result<String, Failure> {
+    toml_text::read(path, FILE_MAX, "network file")
+}
+
+/// Parses the text of a network file, and explains syntax errors in plain words.
+pub fn parse(text: &str) -> Result<Network, NetworkError> {
+    Network::parse(text).map_err(|error| match error {
+        NetworkError::Syntax { line, why } => {
+            let line = line.map(|line| toml_text::first_fault(text, line));
+            NetworkError::Syntax { line, why: toml_text::explain(text, line.unwrap_or(1), &why) }
+        }
+        NetworkError::Value { .. } => error,
+    })
+}

@@ -1,0 +1,252 @@
+//! TOML files as people save them, and their mistakes in plain words.
+//!
+//! The configuration, the network file, the settings of updates and the file on a card are typed by hand, and pasted from mails and web
+//! pages. What has one meaning is taken. For the rest the parser has words like "invalid escape sequence", so we look at the line
+//! ourselves. Lines keep their numbers, and no message repeats a value: it may be a password.
+
+use std::path::Path;
+
+use hypernode_core::types::text::is_invisible;
+use toml::de::DeTable;
+
+use super::file;
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+
+/// The error message for a value in which a backslash has become a control character.
+pub const BACKSLASH: &str = "between double quotes a backslash begins a code such as \\n: put this value in single quotes, '…'";
+const CURLY_QUOTES: [char; 7] = ['“', '”', '„', '‘', '’', '«', '»'];
+/// The most characters of a parser's message.
+const MESSAGE_MAX: usize = 300;
+
+/// Which part of a TOML line a character belongs to. Quotes themselves count as code.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Region {
+    Code,
+    /// Inside a string that is delimited by this quote character.
+    Text(char),
+    Comment,
+}
+
+/// Reads the text of a TOML file of at most `most` bytes. `what` names the file in error messages.
+pub fn read(path: &Path, most: u64, what: &str) -> Result<String, Failure> {
+    let text = file::read_leniently(path, most, what)?;
+    let refused = |why: String| {
+        let message = format!("{what} {} {why}", path.display());
+        Failure::new(Exit::Configuration, "file", message).action("save it as plain text in UTF-8")
+    };
+    if text.contains('\0') || text.starts_with("{\\rtf") {
+        return Err(refused(
+            "is no plain text in UTF-8, but a formatted document or something else".to_owned(),
+        ));
+    }
+    // In a comment any encoding does no harm.
+    let is_foreign =
+        |line: &str| regions(line).any(|it| it.0 == '\u{fffd}' && it.1 != Region::Comment);
+    if let Some(at) = text.lines().position(is_foreign) {
+        return Err(refused(format!("has a letter in line {} that is not saved in UTF-8", at + 1)));
+    }
+    Ok(if DeTable::parse(&text).is_ok() { text } else { with_plain_spaces(&text) })
+}
+
+/// Puts right what a word processor or a mail does to values: curly quotes around one, and line breaks in an invitation or a key. It is
+/// for files whose writer sees no error message.
+pub fn repair(text: &str) -> String {
+    if DeTable::parse(text).is_ok() {
+        return text.to_owned();
+    }
+    let (mut lines, mut rest) = (Vec::new(), text.lines().map(with_straight_quotes).peekable());
+    while let Some(mut line) = rest.next() {
+        let mut joined = 0;
+        let is_invitation =
+            line.to_ascii_lowercase().contains("hn1") && line.trim_start().starts_with("join");
+        while is_invitation && (has_open_quote(&line) || line.matches(CURLY_QUOTES).count() == 1) {
+            let Some(next) = rest.next_if(|next| !next.contains(['=', '[', '#'])) else { break };
+            (line, joined) = (with_straight_quotes(&(line + next.trim())), joined + 1);
+        }
+        lines.push(line + &"\n".repeat(joined + 1));
+    }
+    lines.concat()
+}
+
+/// The line number of a byte offset. An offset at the end of the text belongs to the last line.
+pub fn line_of(text: &str, at: usize) -> usize {
+    let before = text.as_bytes().get(..at).unwrap_or_default();
+    (before.iter().filter(|byte| **byte == b'\n').count() + 1).min(text.lines().count().max(1))
+}
+
+/// An error of the parser as `line 3: what is wrong`.
+pub fn describe(text: &str, error: &toml::de::Error) -> String {
+    match error.span().filter(|span| span.end > 0).map(|span| line_of(text, span.start)) {
+        Some(line) => {
+            let line = first_fault(text, line);
+            format!("line {line}: {}", explain(text, line, error.message()))
+        }
+        None => plain_words(error.message()),
+    }
+}
+
+/// The line to report for a parse error in `line`. It is an earlier one if a quote was left open
+/// there.
+pub fn first_fault(text: &str, line: usize) -> usize {
+    let has_long_texts = text.contains("\"\"\"") || text.contains("'''");
+    let open = text.lines().take(line).position(has_open_quote).filter(|_| !has_long_texts);
+    open.map_or(line, |at| at + 1)
+}
+
+/// Explains the parser's `message` about a line in plain words.
+pub fn explain(text: &str, line: usize, message: &str) -> String {
+    let line = text.lines().nth(line.saturating_sub(1)).unwrap_or_default();
+    let cause = DeTable::parse(text).is_err().then(|| guess_cause(line, message)).flatten();
+    cause.map_or_else(|| plain_words(message), str::to_owned)
+}
+
+/// Whether a line has a backslash that makes a tab, a line end or the like of the next letter.
+pub fn has_control_code(line: &str) -> bool {
+    let text: String =
+        regions(line).filter(|it| it.1 == Region::Text('"')).map(|it| it.0).collect();
+    let text = text.replace(r"\\", "");
+    [r"\b", r"\e", r"\f", r"\n", r"\r", r"\t"].iter().any(|code| text.contains(code))
+}
+
+/// A message about a key or a type, in the words of people who do not program.
+pub fn plain_words(message: &str) -> String {
+    let message = message.split_whitespace().collect::<Vec<_>>().join(" ").replace('`', "\"");
+    let wanted = message.strip_prefix("invalid type").and_then(|it| it.rsplit_once(", expected "));
+    let message = match wanted.map(|(_, wanted)| wanted) {
+        Some("a string") => "expected a text in quotes".to_owned(),
+        Some("a boolean") => "expected true or false, without quotes".to_owned(),
+        Some("a sequence") => {
+            "expected a list in brackets, or a section in double brackets".to_owned()
+        }
+        Some(number) if number.starts_with('u') => {
+            "expected a whole number, without quotes".to_owned()
+        }
+        Some(_) => "expected a section".to_owned(),
+        None => message
+            .replace("unknown field", "unknown key")
+            .replace("missing field", "missing key")
+            .replace("unknown variant", "unknown value"),
+    };
+    message.chars().take(MESSAGE_MAX).collect()
+}
+
+fn guess_cause(line: &str, message: &str) -> Option<&'static str> {
+    let code: String = regions(line).filter(|it| it.1 == Region::Code).map(|it| it.0).collect();
+    let (key, value) =
+        code.split_once('=').map_or((code.trim(), None), |(a, b)| (a.trim(), Some(b.trim())));
+    let has_backslash = regions(line).any(|it| it == ('\\', Region::Text('"')));
+    Some(match value {
+        _ if message.contains("duplicate") => {
+            "this key or section is there twice: delete one of them"
+        }
+        _ if message.contains("recurs") => "brackets are nested too deeply",
+        _ if code.contains(CURLY_QUOTES) || has_open_quote(line) && line.contains(CURLY_QUOTES) => {
+            "this line has curly quotes, as word processors make them: type straight ones, \"…\""
+        }
+        _ if has_backslash => BACKSLASH,
+        _ if key.starts_with([';', '/']) => "a comment begins with #",
+        _ if key.starts_with('>') => "this line is quoted as in a mail: delete the > in front",
+        Some(value)
+            if has_open_quote(line) && (value.starts_with('[') || ["\"", "'"].contains(&value)) =>
+        {
+            "the closing quote is missing: a value must stand on one line"
+        }
+        None if key.starts_with('[') => "a section is a name in brackets, on a line of its own",
+        None if key.contains(':') => "write = between key and value, not a colon",
+        None if key.starts_with(char::is_alphanumeric) => "expected key = \"value\"",
+        None => return None,
+        Some(_) if key.contains(' ') => "a key has no spaces",
+        Some("") => "the value is missing; put one that begins with # in quotes",
+        Some(value) if ["true", "false"].contains(&&*value.to_lowercase()) => {
+            "write true or false in small letters"
+        }
+        Some(value) if value.starts_with('"') => {
+            "something follows the closing quote: put a text that holds \" in single quotes, and a list in brackets"
+        }
+        Some(value) if value.starts_with('[') => "a list is written [\"one\", \"two\"]",
+        Some(value) if value.starts_with(['\'', '{']) => return None,
+        Some(_) => "a text has to be in quotes: key = \"…\"",
+    })
+}
+
+/// Classifies each character of a line as code, string or comment.
+fn regions(line: &str) -> impl Iterator<Item = (char, Region)> {
+    let (mut region, mut is_escaped) = (Region::Code, false);
+    line.chars().map(move |letter| {
+        let before = region;
+        region = match (region, letter) {
+            (Region::Code, '"' | '\'') => Region::Text(letter),
+            (Region::Code, '#') => Region::Comment,
+            (Region::Text(quote), _) if letter == quote && !is_escaped => Region::Code,
+            _ => region,
+        };
+        is_escaped = !is_escaped && letter == '\\' && region == Region::Text('"');
+        (letter, if before == Region::Code && region != Region::Comment { before } else { region })
+    })
+}
+
+/// Whether a line ends between quotes.
+fn has_open_quote(line: &str) -> bool {
+    matches!(regions(&format!("{line} ")).last(), Some((_, Region::Text(_))))
+}
+
+/// Outside strings and comments, replaces Unicode spaces with plain ones and deletes invisible
+/// characters.
+fn with_plain_spaces(text: &str) -> String {
+    let plain = |(letter, region): (char, Region)| match region {
+        Region::Code if is_invisible(letter) => None,
+        Region::Code if letter.is_whitespace() => Some(' '),
+        _ => Some(letter),
+    };
+    text.lines().flat_map(|line| regions(line).filter_map(plain).chain(['\n'])).collect()
+}
+
+/// Replaces curly quotes around a value with straight ones. A value with quotes inside is left
+/// alone, since those may have been altered too.
+fn with_straight_quotes(line: &str) -> String {
+    let Some((key, value)) = line.split_once('=') else { return line.to_owned() };
+    let straight = value.replace(CURLY_QUOTES, "\"");
+    let parts: Vec<&str> = straight.split('"').collect();
+    let is_between = |part: &&str| part.chars().all(|it| it.is_whitespace() || "[,]".contains(it));
+    let is_sure = parts.len() % 2 == 1 && parts.iter().step_by(2).all(is_between);
+    if is_sure { format!("{key}={straight}") } else { line.to_owned() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn mistake_is_named_in_plain_words_without_the_value() {
+        for (line, words) in [
+            ("a = “secret”", "curly quotes"),
+            ("a = \"secret”", "curly quotes"),
+            ("a = \"secret\\word\"", "single quotes"),
+            ("a = \"secret\\\"", "single quotes"),
+            ("a = \"secret\nrest\"", "closing quote is missing"),
+            ("a = \"sec\"ret\"", "follows the closing quote"),
+            ("a = secret word", "in quotes"),
+            ("a: \"secret\"", "not a colon"),
+            ("; secret", "begins with #"),
+            ("a = True", "small letters"),
+            ("first = 2", "twice"),
+            (&format!("a = {}", "[".repeat(9_000)), "nested"),
+        ] {
+            let text = format!("first = 1\n{line}\n");
+            let said = describe(&text, &text.parse::<toml::Table>().unwrap_err());
+            assert!(said.starts_with("line 2: ") && said.contains(words), "{line:.40}: {said}");
+            assert!(!said.contains("secret"), "{said}");
+        }
+    }
+
+    #[test]
+    fn what_has_one_meaning_is_repaired_and_lines_keep_their_numbers() {
+        assert_eq!(with_plain_spaces("\u{200b}a\u{a0}= \"b\u{a0}c\""), "a = \"b\u{a0}c\"\n");
+        assert_eq!(repair("a = [“b”, “c”]"), "a = [\"b\", \"c\"]\n");
+        assert_eq!(repair("join = “hn1a\n b\nc”\nd = 1"), "join = \"hn1abc\"\n\n\nd = 1\n");
+        assert_eq!(repair("a = “Bob’s wifi”"), "a = “Bob’s wifi”\n");
+        assert!(has_control_code(r#"a = "C:\temp""#));
+        assert!(!has_control_code(r#"a = ["C:\\temp", 'C:\temp'] # \t"#));
+    }
+}

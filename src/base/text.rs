@@ -1,0 +1,14 @@
+//! Text formats for numbers, times and tables, and writing to standard output and standard error.
+//!
+//! May import: `exit`, `failure`.
+
+pub(crate) mod date;
+pub(crate) mod duration;
+pub(crate) mod number;
+pub(crate) mod output;
+pub(crate) mod progress;
+pub(crate) mod repeat;
+pub(crate) mod rules;
+pub(crate) mod seal;
+pub(crate) mod style;
+pub(crate) mod table;

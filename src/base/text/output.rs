@@ -1,0 +1,193 @@
+//! Standard output of a command. A closed pipe (`| head`) ends the command quietly, a full disk loudly; nothing panics.
+
+use std::fmt::Display;
+use std::io::{self, BufWriter, ErrorKind, IsTerminal, StdoutLock, Write};
+use std::path::Path;
+use std::time::Duration;
+
+use hypernode_core::types::name::{Name, title};
+use hypernode_core::types::text::{is_active, plain};
+use rustix::termios::tcgetwinsize;
+use serde::Serialize;
+
+use super::style::Style;
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::shell::telemetry::logging;
+use crate::shell::telemetry::nonblocking_writer::has_room;
+
+/// A terminal with at least this many columns shows addresses in full.
+const WIDE_COLUMNS: usize = 120;
+/// How many characters a shortened address keeps.
+const ADDRESS_SHOWN: usize = 8;
+
+/// How long to wait for a blocked pipe or terminal before a message is dropped.
+pub const BLOCKED_WRITE_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// Buffered standard output. Messages for people go to standard error, through [`note`].
+pub struct Output {
+    writer: BufWriter<StdoutLock<'static>>,
+    terminal: bool,
+    style: Style,
+}
+
+/// A JSON object with the name of its schema as the first key.
+#[derive(Serialize)]
+struct Document<'a, T> {
+    schema: String,
+    #[serde(flatten)]
+    body: &'a T,
+}
+
+impl Output {
+    /// Standard output of this process, held until the command ends.
+    pub fn stdout() -> Output {
+        let stdout = io::stdout().lock();
+        let terminal = stdout.is_terminal();
+        Output { writer: BufWriter::new(stdout), terminal, style: Style::for_terminal(terminal) }
+    }
+
+    pub(crate) fn is_terminal(&self) -> bool {
+        self.terminal
+    }
+
+    /// The style for this output, which has colours only on a terminal.
+    pub fn style(&self) -> Style {
+        self.style
+    }
+
+    /// Whether it is a terminal that has no room for wide tables.
+    pub fn is_narrow(&self) -> bool {
+        self.columns() < WIDE_COLUMNS
+    }
+
+    /// The width of the terminal, or `usize::MAX` if the output is not a terminal.
+    pub fn columns(&self) -> usize {
+        let size = self.terminal.then(|| tcgetwinsize(io::stdout()).ok()).flatten();
+        size.map(|size| usize::from(size.ws_col)).filter(|it| *it > 0).unwrap_or(usize::MAX)
+    }
+
+    /// Formats an address for a table, shortened if the terminal is narrow.
+    pub fn address(&self, address: &str) -> String {
+        if self.is_narrow() { shortened(address) } else { address.to_owned() }
+    }
+
+    /// A member in a table: by its name, or by its address if it has none.
+    pub fn member(&self, name: Option<Name>, address: &str) -> String {
+        title(name, &self.address(address))
+    }
+
+    /// Writes text and a newline.
+    pub fn line(&mut self, text: impl Display) -> Result<(), Failure> {
+        self.text(format_args!("{text}\n"))
+    }
+
+    /// Writes text without adding a newline. Control characters are escaped.
+    pub fn text(&mut self, text: impl Display) -> Result<(), Failure> {
+        let text = escape_controls(&text.to_string(), self.style);
+        self.writer.write_all(text.as_bytes()).map_err(|error| write_failure(&error))
+    }
+
+    /// Writes bytes without escaping, so the caller must check that the output is not a terminal.
+    pub fn bytes(&mut self, bytes: &[u8]) -> Result<(), Failure> {
+        self.writer.write_all(bytes).map_err(|error| write_failure(&error))
+    }
+
+    /// Clears a terminal, so that the next text does not scroll.
+    pub fn clear(&mut self) -> Result<(), Failure> {
+        let code = if self.terminal { "\x1b[H\x1b[2J" } else { "" };
+        self.writer.write_all(code.as_bytes()).map_err(|error| write_failure(&error))
+    }
+
+    /// The one JSON object of a command: `"schema": "hypernode.<command>/1"`, then the fields of `body`.
+    pub fn json<T: Serialize>(&mut self, command: &str, body: &T) -> Result<(), Failure> {
+        let document = Document { schema: format!("hypernode.{command}/1"), body };
+        let text = serde_json::to_string(&document).expect("our output types are plain data");
+        self.line(text)
+    }
+
+    pub(crate) fn flush(&mut self) -> Result<(), Failure> {
+        self.writer.flush().map_err(|error| write_failure(&error))
+    }
+}
+
+/// The first characters of an address, which tell it from others on a screen.
+pub fn shortened(address: &str) -> String {
+    format!("{}…", address.chars().take(ADDRESS_SHOWN).collect::<String>())
+}
+
+/// Writes a line to standard error. The line is dropped if writing fails or stays blocked, so that
+/// the process can always exit.
+pub fn note(text: impl Display) {
+    if has_room(io::stderr(), BLOCKED_WRITE_TIMEOUT) {
+        let _ = writeln!(
+            io::stderr(),
+            "{}",
+            escape_controls(&text.to_string(), Style::for_terminal(false))
+        );
+    }
+}
+
+/// Formats a path with control characters escaped, since file names are untrusted.
+pub fn shown(path: &Path) -> String {
+    plain(&path.to_string_lossy()).into_owned()
+}
+
+/// A path as one word of a command that people copy into a shell.
+pub fn shell_quote(path: impl AsRef<Path>) -> String {
+    let path = shown(path.as_ref());
+    match path.chars().all(|it| it.is_alphanumeric() || "/._-".contains(it)) {
+        true => path,
+        false => format!("'{}'", path.replace('\'', r"'\''")),
+    }
+}
+
+/// Escapes all control characters except newlines, tabs and our own colour codes, in case a command
+/// forgot [`plain`]. The escapes are those of JSON, so JSON keeps its meaning.
+fn escape_controls(mut text: &str, style: Style) -> String {
+    let mut safe = String::with_capacity(text.len());
+    while let Some(at) = text.find(|it| is_active(it) && !matches!(it, '\n' | '\t')) {
+        let (before, rest) = text.split_at(at);
+        let (colour, code) = (style.code_at_start(rest), rest.chars().next().unwrap_or_default());
+        safe += before;
+        safe += &colour.map_or_else(|| format!("\\u{:04x}", u32::from(code)), str::to_owned);
+        text = &rest[colour.map_or(code.len_utf8(), str::len)..];
+    }
+    safe + text
+}
+
+fn write_failure(error: &io::Error) -> Failure {
+    if error.kind() == ErrorKind::BrokenPipe {
+        return Failure::closed_pipe();
+    }
+    Failure::new(Exit::Storage, "output", "cannot write the output")
+        .because(error)
+        .action("make room where it goes to")
+}
+
+/// Begins the log of a command that runs as a service.
+pub fn start_log(level: log::LevelFilter) -> Result<(), Failure> {
+    logging::start(level).map_err(|error| {
+        Failure::new(Exit::Failed, "log", "the log cannot be started")
+            .because(&error)
+            .action("the system is out of files: end other programs, or raise the limit")
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn codes_in_json_are_escaped_and_keep_their_meaning() {
+        let text = "a\u{9b}31m\u{202e}\u{7f}\x1b[31m";
+        let json =
+            escape_controls(&serde_json::to_string(text).unwrap(), Style::for_terminal(false));
+        assert!(json.is_ascii() && !json.contains(is_active), "{json}");
+        assert_eq!(serde_json::from_str::<String>(&json).unwrap(), text);
+        assert_eq!(
+            escape_controls("a\x1b[8m\r\n", Style::for_terminal(true)),
+            "a\\u001b[8m\\u000d\n"
+        );
+    }
+}

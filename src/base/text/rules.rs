@@ -1,0 +1,47 @@
+//! Describes which version of the protocol's rules is in force.
+
+use hypernode_core::contract::status::RulesStatus;
+use hypernode_core::node::SwitchStatus;
+use hypernode_core::types::clock::words;
+
+/// Describes the rules in force, or which members the upgrade to rules 2 waits for. `beats_ms` is
+/// the time between beats, if the network is quiet.
+pub fn describe(rules: &RulesStatus, beats_ms: Option<u64>) -> String {
+    let Some(upgrade) = &rules.upgrade else {
+        let parts = [
+            rules.pace_ms.map(|_| "records are sealed at once".to_owned()),
+            beats_ms.map(|ms| format!("when idle, blocks come every {}", words(ms))),
+            Some(
+                if rules.private {
+                    "only members can read"
+                } else {
+                    "anybody who connects can read"
+                }
+                .to_owned(),
+            ),
+        ];
+        return format!(
+            "{}: {}",
+            rules.version,
+            parts.into_iter().flatten().collect::<Vec<_>>().join("; ")
+        );
+    };
+    let voted = if upgrade.voted { "; this node votes for rules 2" } else { "" };
+    match (upgrade.waits_for_count, upgrade.voted) {
+        (0, false) => {
+            "1; all members know rules 2: see `hypernode members upgrade --help`".to_owned()
+        }
+        (0, true) => format!("1{voted}"),
+        _ => format!("1{voted}; not known to run a version with rules 2: {}", upgrade.waited_for()),
+    }
+}
+
+/// Describes what the switch to the rules of version 0.3 waits for. `None` after the switch.
+pub fn describe_switch(switch: &SwitchStatus) -> Option<String> {
+    let step = match (switch.voted, switch.waits_for_count) {
+        (true, _) => "this node is for them".to_owned(),
+        (false, 0) => "the nodes vote for them a day after the last member's update, unless their owners have said no".to_owned(),
+        (false, _) => format!("they wait for the update of {}", switch.waited_for()),
+    };
+    switch.height.is_none().then(|| format!("the rules of version 0.3 do not hold yet: {step}"))
+}

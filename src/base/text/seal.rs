@@ -1,0 +1,78 @@
+//! Describes a seal that is late, for `status` and the display of a devnet.
+
+use hypernode_core::contract::status::OpenSeal;
+
+use super::duration::words;
+
+/// Describes a late seal: how much weight has voted, and how long the vote has been open.
+pub fn describe_late(open: &OpenSeal) -> String {
+    format!("{}; {}", turnout(open), view_and_age(open))
+}
+
+fn turnout(open: &OpenSeal) -> String {
+    let OpenSeal { voted_percent, needed_percent, missing_count, .. } = open;
+    match missing_count {
+        0 => "all voters are there, but have not agreed yet".to_owned(),
+        1.. => format!("sealing needs {needed_percent} %, has {voted_percent} %"),
+    }
+}
+
+fn view_and_age(open: &OpenSeal) -> String {
+    format!("seal {}, view {}, for {}", open.index, open.view, words(open.open_ms))
+}
+
+/// Lists `names` as the missing voters, and counts any others. `None` if all have voted.
+pub fn missing(open: &OpenSeal, names: &[String]) -> Option<String> {
+    let named = u32::try_from(names.len()).unwrap_or(u32::MAX);
+    let more = match open.missing_count.saturating_sub(named) {
+        0 => String::new(),
+        more => format!(" and {more} more"),
+    };
+    (open.missing_count > 0).then(|| format!("missing: {}{more}", names.join(", ")))
+}
+
+/// Describes a late seal and its missing voters in one line. The line may be truncated, so the
+/// details come last.
+pub fn describe_late_with_names(open: &OpenSeal, names: &[String]) -> String {
+    match missing(open, names) {
+        Some(missing) => format!("{}, {missing}; {}", turnout(open), view_and_age(open)),
+        None => describe_late(open),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use hypernode_core::types::seal::Step;
+
+    use super::*;
+
+    #[test]
+    fn late_seal_is_shown_with_needed_and_missing_votes() {
+        let mut open = OpenSeal {
+            index: 7,
+            view: 2,
+            step: Step::Prepare,
+            open_ms: 48_000,
+            late: true,
+            voted_percent: 55,
+            needed_percent: 67,
+            missing: Vec::new(),
+            missing_names: Vec::new(),
+            prepared_round: None,
+            missing_count: 3,
+        };
+        let names = ["a".to_owned(), "b".to_owned()];
+        assert_eq!(describe_late(&open), "sealing needs 67 %, has 55 %; seal 7, view 2, for 48 s");
+        assert_eq!(missing(&open, &names).as_deref(), Some("missing: a, b and 1 more"));
+        assert_eq!(
+            describe_late_with_names(&open, &names),
+            "sealing needs 67 %, has 55 %, missing: a, b and 1 more; seal 7, view 2, for 48 s"
+        );
+        (open.voted_percent, open.missing_count) = (100, 0);
+        assert_eq!(
+            describe_late(&open),
+            "all voters are there, but have not agreed yet; seal 7, view 2, for 48 s"
+        );
+        assert_eq!(missing(&open, &[]), None);
+    }
+}

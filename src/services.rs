@@ -1,0 +1,12 @@
+//! Jobs that run on their own beside a node, mostly started by systemd.
+//!
+//! A service knows nothing of arguments. It logs to standard error and returns its results, which
+//! the command in `cli` prints.
+//!
+//! May import: `shell`, `base`.
+
+pub(crate) mod devnet;
+pub(crate) mod first_boot;
+pub(crate) mod migrate;
+pub(crate) mod update;
+pub(crate) mod watch;

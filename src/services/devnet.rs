@@ -1,0 +1,16 @@
+//! A private network of real node processes on loopback.
+//!
+//! `runner` creates keys, a network file and configurations (`files`) in a directory of its own
+//! (`directory`), starts the nodes (`node_processes`), polls them (`poll`), collects their answers
+//! (`observations`) and displays them (`view`).
+//!
+//! May import: no other service.
+
+pub(crate) mod directory;
+pub(crate) mod files;
+pub(crate) mod ledger;
+mod node_processes;
+pub(crate) mod observations;
+mod poll;
+pub(crate) mod runner;
+mod view;

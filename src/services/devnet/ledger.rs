@@ -1,0 +1,116 @@
+//! Creates a devnet's PoW ledger with all nodes registered, and mines on it while the devnet runs.
+
+use std::path::Path;
+
+use hypernode_core::types::address::Address;
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::endpoint::Endpoint;
+use hypernode_core::types::hash::hash;
+use hypernode_core::types::network::Network;
+use hypernode_core::types::pow::{COIN, OrderKind, PowAddress};
+
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::text::output::note;
+use crate::shell::disk::ledger::{DummyError, DummyLedger, Sent};
+
+/// The name of the ledger in the directory of a devnet.
+pub const LEDGER_FILE: &str = "ledger.db";
+/// The coins that each owner starts with: the collateral for weight 1, and plenty for fees.
+const COINS: i128 = 10_100;
+/// How many blocks are mined on top of the registrations. This must exceed the ledger's `depth`.
+const CONFIRMATIONS: u64 = 4;
+/// The time between the blocks that are mined before the devnet starts.
+const SPACING_MS: u64 = 1_000;
+const BLOCKS_IN_SLOT: u64 = 2;
+/// The fee of a transaction: a hundredth of a coin.
+pub const FEE: i128 = COIN / 100;
+
+pub(crate) struct Miner {
+    ledger: DummyLedger,
+    every_ms: u64,
+    due: Timestamp,
+    /// Whether the last attempt failed, so that a lasting error is logged only once.
+    is_failing: bool,
+}
+
+/// The PoW address that registers a node. It is derived from the node's public key.
+pub fn owner(network: &Network, number: usize) -> PowAddress {
+    let digest = hash("devnet-owner", &[&network.founders[number].public_key.0]);
+    PowAddress(*digest.0.first_chunk().expect("a digest has 32 bytes"))
+}
+
+/// Makes the ledger of a devnet: all its nodes are registered well before round 0.
+pub fn make(path: &Path, network: &Network, nodes: &[(Endpoint, Address)]) -> Result<(), Failure> {
+    let begin = || -> Result<(), DummyError> {
+        let mut at = Timestamp(network.clock.origin.0 - (CONFIRMATIONS + 4) * SPACING_MS);
+        let mut ledger = DummyLedger::create(path, at)?;
+        let mut mine = |ledger: &mut DummyLedger| {
+            at = at.plus(SPACING_MS);
+            ledger.mine("miner", at).map(|_| ())
+        };
+        for number in 0..nodes.len() {
+            ledger.send(&Sent {
+                sender: "faucet".to_owned(),
+                recipient: owner(network, number).to_string(),
+                amount: COINS * COIN,
+                fee: 0,
+                operation: String::new(),
+                data: String::new(),
+            })?;
+        }
+        mine(&mut ledger)?;
+        for (number, (endpoint, address)) in nodes.iter().enumerate() {
+            let data = format!("{endpoint}:{address}");
+            let sender = owner(network, number).to_string();
+            ledger.send(&registry_transaction(sender, OrderKind::Register, data))?;
+        }
+        (0..=CONFIRMATIONS).try_for_each(|_| mine(&mut ledger))
+    };
+    begin().map_err(|error| ledger_failure(path, &error))
+}
+
+impl Miner {
+    /// Opens the ledger of an existing devnet for mining.
+    pub fn open(path: &Path, network: &Network) -> Result<Miner, Failure> {
+        let ledger = DummyLedger::open(path).map_err(|error| ledger_failure(path, &error))?;
+        let every_ms = network.clock.slot_ms / BLOCKS_IN_SLOT;
+        Ok(Miner { ledger, every_ms, due: Timestamp(0), is_failing: false })
+    }
+
+    /// Mines a block when it is time for one.
+    pub fn mine_if_due(&mut self, now: Timestamp) {
+        if now < self.due {
+            return;
+        }
+        self.due = now.plus(self.every_ms);
+        let mined = self.ledger.mine("miner", now);
+        if let (Err(error), false) = (&mined, self.is_failing) {
+            note(format_args!("the PoW ledger stands still: {error}"));
+        }
+        self.is_failing = mined.is_err();
+    }
+}
+
+/// Builds a transaction that registers or unregisters a member. The sender pays the fee.
+pub fn registry_transaction(sender: String, kind: OrderKind, data: String) -> Sent {
+    let operation = kind.operation().to_owned();
+    Sent { recipient: sender.clone(), sender, amount: 0, fee: FEE, operation, data }
+}
+
+/// Converts an error of a dummy ledger into a failure with advice.
+pub fn ledger_failure(file: &Path, error: &DummyError) -> Failure {
+    let (exit, code, action) = match error {
+        DummyError::Exists => (Exit::Failed, "exists", "name another file, or remove it"),
+        DummyError::Missing => {
+            (Exit::Missing, "missing", "make one with `hypernode pow-ledger new FILE`")
+        }
+        DummyError::Foreign => {
+            (Exit::Damaged, "foreign", "a real ledger is only read: use one of `pow-ledger new`")
+        }
+        DummyError::Disk(_) => (Exit::Storage, "disk", "make room, or look at the disk"),
+        DummyError::Database(_) => (Exit::Failed, "database", "look at the file and its folder"),
+    };
+    let message = format!("ledger {}", file.display());
+    Failure::new(exit, code, message).because(error).action(action)
+}

@@ -1,0 +1,327 @@
+//! Runs a devnet: starts its nodes, waits until they are ready, follows the rounds, and sums up when it ends.
+
+use std::io;
+use std::time::Duration;
+
+use async_signal::{Signal, Signals};
+use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
+use hypernode_core::types::network::Source;
+use hypernode_core::types::point::Point;
+use smol::Timer;
+use smol::channel::Receiver;
+use smol::future::FutureExt;
+use smol::stream::StreamExt;
+
+use super::directory::Directory;
+use super::files::{DevnetFiles, NetworkOptions};
+use super::ledger::{LEDGER_FILE, Miner};
+use super::node_processes::{NodeProcesses, ProcessState};
+use super::observations::{Observations, Summary, common_tip};
+use super::poll::{self, PollResult};
+use super::view::{DevnetView, Snapshot};
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::shell::host::clock::SystemClock;
+use crate::shell::http::document::HeaderDocument;
+
+/// The time that nodes get to start before round 0, to which `START_MS_PER_NODE` is added for each.
+const START_MS: u64 = 1_500;
+const START_MS_PER_NODE: u64 = 100;
+/// Nodes must be ready this long before round 0, so that they can connect to each other.
+const READY_MS: u64 = 500;
+/// How often a new devnet is started before giving up. Each attempt doubles the time to start.
+const ATTEMPTS: u32 = 3;
+/// Time that the nodes of a kept devnet get to answer.
+const ANSWER_MS: u64 = 30_000;
+/// Time that nodes get to agree on a tip when the devnet is asked to end.
+const AGREE_MS: u64 = 1_000;
+/// Nodes are polled eight times in a slot, and at least at this interval.
+const POLL_MS_MAX: u64 = 1_000;
+/// The time between two frames of the display.
+const DRAW_MS: u64 = 125;
+
+/// A running devnet, with its processes, pollers and display.
+pub struct Runner {
+    files: DevnetFiles,
+    processes: NodeProcesses,
+    observed: Observations,
+    view: DevnetView,
+    answers: Receiver<PollResult>,
+    signals: Signals,
+    clock: SystemClock,
+    process_states: Vec<ProcessState>,
+    miner: Option<Miner>,
+    json: bool,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RunOptions {
+    pub json: bool,
+    /// Whether we mine on its PoW ledger, where it has one.
+    pub mining: bool,
+    /// Whether each node writes a sample record in every round.
+    pub records: bool,
+    /// Whether each node answers the clients of etcd.
+    pub etcd: bool,
+}
+
+/// Why waiting ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Wakeup {
+    /// The time for one frame has passed.
+    Elapsed,
+    /// A signal has arrived, or the output was closed.
+    Interrupted,
+}
+
+impl Runner {
+    /// Makes a devnet whose round 0 starts when all nodes are ready. The network file holds the origin, so it is chosen
+    /// before they start; when they are late, everything is made again with more time.
+    pub fn start_new(
+        directory: &Directory,
+        network: NetworkOptions,
+        options: RunOptions,
+    ) -> Result<Runner, Failure> {
+        let start_ms = START_MS + START_MS_PER_NODE * u64::from(network.nodes);
+        let clock = SystemClock::start();
+        for attempt in 0..ATTEMPTS {
+            let wait_ms = (start_ms << attempt) + READY_MS;
+            let origin = Timestamp((clock.now().wall.0 + wait_ms).next_multiple_of(1000));
+            let files = DevnetFiles::make(directory, network, origin)?;
+            let mut runner = Runner::new(directory, files, options)?;
+            if runner.wait_until_ready(Timestamp(origin.0 - READY_MS))? {
+                return Ok(runner);
+            }
+        }
+        let message = "the nodes are not ready in time: this machine is too busy for so many";
+        Err(Failure::new(Exit::Later, "not_ready", message)
+            .action("try fewer nodes; their logs are node-K/node.log"))
+    }
+
+    /// Starts the nodes of an existing devnet.
+    pub fn start_existing(
+        directory: &Directory,
+        files: DevnetFiles,
+        options: RunOptions,
+    ) -> Result<Runner, Failure> {
+        let mut runner = Runner::new(directory, files, options)?;
+        let deadline = runner.now().plus(ANSWER_MS);
+        match runner.wait_until_ready(deadline)? {
+            true => Ok(runner),
+            false => Err(Failure::new(Exit::Failed, "not_ready", "not all nodes answer")
+                .action("see their logs, node-K/node.log")),
+        }
+    }
+
+    /// Runs the devnet for `rounds`, or until it is interrupted, and stops the nodes. Returns the
+    /// summary, and whether all live nodes share one tip.
+    pub fn run(&mut self, rounds: Option<u64>) -> Result<(Summary, bool), Failure> {
+        self.view.open();
+        let clock = self.files.network.clock;
+        let base = clock.at(self.now()).map_or(Round(0), |(round, _)| round);
+        let last = rounds.map(|rounds| Round(base.0 + rounds - 1));
+        let stopped = loop {
+            if last.is_some_and(|last| clock.is_finished(last, self.now())) {
+                break false;
+            }
+            if self.update() == Wakeup::Interrupted {
+                break true;
+            }
+        };
+        let (rounds, since, until) = match (stopped, last) {
+            (false, Some(last)) => {
+                let (seal, end) = seal_slots(clock, last);
+                (last.0 - base.0 + 1, seal, seal.plus(end.since(seal) / 5 * 4))
+            }
+            // After an interruption only the completed rounds count.
+            _ => {
+                let rounds = clock.at(self.now()).map_or(0, |(round, _)| round.0 - base.0);
+                (rounds, self.now(), self.now().plus(AGREE_MS))
+            }
+        };
+        let tips = self.tips(since, until);
+        if let Some(last) = last.filter(|_| !stopped) {
+            self.wait_until_sealed(last);
+        }
+        let agreed = self.is_agreed(&tips);
+        let chain = self.chain(&tips, base.next())?;
+        let summary = self.observed.summarise(base, rounds, &chain, &tips);
+        self.processes.stop();
+        Ok((summary, agreed))
+    }
+
+    fn new(
+        directory: &Directory,
+        files: DevnetFiles,
+        options: RunOptions,
+    ) -> Result<Runner, Failure> {
+        let failed = |error: io::Error| {
+            Failure::new(Exit::Failed, "system", "the system gives no signals or threads")
+                .because(&error)
+                .action("end other programs")
+        };
+        // Catch signals before starting any node, so that the nodes are always stopped with us.
+        let signals = Signals::new([Signal::Int, Signal::Term, Signal::Hup, Signal::Quit]);
+        let signals = signals.map_err(failed)?;
+        let miner = match files.network.source {
+            Source::Ledger if options.mining => {
+                Some(Miner::open(&directory.path().join(LEDGER_FILE), &files.network)?)
+            }
+            Source::Ledger | Source::Members => None,
+        };
+        let processes = NodeProcesses::start(&files.nodes, options.etcd)?;
+        let pause = Duration::from_millis(POLL_MS_MAX.min(files.network.clock.slot_ms / 8));
+        let sockets = files.nodes.iter().map(|node| node.socket()).collect();
+        let answers = poll::start(sockets, pause, options.records).map_err(failed)?;
+        Ok(Runner {
+            observed: Observations::new(&files),
+            view: DevnetView::new(&files, options.json, options.etcd).map_err(failed)?,
+            process_states: vec![ProcessState::Running; files.nodes.len()],
+            processes,
+            files,
+            answers,
+            signals,
+            clock: SystemClock::start(),
+            miner,
+            json: options.json,
+        })
+    }
+
+    fn now(&self) -> Timestamp {
+        self.clock.now().wall
+    }
+
+    /// Whether all nodes answer before `deadline`.
+    fn wait_until_ready(&mut self, deadline: Timestamp) -> Result<bool, Failure> {
+        while !self.observed.is_complete() {
+            if self.now() >= deadline {
+                return Ok(false);
+            }
+            if self.update() == Wakeup::Interrupted {
+                let message = "asked to end before the nodes were ready";
+                return Err(Failure::new(Exit::Failed, "interrupted", message)
+                    .action("nothing is left running: start it again"));
+            }
+            let ended = self
+                .process_states
+                .iter()
+                .position(|state| matches!(state, ProcessState::Ended(_)));
+            if let Some(node) = ended {
+                return Err(self.exit_failure(node));
+            }
+        }
+        Ok(true)
+    }
+
+    fn exit_failure(&self, node: usize) -> Failure {
+        let member = &self.files.nodes[node];
+        let log = std::fs::read_to_string(member.log()).unwrap_or_default();
+        let last = log.lines().last().unwrap_or("it said nothing").to_owned();
+        let message = format!("{}: {}: {last}", member.name, self.process_states[node]);
+        Failure::new(Exit::Failed, "node_ended", message)
+            .action(format!("see {}", member.log().display()))
+    }
+
+    /// Waits for one frame or a signal, then processes the nodes' answers and redraws.
+    fn update(&mut self) -> Wakeup {
+        let signals = &mut self.signals;
+        let stop = async {
+            match signals.next().await {
+                Some(_) => Wakeup::Interrupted,
+                None => smol::future::pending().await,
+            }
+        };
+        let pause = async {
+            Timer::after(Duration::from_millis(DRAW_MS)).await;
+            Wakeup::Elapsed
+        };
+        let pause = smol::block_on(stop.or(pause));
+        while let Ok(answer) = self.answers.try_recv() {
+            let news = self.observed.observe(answer);
+            self.view.print_news(&news, &self.observed);
+        }
+        self.view.waiting(&self.observed);
+        let now = self.now();
+        if let Some(miner) = &mut self.miner {
+            miner.mine_if_due(now);
+        }
+        self.update_process_states();
+        let clock = self.files.network.clock;
+        let snapshot =
+            Snapshot { now: self.clock.now().wall, clock, process_states: &self.process_states };
+        self.view.draw(&snapshot, &mut self.observed);
+        // Stop if the output is closed (`| head`), unless a JSON summary is still expected.
+        if self.view.is_closed() && !self.json { Wakeup::Interrupted } else { pause }
+    }
+
+    fn update_process_states(&mut self) {
+        for node in 0..self.process_states.len() {
+            let state = self.processes.state(node);
+            if state != self.process_states[node] {
+                self.view.state_changed(&self.files.nodes[node], state);
+                self.process_states[node] = state;
+            }
+        }
+    }
+
+    /// The tips of the nodes at `since` or later: as soon as all living ones share one, at the latest at `until`.
+    fn tips(&mut self, since: Timestamp, until: Timestamp) -> Vec<Option<Point>> {
+        loop {
+            let tips: Vec<Option<Point>> = (0..self.process_states.len())
+                .map(|node| match self.process_states[node] {
+                    ProcessState::Stopped => None,
+                    // An exited node may have been restarted by hand.
+                    ProcessState::Running | ProcessState::Ended(_) => {
+                        self.observed.tip(node, since)
+                    }
+                })
+                .collect();
+            if self.is_agreed(&tips) || self.now() >= until {
+                return tips;
+            }
+            self.update();
+        }
+    }
+
+    /// Waits for a round's seal, for at most a slot and one more poll after forging has ended.
+    fn wait_until_sealed(&mut self, round: Round) {
+        let clock = self.files.network.clock;
+        let until = clock.end_of_forging(round).plus(clock.slot_ms + POLL_MS_MAX);
+        while !self.observed.seals().is_sealed(round) && self.now() < until {
+            if self.update() == Wakeup::Interrupted {
+                return;
+            }
+        }
+    }
+
+    /// Whether there are living nodes, and all of them share one tip.
+    fn is_agreed(&self, tips: &[Option<Point>]) -> bool {
+        let common = common_tip(tips);
+        let agrees = |node: usize| match (tips[node], self.process_states[node]) {
+            (tip @ Some(_), _) => tip == common,
+            (None, ProcessState::Running) => false,
+            (None, ProcessState::Stopped) => true,
+            // A node that was restarted by hand still answers, so wait for its tip.
+            (None, ProcessState::Ended(_)) => self.observed.status(node).is_none(),
+        };
+        common.is_some() && (0..tips.len()).all(agrees)
+    }
+
+    /// Fetches the headers of the most common chain, from round `from` on.
+    fn chain(&self, tips: &[Option<Point>], from: Round) -> Result<Vec<HeaderDocument>, Failure> {
+        let Some(tip) = common_tip(tips) else { return Ok(Vec::new()) };
+        let holder = tips.iter().position(|held| *held == Some(tip)).unwrap_or(0);
+        let member = &self.files.nodes[holder];
+        poll::chain(&member.socket(), tip, from).map_err(|error| {
+            let message = format!("{} does not tell its chain", member.name);
+            Failure::new(Exit::Failed, "chain", message)
+                .because(&error)
+                .action(format!("look at {}", member.log().display()))
+        })
+    }
+}
+
+/// Start and end of the seal slots of a round.
+fn seal_slots(clock: Clock, round: Round) -> (Timestamp, Timestamp) {
+    (clock.start_of(round, Slot(clock.slots)), clock.start_of(round.next(), Slot(0)))
+}

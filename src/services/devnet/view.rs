@@ -1,0 +1,487 @@
+//! The live display of a devnet. On a terminal it redraws a frame in place. Elsewhere it prints a
+//! line for each block.
+
+use std::io::{self, IsTerminal};
+use std::path::Path;
+
+use hypernode_core::contract::status::Status;
+use hypernode_core::monitor::health::{Health, judge};
+use hypernode_core::types::clock::{Clock, Round, Slot, Timestamp};
+
+use super::files::{DevnetFiles, DevnetNode};
+use super::node_processes::ProcessState;
+use super::observations::{News, Observations, SeenSeal, SeenSlot};
+use crate::base::text::duration::{precise, words};
+use crate::base::text::number::count;
+use crate::base::text::seal;
+use crate::base::text::style::Style;
+use crate::base::text::table::Table;
+use crate::shell::engine::RecentBlock;
+use crate::shell::telemetry::nonblocking_writer::{LineWriter, NonblockingWriter};
+
+/// How many past slots the display lists.
+const SLOTS_SHOWN: usize = 5;
+/// The lines of the terminal that are not available for the table of nodes.
+const RESERVED_LINES: usize = 14;
+/// The legend for the bar of slots.
+const LEGEND: &str = "■ has a block  × missed  ▷ now  · to come  ◆ sealed";
+/// The columns and rows to assume if the terminal does not report its size.
+const DEFAULT_SIZE: (usize, usize) = (80, 24);
+
+/// The live display, with what it has last drawn.
+pub struct DevnetView {
+    sink: Sink,
+    terminal: bool,
+    style: Style,
+    /// The frame that is on the terminal now. It has `drawn` lines.
+    frame: String,
+    drawn: usize,
+    /// The terminal's columns and rows when the frame was drawn.
+    size: (usize, usize),
+    /// Commands to try, of which each round shows the next. The list is never empty.
+    hints: Vec<Hint>,
+    title: String,
+    /// The index and the missing voters of the late seal that was reported last.
+    missing: Option<(u64, Vec<String>)>,
+    is_closed: bool,
+}
+
+/// Something to try, with the command for it.
+struct Hint {
+    what: &'static str,
+    command: String,
+    /// A shorter form of the command, for narrow terminals.
+    short: &'static str,
+}
+
+/// The output of the devnet. A reader that stops reading stops neither the devnet nor the miner of its ledger.
+enum Sink {
+    Terminal(NonblockingWriter),
+    Lines(LineWriter),
+}
+
+/// The time and the process states for which a frame is drawn.
+pub struct Snapshot<'a> {
+    pub now: Timestamp,
+    pub clock: Clock,
+    pub process_states: &'a [ProcessState],
+}
+
+impl DevnetView {
+    /// Creates the display. With `json` it writes to standard error, since standard output is for
+    /// the summary.
+    pub fn new(files: &DevnetFiles, json: bool, has_etcd: bool) -> io::Result<DevnetView> {
+        let (writer, terminal) = match json {
+            true => (NonblockingWriter::new(io::stderr())?, io::stderr().is_terminal()),
+            false => (NonblockingWriter::new(io::stdout())?, io::stdout().is_terminal()),
+        };
+        let sink = match terminal {
+            true => Sink::Terminal(writer),
+            false => Sink::Lines(LineWriter::new(writer, "")),
+        };
+        let clock = files.network.clock;
+        let nodes = count(files.nodes.len() as u64, "node");
+        let folder = files.nodes.first().and_then(|node| node.dir.parent());
+        let etcd = files.nodes.first().filter(|_| has_etcd).map(|node| Hint {
+            what: "put a key",
+            command: format!("etcdctl --endpoints {} put door open", node.etcd()),
+            short: "etcdctl --endpoints ADDRESS:2379 put door open",
+        });
+        Ok(DevnetView {
+            sink,
+            terminal,
+            style: Style::for_terminal(terminal),
+            frame: String::new(),
+            drawn: 0,
+            size: DEFAULT_SIZE,
+            hints: hints(files).into_iter().chain(etcd).collect(),
+            missing: None,
+            is_closed: false,
+            title: format!(
+                "hypernode devnet: {nodes}, {} + {} slots of {}, in {}",
+                clock.slots,
+                clock.seal_slots,
+                words(clock.slot_ms),
+                folder.map_or(Path::new(""), shorten).display()
+            ),
+        })
+    }
+
+    /// Prints the title and the hints, unless the output is a terminal.
+    pub fn open(&mut self) {
+        if !self.terminal {
+            let mut text = format!("{}\n", self.title);
+            self.hints.iter().for_each(|it| text += &format!("{}: {}\n", it.what, it.command));
+            self.write(&text);
+        }
+    }
+
+    /// Prints a line for each new block and seal, unless the output is a terminal.
+    pub fn print_news(&mut self, news: &News, observed: &Observations) {
+        if self.terminal {
+            return;
+        }
+        for block in &news.blocks {
+            self.write(&format!("{}\n", block_line(block, observed)));
+        }
+        if let Some(seal) = &news.seal {
+            self.write(&format!("{}\n", seal_line(seal)));
+        }
+    }
+
+    /// Prints which voters a late seal waits for, whenever that changes.
+    pub fn waiting(&mut self, observed: &Observations) {
+        if self.terminal {
+            return;
+        }
+        let waiting = observed.waiting();
+        let Some((open, missing)) = waiting.filter(|(_, missing)| !missing.is_empty()) else {
+            return;
+        };
+        let text = format!("{}\n", seal::describe_late_with_names(open, &missing));
+        let now = Some((open.index, missing));
+        if self.missing != now {
+            self.missing = now;
+            self.write(&text);
+        }
+    }
+
+    /// Reports that a node's process has exited, been suspended or resumed.
+    pub fn state_changed(&mut self, member: &DevnetNode, state: ProcessState) {
+        let name = &member.name;
+        let text = match state {
+            ProcessState::Running | ProcessState::Stopped => format!("{name}: {state}"),
+            ProcessState::Ended(_) => {
+                let again = command("run --config", &member.config());
+                format!("{name}: {state}; this starts it again: {}", self.style.bold(again))
+            }
+        };
+        if self.terminal {
+            self.erase();
+        }
+        self.write(&format!("{text}\n"));
+    }
+
+    /// Whether a write has failed, such as to a closed pipe.
+    pub fn is_closed(&self) -> bool {
+        self.is_closed
+    }
+
+    /// Draws a new frame over the previous one.
+    pub fn draw(&mut self, snapshot: &Snapshot<'_>, observed: &mut Observations) {
+        if !self.terminal {
+            return;
+        }
+        let size @ (width, height) = size();
+        if std::mem::replace(&mut self.size, size) != size && self.drawn > 0 {
+            // A resize rewraps the lines, so the position of the old frame is unknown. Clear the
+            // screen.
+            self.write("\x1b[H\x1b[2J");
+            (self.drawn, self.frame) = (0, String::new());
+        }
+        let mut lines = self.lines(snapshot, observed, height);
+        // A line that has scrolled away cannot be drawn over.
+        lines.truncate(height.saturating_sub(1));
+        let mut frame = String::new();
+        for line in &lines {
+            // The escape code erases the rest of the old line.
+            frame += &format!("{}\x1b[K\n", truncate(line, width));
+        }
+        // The frame goes out in one write, to avoid flicker.
+        if frame != self.frame {
+            let text = format!("{}{frame}\x1b[J", self.cursor_to_top());
+            if self.write(&text) {
+                (self.drawn, self.frame) = (lines.len(), frame);
+            }
+        }
+    }
+
+    /// Erases the frame, so that a permanent line can be printed in its place.
+    fn erase(&mut self) {
+        let text = format!("{}\x1b[J", self.cursor_to_top());
+        if self.write(&text) {
+            (self.drawn, self.frame) = (0, String::new());
+        }
+    }
+
+    /// The escape code that moves the cursor to the frame's first line.
+    fn cursor_to_top(&self) -> String {
+        if self.drawn > 0 { format!("\x1b[{}A", self.drawn) } else { String::new() }
+    }
+
+    /// Writes without blocking. Returns false if the text was dropped.
+    fn write(&mut self, text: &str) -> bool {
+        let written = match &mut self.sink {
+            Sink::Terminal(writer) => writer.offer(text.as_bytes()),
+            Sink::Lines(lines) => lines.put(text.as_bytes()),
+        };
+        self.is_closed |= written.is_err();
+        written.unwrap_or(false)
+    }
+
+    fn lines(
+        &self,
+        snapshot: &Snapshot<'_>,
+        observed: &mut Observations,
+        height: usize,
+    ) -> Vec<String> {
+        let style = self.style;
+        let mut lines = vec![
+            style.bold(&self.title),
+            self.round_line(snapshot, observed),
+            style.dim(LEGEND),
+            self.seal_status_line(observed),
+            String::new(),
+        ];
+        let room = height.saturating_sub(RESERVED_LINES).max(3);
+        let mut table =
+            Table::new(&["", ">height", "tip", ">seal", ">forged", ">missed", ">peers", ""]);
+        for (node, state) in snapshot.process_states.iter().enumerate().take(room) {
+            table.row(row(node, *state, snapshot, observed));
+        }
+        lines.extend(table.text().lines().map(str::to_owned));
+        if snapshot.process_states.len() > room {
+            lines.push(style.dim(format!("… and {} more", snapshot.process_states.len() - room)));
+        }
+        lines.push(String::new());
+        let room = SLOTS_SHOWN.min(height.saturating_sub(lines.len() + 4));
+        let slots = snapshot.clock.at(snapshot.now).map(|now| observed.newest(now, room));
+        let slots = slots.iter().flatten().map(|slot| slot_line(slot, observed, style));
+        lines.extend(slots);
+        lines.push(String::new());
+        let round = snapshot.clock.at(snapshot.now).map_or(0, |(round, _)| round.0);
+        let hint =
+            &self.hints[usize::try_from(round % self.hints.len() as u64).expect("there are few")];
+        // A truncated command could not be pasted.
+        let fits = hint.what.len() + 2 + hint.command.chars().count() <= self.size.0;
+        let command = if fits { &hint.command } else { hint.short };
+        lines.push(format!("{}: {}", hint.what, style.bold(command)));
+        lines.push(style.dim("Ctrl-C ends the devnet"));
+        lines
+    }
+
+    /// The newest seal, or why the next one is late.
+    fn seal_status_line(&self, observed: &Observations) -> String {
+        match (observed.waiting(), observed.seals().newest()) {
+            (Some((open, missing)), _) => {
+                self.style.warn(seal::describe_late_with_names(open, &missing))
+            }
+            (None, Some(seal)) => seal_line(seal),
+            (None, None) => "no seal yet".to_owned(),
+        }
+    }
+
+    /// The round as a bar of slots: filled, empty, now, to come; then the seal slots.
+    fn round_line(&self, snapshot: &Snapshot<'_>, observed: &mut Observations) -> String {
+        let (clock, style) = (snapshot.clock, self.style);
+        let Some((round, now)) = clock.at(snapshot.now) else {
+            return format!("round 0 starts in {}", countdown(clock.origin.since(snapshot.now)));
+        };
+        let mut bar = String::new();
+        for slot in (0..clock.slots).map(Slot) {
+            let filled = observed.is_filled(round, slot);
+            bar += &match (filled, slot.cmp(&now)) {
+                (true, _) => style.good("■"),
+                (false, std::cmp::Ordering::Less) => style.bad("×"),
+                (false, std::cmp::Ordering::Equal) => style.warn("▷"),
+                (false, std::cmp::Ordering::Greater) => style.dim("·"),
+            };
+        }
+        bar.push(' ');
+        for slot in (clock.slots..clock.slots + clock.seal_slots).map(Slot) {
+            bar += &match observed.seals().is_sealed(round) {
+                true => style.good("◆"),
+                false if slot == now => style.warn("▷"),
+                false => style.dim("·"),
+            };
+        }
+        let left = countdown(clock.end_of(round, now).since(snapshot.now));
+        let slot_activity = slot_activity(round, now, clock, observed);
+        format!("round {round}  {bar}  slot {now}: {slot_activity}, {left} left")
+    }
+}
+
+fn slot_activity(round: Round, slot: Slot, clock: Clock, observed: &Observations) -> String {
+    if !clock.is_forging(slot) {
+        return "seal slot".to_owned();
+    }
+    match observed.juror(round, slot) {
+        Some(node) if observed.is_filled(round, slot) => {
+            format!("{} has forged", observed.name(node))
+        }
+        Some(node) => format!("{} forges", observed.name(node)),
+        None => "nobody's".to_owned(),
+    }
+}
+
+fn hints(files: &DevnetFiles) -> [Hint; 6] {
+    let socket = files.nodes.first().map(|node| node.socket()).unwrap_or_default();
+    let other = files.nodes.last().map(|node| node.config()).unwrap_or_default();
+    let page =
+        files.nodes.first().map(|node| format!("http://{}/", node.http())).unwrap_or_default();
+    [
+        Hint {
+            what: "the page",
+            command: page,
+            short: "hypernode page --api FOLDER/node-1/api.sock",
+        },
+        Hint {
+            what: "log in there",
+            command: command("page --api", &socket),
+            short: "hypernode page --api FOLDER/node-1/api.sock",
+        },
+        Hint {
+            what: "ask a node",
+            command: command("status --api", &socket),
+            short: "hypernode status --config FOLDER/node-1/hypernode.toml",
+        },
+        Hint {
+            what: "read what members write",
+            command: command("read --follow --api", &socket),
+            short: "hypernode read --follow --api FOLDER/node-1/api.sock",
+        },
+        Hint {
+            what: "write something",
+            command: format!("{} hello", command("write --api", &socket)),
+            short: "hypernode write --api FOLDER/node-1/api.sock hello",
+        },
+        Hint {
+            what: "end a node",
+            command: format!("pkill -f {}", shorten(&other).display()),
+            short: "pkill -f node-2/hypernode.toml",
+        },
+    ]
+}
+
+/// A command that a person can paste.
+fn command(words: &str, path: &Path) -> String {
+    let binary = std::env::current_exe().unwrap_or("hypernode".into());
+    format!("{} {words} {}", shorten(&binary).display(), shorten(path).display())
+}
+
+/// Makes a path relative to the working directory, if it lies below it.
+fn shorten(path: &Path) -> &Path {
+    std::path::absolute(".").ok().and_then(|here| path.strip_prefix(here).ok()).unwrap_or(path)
+}
+
+fn size() -> (usize, usize) {
+    let size = [rustix::stdio::stdout(), rustix::stdio::stderr()]
+        .into_iter()
+        .find_map(|handle| rustix::termios::tcgetwinsize(handle).ok());
+    match size {
+        Some(size) if size.ws_col > 0 && size.ws_row > 0 => {
+            (usize::from(size.ws_col), usize::from(size.ws_row))
+        }
+        _ => DEFAULT_SIZE,
+    }
+}
+
+/// Truncates a line to `width` visible characters. Colour codes do not count.
+fn truncate(line: &str, width: usize) -> String {
+    let (mut text, mut used, mut coloured, mut escape) = (String::new(), 0, false, false);
+    for character in line.chars() {
+        match (character, escape) {
+            ('\x1b', _) => (escape, coloured) = (true, true),
+            (_, true) => escape = character != 'm',
+            (_, false) if used == width => break,
+            (_, false) => used += 1,
+        }
+        text.push(character);
+    }
+    if coloured {
+        text.push_str("\x1b[0m");
+    }
+    text
+}
+
+/// A node's row in the table.
+fn row(
+    node: usize,
+    state: ProcessState,
+    snapshot: &Snapshot<'_>,
+    observed: &Observations,
+) -> Vec<String> {
+    let name = observed.name(node).to_owned();
+    let empty = || String::new();
+    let Some(status) = observed.status(node) else {
+        let cells = [empty(), empty(), empty(), empty(), empty(), empty(), state.to_string()];
+        return std::iter::once(name).chain(cells).collect();
+    };
+    let peers = status.peers.dialled + status.peers.accepted;
+    let health = judge(status).health;
+    let state = match state {
+        ProcessState::Running if health > Health::Starting => health.name().to_owned(),
+        // An exited node that still answers was restarted by hand.
+        ProcessState::Running | ProcessState::Ended(_) => next(status, snapshot.now),
+        ProcessState::Stopped => state.to_string(),
+    };
+    vec![
+        name,
+        status.tip.point.height.to_string(),
+        status.tip.point.hash.0.short(),
+        status.seal.index.to_string(),
+        status.duties.forged.to_string(),
+        status.duties.missed.to_string(),
+        peers.to_string(),
+        state,
+    ]
+}
+
+/// Describes when a node forges next.
+fn next(status: &Status, now: Timestamp) -> String {
+    let Some(next) = status.duties.next else { return String::new() };
+    let when = match next.starts_at.since(now) {
+        0 => "now".to_owned(),
+        ms => format!("in {}", countdown(ms)),
+    };
+    let place = match status.round == Some(next.round) {
+        true => format!("slot {}", next.slot),
+        false => format!("round {}", next.round),
+    };
+    format!("forges {place} {when}")
+}
+
+/// Formats a countdown in whole seconds, since milliseconds would flicker.
+fn countdown(ms: u64) -> String {
+    words(ms.div_ceil(1000).saturating_mul(1000).max(1000))
+}
+
+/// Formats a slot's block, or the reason why it has none.
+fn slot_line(slot: &SeenSlot<'_>, observed: &Observations, style: Style) -> String {
+    match slot {
+        SeenSlot::Block(block) => block_line(block, observed),
+        SeenSlot::Missed { round, slot, juror, why } => {
+            let text =
+                format!("missed  round {round} slot {slot}  {}  {why}", observed.name(*juror));
+            style.bad(text)
+        }
+    }
+}
+
+fn block_line(block: &RecentBlock, observed: &Observations) -> String {
+    let RecentBlock { point, round, slot, .. } = block;
+    let (hash, forger) = (point.hash.0.short(), observed.forger(block));
+    let messages = count(u64::from(block.messages), "message");
+    format!("block {} {hash}  round {round} slot {slot}  {forger}  {messages}", point.height)
+}
+
+fn seal_line(seal: &SeenSeal) -> String {
+    let SeenSeal { index, round, height, delay_ms } = seal;
+    format!(
+        "seal {index}  round {round}, block {height}, {} after its last slot",
+        precise(*delay_ms)
+    )
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn line_is_cut_to_visible_width_without_counting_colour_codes() {
+        assert_eq!(truncate("abcdef", 4), "abcd");
+        assert_eq!(truncate("ab", 4), "ab");
+        assert_eq!(truncate("\x1b[31mabc\x1b[0mdef", 4), "\x1b[31mabc\x1b[0md\x1b[0m");
+        assert_eq!(truncate("■■■", 2), "■■");
+    }
+}

@@ -1,0 +1,216 @@
+//! Sets a board up from the file that its owner has put on the card.
+//!
+//! Most boards never see a screen or a keyboard. Raspberry Pi Imager asks whoever flashes a card for the name of the board, a user, an
+//! SSH key and the wifi, and writes the answers to `rpi-preseed.toml` on the boot partition. Every computer can read that partition, so
+//! the file can also be written by hand. It has two sections of our own: `[hypernode]` says what network to join, and `[update]` where
+//! new versions come from.
+//!
+//! The board runs this command whenever it starts. If the file is there:
+//!
+//! 1. `section` turns each section into changes to the system: files to write and commands to run.
+//!    A mistake in one section does not stop the others, so with a misspelt time zone the owner can
+//!    still log in.
+//! 2. `change` applies the changes. Each is safe to repeat, because after a power cut everything
+//!    starts again.
+//! 3. Applied sections are deleted from the file, since they hold passwords. Wrong ones stay to be
+//!    corrected, and `hypernode-board.txt` beside the file says what is wrong.
+//!
+//! The board is not online yet. So the section `[hypernode]` is saved, and `first-boot --join` uses
+//! it later (`join`).
+//!
+//! May import: `update`.
+
+use std::fs::OpenOptions;
+use std::io::{self, Write};
+use std::path::{Path, PathBuf};
+
+use toml::{Table, Value};
+
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::{file, toml_text};
+use section::{Accounts, ParsedSection, SSH_FILE};
+
+mod change;
+pub(crate) mod join;
+mod section;
+mod ssh_key;
+#[cfg(test)]
+mod tests;
+mod wlan;
+
+const FILE_MAX: u64 = 64 * 1024;
+/// The report for the owner, which is written beside the preseed file.
+const REPORT: &str = "hypernode-board.txt";
+/// Where an Imager before 2.0.11 puts the owner's answers, for cloud-init or Raspberry Pi OS. Nothing on our card reads them. The script
+/// `light` has this list too.
+const OLD_FILES: [&str; 3] = ["user-data", "network-config", "firstrun.sh"];
+
+/// The sections of the file, sorted by what became of them.
+#[derive(Debug, Default)]
+struct SectionResults {
+    done: Vec<String>,
+    /// Sections that only Raspberry Pi OS understands.
+    ignored: Vec<String>,
+    /// One line for each section with a mistake.
+    mistakes: Vec<String>,
+    /// The sections with a mistake, as they were written.
+    left: Table,
+}
+
+/// The file with the owner's settings for a new board.
+pub struct Preseed {
+    pub file: PathBuf,
+    /// Whether to only look for mistakes, and change nothing.
+    pub is_dry_run: bool,
+}
+
+impl Preseed {
+    /// Applies the file, and writes the report beside it. Returns the mistakes that were found, or
+    /// `None` if the board is already set up and there is nothing to do.
+    pub fn run(&self) -> Result<Option<Vec<String>>, Failure> {
+        let report = self.file.with_file_name(REPORT);
+        // A card without a report is new, and its owner has to be told that the file is missing.
+        let is_set_up = !self.is_dry_run && file::exists(&report)?;
+        let is_done = is_set_up && !file::exists(&self.file)?;
+        let unread = self.unread_files();
+        if is_done && unread.is_empty() {
+            return Ok(None);
+        }
+        let mut results = if is_done { SectionResults::default() } else { self.apply_file() };
+        results.mistakes.extend(unread);
+        if !self.is_dry_run {
+            let reported = file::replace(&report, self.report(&results).as_bytes(), 0o644);
+            if results.mistakes.is_empty()
+                || !results.done.is_empty()
+                || !results.ignored.is_empty()
+            {
+                // The file is needed to redo the setup after a power cut, so it may be deleted only
+                // when all changes are on disk.
+                rustix::fs::sync();
+                self.retain_sections(&results.left)?;
+            }
+            // On FAT, renames reach the disk only with a sync.
+            rustix::fs::sync();
+            reported?;
+        }
+        Ok(Some(results.mistakes))
+    }
+
+    /// Applies the valid sections of the file, or only validates them in a dry run.
+    fn apply_file(&self) -> SectionResults {
+        match self.sections() {
+            Ok(sections) => apply_sections(sections, !self.is_dry_run),
+            // A syntax error may affect any section, so none is applied.
+            Err(mistake) => SectionResults { mistakes: vec![mistake], ..SectionResults::default() },
+        }
+    }
+
+    /// Reports files with settings that this board does not read, so that the owner does not wait
+    /// for their effect.
+    fn unread_files(&self) -> Vec<String> {
+        let name = self.file.file_name().unwrap_or_default().to_string_lossy();
+        let mut mistakes = Vec::new();
+        // The name that Notepad gives the file, and that Windows shows without its ending.
+        if self.file.with_extension("toml.txt").exists() {
+            mistakes.push(format!("{name}.txt was not read: rename it to {name}"));
+        }
+        let is_there = |old: &&str| self.file.with_file_name(old).exists();
+        let old = OLD_FILES.into_iter().filter(is_there).collect::<Vec<_>>().join(" and ");
+        if !old.is_empty() {
+            mistakes.push(format!(
+                "An older Raspberry Pi Imager has put your answers into {old}, which this board does not read. Write the card \
+                 again with Imager 2.0.11 or later. Or put the answers into {name}, and delete {old}: your passwords may be in there."
+            ));
+        }
+        mistakes
+    }
+
+    /// Reads the file, or says in one line why it cannot be read.
+    fn sections(&self) -> Result<Table, String> {
+        let text =
+            toml_text::read(&self.file, FILE_MAX, "file").map_err(|failure| {
+                match failure.exit() {
+                    Exit::Missing => format!(
+                        "there is no {}; on a card, rpi-preseed.example.toml shows how to write it",
+                        self.file.display()
+                    ),
+                    _ => format!("{}; save it as plain text in UTF-8", failure.message()),
+                }
+            })?;
+        let text = toml_text::repair(&text);
+        text.parse().map_err(|error| toml_text::describe(&text, &error))
+    }
+
+    /// The text of the report, which the owner reads when he puts the card into his computer.
+    fn report(&self, results: &SectionResults) -> String {
+        let name = rustix::system::uname().nodename().to_string_lossy().into_owned();
+        let file = self.file.file_name().unwrap_or_default().to_string_lossy();
+        let accounts = Accounts::new(&Table::new(), true);
+        let login_user = accounts.login_user().filter(|_| Path::new(SSH_FILE).exists());
+        let mut text = match login_user {
+            Some(login_user) => format!(
+                "This board is called {name}. From a computer in the same home: ssh {login_user}@{name}.local\n"
+            ),
+            None => format!(
+                "This board is called {name}. Nobody can log in yet. Write this into {file}, and start the board again:\n\n\
+                 [user]\nname = \"anna\"\n\n[ssh]\nauthorized_keys = [\"the line in ~/.ssh/id_ed25519.pub on your computer\"]\n"
+            ),
+        };
+        let mut list = |title: &str, names: &[String]| {
+            if !names.is_empty() {
+                text += &format!("\n{title}\n  {}\n", names.join("\n  "));
+            }
+        };
+        list("Taken in:", &results.done);
+        list("Means nothing on this board:", &results.ignored);
+        list(&format!("Correct this in {file}, and start the board again:"), &results.mistakes);
+        text
+    }
+
+    /// Leaves only these sections in the file.
+    fn retain_sections(&self, sections: &Table) -> Result<(), Failure> {
+        let failed = |error: io::Error| {
+            file::io_failure("file", format!("{} cannot be deleted", self.file.display()), &error)
+        };
+        let mut before = OpenOptions::new().write(true).open(&self.file).map_err(failed)?;
+        let length = before.metadata().map_err(failed)?.len();
+        if sections.is_empty() {
+            std::fs::remove_file(&self.file).map_err(failed)?;
+        } else {
+            let text =
+                format!("# What this board could not take in; {REPORT} says why.\n{sections}");
+            file::replace(&self.file, text.as_bytes(), 0o600)?;
+        }
+        // A deleted file stays readable on the card until something else takes its place.
+        let zeros = vec![0; usize::try_from(length).unwrap_or_default()];
+        before.write_all(&zeros).and_then(|()| before.sync_all()).map_err(failed)
+    }
+}
+
+/// Validates each section, and applies it if `changes_system` is set.
+fn apply_sections(mut sections: Table, changes_system: bool) -> SectionResults {
+    let mut results = SectionResults::default();
+    let accounts = Accounts::new(&sections, changes_system);
+    // A plain value, which says which version of Imager's format it is. Nothing depends on it.
+    sections.remove("config_version");
+    let mut sections: Vec<(String, Value)> = sections.into_iter().collect();
+    sections.sort_by_key(|(name, _)| section::order(name));
+    for (name, section) in sections {
+        let outcome = section::parse(&name, section.clone(), &accounts).and_then(|parsed| {
+            if let (ParsedSection::Changes(changes), true) = (&parsed, changes_system) {
+                changes.iter().try_for_each(change::Change::apply)?;
+            }
+            Ok(parsed)
+        });
+        match outcome {
+            Ok(ParsedSection::Changes(_)) => results.done.push(name),
+            Ok(ParsedSection::Ignored) => results.ignored.push(name),
+            Err(why) => {
+                results.mistakes.push(format!("[{name}] {why}"));
+                results.left.insert(name, section);
+            }
+        }
+    }
+    results
+}

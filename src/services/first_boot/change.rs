@@ -1,0 +1,73 @@
+//! Changes to the system. Each is safe to repeat after a power cut.
+
+use std::ffi::OsStr;
+use std::io::{self, Seek, Write};
+use std::path::PathBuf;
+use std::process::{Command, Output};
+
+use crate::base::input::file;
+use crate::shell::disk::directory;
+
+/// A file to write or a command to run.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Change {
+    /// A file with this text and these rights. One that is there is replaced.
+    File { path: PathBuf, text: String, mode: u32 },
+    /// A command and its standard input. Secrets belong in the input, since all users can see
+    /// arguments.
+    Command { words: Vec<String>, input: String },
+}
+
+impl Change {
+    /// A file that all may read.
+    pub fn file(path: &str, text: String) -> Change {
+        Change::File { path: path.into(), text, mode: 0o644 }
+    }
+
+    /// A command with empty standard input.
+    pub fn command(words: &[&str]) -> Change {
+        Change::with_input(words, String::new())
+    }
+
+    /// A command that gets `input` on standard input.
+    pub fn with_input(words: &[&str], input: String) -> Change {
+        Change::Command { words: words.iter().map(|word| (*word).to_owned()).collect(), input }
+    }
+
+    /// Writes the file or runs the command.
+    pub fn apply(&self) -> Result<(), String> {
+        match self {
+            Change::File { path, text, mode } => {
+                let folder = directory::folder_of(path);
+                directory::make(folder)
+                    .map_err(|error| format!("{} cannot be made: {error}", folder.display()))?;
+                let written = file::replace(path, text.as_bytes(), *mode);
+                written.map_err(|failure| failure.message().to_owned())
+            }
+            Change::Command { words, input } => run(words, input),
+        }
+    }
+}
+
+fn run(words: &[String], input: &str) -> Result<(), String> {
+    let (program, arguments) = words.split_first().expect("a command has a name");
+    let output = output_of(program, arguments, input)
+        .map_err(|error| format!("{program} cannot be run: {error}"))?;
+    if output.status.success() {
+        return Ok(());
+    }
+    let said = String::from_utf8_lossy(&output.stderr);
+    Err(format!("{program} failed: {}", said.lines().next().unwrap_or("it does not say why")))
+}
+
+/// Runs a program that reads `input`, and waits for its end.
+pub fn output_of(
+    program: impl AsRef<OsStr>,
+    arguments: &[String],
+    input: &str,
+) -> io::Result<Output> {
+    let mut file = tempfile::tempfile()?;
+    file.write_all(input.as_bytes())?;
+    file.rewind()?;
+    Command::new(program).args(arguments).stdin(file).output()
+}

@@ -1,0 +1,113 @@
+//! Installs new versions of hypernode from publishers whom the machine's owner trusts
+//! (`docs/internals/boards.md`).
+//!
+//! A release is a directory with packages for boards, `release.toml`, which describes them, and signatures of that file. Any web
+//! server, disk or USB stick can hold it, because nothing about the place is trusted. What counts is that most of the publishers
+//! whose keys are in the settings have signed. So we read in this order, and each step trusts only what the step before has
+//! proven: the signatures, then the description, then the package, whose size and hash the description gives.
+//!
+//! An unattended board installs a release (`apply`) when it is its turn among the members (`turn`),
+//! and keeps it only if the node is healthy with it (`trial`).
+//!
+//! May import: no other service.
+
+use std::path::{Path, PathBuf};
+
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::file;
+use crate::shell::disk::sign_state_file::page;
+use crate::shell::disk::store;
+use crate::shell::host::clock::SystemClock;
+use machine::Machine;
+use memory::Memory;
+use release::{Package, Release};
+use settings::{Policy, Settings};
+use source::Source;
+
+pub(crate) mod apply;
+pub(crate) mod install;
+mod machine;
+pub(crate) mod memory;
+mod package;
+pub mod release;
+pub mod settings;
+pub(crate) mod source;
+pub(crate) mod status;
+mod system;
+pub(crate) mod trial;
+mod turn;
+pub mod version;
+
+/// What the owner of this machine should know about updates, one sentence for each thing.
+pub fn news() -> Vec<String> {
+    let Ok(Memory { waiting, rejected, .. }) = Memory::read() else { return Vec::new() };
+    let is_asked = Settings::read(None).is_ok_and(|settings| settings.policy == Policy::Notify);
+    let waiting = waiting.and_then(|waiting| waiting.version).filter(|_| is_asked);
+    let waiting = waiting.map(|version| {
+        format!("hypernode {version} is there. To install it: sudo hypernode update apply")
+    });
+    let rejected = rejected.map(|rejected| {
+        let (version, why) = (rejected.version, rejected.why);
+        format!("hypernode {version} did not work here, and the version before runs again: {why}.")
+    });
+    waiting.into_iter().chain(rejected).collect()
+}
+
+/// A release that the publishers have signed, and where its packages are.
+pub struct VerifiedRelease {
+    pub release: Release,
+    /// The description and its signatures, as they came.
+    texts: [String; 2],
+    source: Source,
+    pub machine: Machine,
+    settings: Settings,
+}
+
+impl VerifiedRelease {
+    pub(crate) fn fetch(
+        settings: &Settings,
+        source: Option<Source>,
+    ) -> Result<VerifiedRelease, Failure> {
+        let source = source.unwrap_or_else(|| settings.source.clone());
+        let text = source.text(release::FILE, release::FILE_MAX)?;
+        let signatures = source.text(release::SIGNATURES, release::SIGNATURES_MAX)?;
+        let release = Release::read(&text, &signatures, &settings.keys).map_err(refused)?;
+        let formats = [page::FORMAT, store::FORMAT];
+        let (now, installed) =
+            (SystemClock::start().now().wall, Memory::read().unwrap_or_default().sequence);
+        let machine = Machine::local(settings.channel.clone(), formats, now, installed);
+        let settings = settings.clone();
+        Ok(VerifiedRelease { release, texts: [text, signatures], source, machine, settings })
+    }
+
+    /// The package for this machine, if the release is newer than this program.
+    pub fn package(&self) -> Result<Option<&Package>, Failure> {
+        self.machine.package(&self.release).map_err(refused)
+    }
+
+    /// Copies the release into `dir`. Returns the path of its package, if the release is newer.
+    pub fn download(&self, dir: &Path) -> Result<Option<PathBuf>, Failure> {
+        let wanted = self.package();
+        let path = match &wanted {
+            Ok(Some(package)) => Some(package::download(package, &self.source, dir)?),
+            Ok(None) | Err(_) => None,
+        };
+        // The description is saved even for a refused release, so that `update status` can give the
+        // reason.
+        for (name, text) in [release::FILE, release::SIGNATURES].iter().zip(&self.texts) {
+            file::replace(&dir.join(name), text.as_bytes(), 0o644)?;
+        }
+        wanted.map(|_| path)
+    }
+
+    /// The message for a release that is not newer than this program.
+    pub fn nothing_newer(&self) -> String {
+        format!("this is hypernode {}, and there is no newer version", self.machine.version)
+    }
+}
+
+/// Converts the reason for refusing a release into a failure.
+fn refused(why: release::Refusal) -> Failure {
+    Failure::new(Exit::Failed, why.code(), why.to_string()).action(why.action())
+}

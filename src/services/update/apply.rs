@@ -1,0 +1,107 @@
+//! Decides whether to install a release now, and starts or resumes its trial.
+
+use std::path::Path;
+
+use super::memory::{self, Memory, Rejected, Waiting};
+use super::settings::{self, Policy, Settings};
+use super::source::Source;
+use super::trial::{CHECKS_MAX, Health};
+use super::{VerifiedRelease, install, system, turn};
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::text::duration::words;
+use crate::base::text::output::note;
+
+/// Installs a newer release if it is due, or resumes a trial. Returns the result in words.
+pub fn run(
+    config: Option<&Path>,
+    source: Option<Source>,
+    unattended: bool,
+) -> Result<String, Failure> {
+    let _lock = memory::lock()?;
+    let mut memory = Memory::read().or_else(|failure| match failure.exit() {
+        Exit::Damaged => {
+            note(failure.line());
+            Ok(install::recover_state())
+        }
+        _ => Err(failure),
+    })?;
+    let settings = Settings::read(config);
+    // A trial goes on whatever has become of the settings.
+    let trial = settings.as_ref().map_or(settings::TRIAL, |settings| settings.trial);
+    if memory.trial.is_none() {
+        install::clean_up();
+        let found = VerifiedRelease::fetch(&settings?, source)?;
+        let version = found.release.version;
+        let is_there = system::installed_version().is_some_and(|it| it >= version);
+        if found.package()?.is_none() || is_there {
+            return Ok(found.nothing_newer());
+        }
+        let why = if unattended { reason_to_postpone(&found, &mut memory) } else { None };
+        if let Some(why) = why {
+            memory.write()?;
+            return Ok(format!("hypernode {version} is not installed now: {why}"));
+        }
+        if !unattended {
+            let minutes = words(u64::try_from(trial.as_millis()).unwrap_or(u64::MAX));
+            note(format_args!(
+                "the node is watched with the new version, for {minutes} at most, and for as long again if the old one has to come back; after Ctrl-C the board goes on with that in the background"
+            ));
+        }
+        install::begin(&found, &mut memory).inspect_err(|failure| {
+            if let Some(waiting) = &mut memory.waiting {
+                waiting.set_reason(failure.message());
+                // Only `update status` shows the reason, so a failed write can be ignored.
+                let _ = memory.write();
+            }
+        })?;
+    }
+    install::run_trial(memory, trial / CHECKS_MAX)
+}
+
+/// Returns why an unattended update must still wait, if it must, and counts this run of the timer.
+fn reason_to_postpone(found: &VerifiedRelease, memory: &mut Memory) -> Option<String> {
+    let (release, settings) = (&found.release, &found.settings);
+    let rejected = memory.rejected.as_ref().filter(|it| release.sequence <= it.sequence);
+    if let Some(Rejected { why, .. }) = rejected {
+        return Some(format!("this board has rejected it: {why}"));
+    }
+    let is_paused = memory.paused;
+    let waiting = memory.waiting.get_or_insert_default();
+    waiting.reset_if_newer(release);
+    let why = match settings.policy {
+        Policy::Off => Some("policy is \"off\"".to_owned()),
+        Policy::Notify => {
+            Some("policy is \"notify\"; to install it: sudo hypernode update apply".to_owned())
+        }
+        Policy::Auto if is_paused => {
+            Some("updates are paused, until `sudo hypernode update resume`".to_owned())
+        }
+        Policy::Auto => check_turn(found, waiting).or_else(|| {
+            let window = settings.window.as_ref()?;
+            let is_open = system::time_of_day().is_ok_and(|now| window.has(&now));
+            (!is_open).then(|| "the time of day is not in the window of the settings".to_owned())
+        }),
+    };
+    waiting.set_reason(why.as_deref().unwrap_or("its turn has come"));
+    why
+}
+
+/// Why it is not this node's turn, if so. While a node is not healthy, nobody could tell whether an update has harmed it. But perhaps
+/// it needs just this update, so it waits for a day and no longer.
+fn check_turn(found: &VerifiedRelease, waiting: &mut Waiting) -> Option<String> {
+    let health = system::health(&system::status(), found.machine.version, false);
+    let members = if health == Health::Healthy { system::members() } else { None };
+    let Some(members) = members else {
+        waiting.unwell += 1;
+        let message = "the node is not healthy: `hypernode status` says what it lacks";
+        return (waiting.unwell <= turn::RUNS_PER_DAY).then(|| message.to_owned());
+    };
+    waiting.unwell = 0;
+    turn::reason_to_wait(waiting, &found.release, &members)
+}
+
+pub(crate) fn set_paused(paused: bool) -> Result<(), Failure> {
+    let _lock = memory::lock()?;
+    Memory { paused, ..Memory::read()? }.write()
+}

@@ -1,0 +1,216 @@
+//! Installs a new version, tests it, and rolls it back if needed. `trial` decides each step, and
+//! this file carries it out.
+//!
+//! Everything that is needed to finish or to take back an update is in one directory before anything is installed: the new
+//! package, a package of the version that runs, and a copy of this program. The timer starts that copy as long as it is there. So
+//! the old version judges the new one, also after a power cut, and even if the new one cannot start.
+
+use std::fs;
+use std::time::Duration;
+
+use super::memory::{self, Memory, Rejected, Waiting};
+use super::trial::{Step, Trial, TrialResult};
+use super::version::Version;
+use super::{VerifiedRelease, package, system};
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::file::unwritable;
+use crate::base::text::output::note;
+
+/// The package of the new version, that of the version before, and a copy of the program before.
+const NEW_PACKAGE: &str = "new.deb";
+const OLD_PACKAGE: &str = "before.deb";
+const OLD_PROGRAM: &str = "hypernode";
+/// After so many trials without a clear result a release is rejected.
+const TRIES_MAX: u32 = 3;
+/// The time between two attempts of a manual rollback.
+const RETRY_DELAY: Duration = Duration::from_secs(10);
+
+/// Deletes what a power cut has left of an update that is over. Above all the copy of the old program, which the timer would start for ever.
+pub fn clean_up() {
+    memory::delete_files_except(&[OLD_PACKAGE]);
+}
+
+/// Rebuilds the state after its file was damaged. If files of a trial exist, its progress is
+/// unknown, so the previous version is restored. The release can be tried again later.
+pub fn recover_state() -> Memory {
+    let before = system::version_of(&memory::path(OLD_PACKAGE)).ok();
+    let before = before.filter(|_| memory::path(OLD_PROGRAM).exists());
+    let trial = before.map(|before| {
+        let now = system::installed_version().unwrap_or(before);
+        let mut trial = Trial::new(0, now, before, false);
+        trial.go_back("the memory of the update was damaged".to_owned());
+        trial
+    });
+    Memory { trial, ..Memory::default() }
+}
+
+/// Prepares everything that is needed to install a release and to take it back.
+pub fn begin(found: &VerifiedRelease, memory: &mut Memory) -> Result<(), Failure> {
+    let (sequence, version) = (found.release.sequence, found.release.version);
+    let failed = |why: String| {
+        let message = format!("hypernode {version} is not installed: {why}");
+        Failure::new(Exit::Failed, "update_refused", message).action("nothing was changed")
+    };
+    let Some(package) = found.package()? else { return Err(failed("it is not newer".to_owned())) };
+    let path = package::download(package, &found.source, &memory::path(""))?;
+    let new = memory::path(NEW_PACKAGE);
+    let file = |error| unwritable(&new, &error);
+    fs::rename(path, &new).map_err(file)?;
+    if let Some(why) = system::find_defect(&new, version).map_err(failed)? {
+        memory.rejected = Some(Rejected { sequence, version, why: why.clone() });
+        memory.waiting = None;
+        memory.write()?;
+        return Err(failed(why));
+    }
+    // The package of the version before is about to be overwritten, so `rollback` must not use it.
+    memory.replaced_by = None;
+    memory.write()?;
+    system::repack_installed(&memory::path(OLD_PACKAGE)).map_err(failed)?;
+    let program = fs::read("/proc/self/exe").map_err(file)?;
+    memory::write_file(OLD_PROGRAM, 0o755, &program)?;
+    let needs_others = system::has_connected_member(&system::status());
+    let before = system::installed_version().unwrap_or(found.machine.version);
+    memory.trial = Some(Trial::new(sequence, version, before, needs_others));
+    memory.replaced_by = Some(version);
+    memory.write()
+}
+
+/// Runs the current trial to its end, saving the state after each step. Returns the result in
+/// words.
+pub fn run_trial(mut memory: Memory, every: Duration) -> Result<String, Failure> {
+    loop {
+        let trial = memory.trial.as_mut().expect("a trial has begun");
+        let installed = system::installed_version();
+        if installed.is_some_and(|it| it != trial.version && it != trial.before) {
+            return conclude(memory, TrialResult::Superseded);
+        }
+        match trial.step {
+            Step::GoBack => install(trial, every),
+            Step::Install => {
+                trial.count_install_attempt();
+                save_or_warn(&memory);
+                if let Some(trial) = &mut memory.trial {
+                    install(trial, every);
+                }
+            }
+            Step::Watch | Step::Compare => {
+                pause(every);
+                if let Some(result) = check_health(trial, every) {
+                    return conclude(memory, result);
+                }
+            }
+        }
+        save_or_warn(&memory);
+    }
+}
+
+/// Saves the state, and only logs an error: a trial must go on when the disk is full.
+fn save_or_warn(memory: &Memory) {
+    if let Err(failure) = memory.write() {
+        note(failure.line());
+    }
+}
+
+/// Installs the new version, or the one from before. After an error there is nothing better to do than to try again: another program
+/// may be installing something just now.
+fn install(trial: &mut Trial, every: Duration) {
+    let (package, version) = match trial.step {
+        Step::Install | Step::Watch => (NEW_PACKAGE, trial.version),
+        Step::GoBack | Step::Compare => (OLD_PACKAGE, trial.before),
+    };
+    let why = trial.why.as_ref().map(|why| format!(" again: {why}")).unwrap_or_default();
+    note(format_args!("installing hypernode {version}{why}"));
+    match system::install(&memory::path(package)) {
+        Ok(()) => trial.mark_installed(),
+        Err(why) => {
+            note(format_args!("it could not be installed, and is tried again: {why}"));
+            pause(every);
+        }
+    }
+}
+
+fn check_health(trial: &mut Trial, every: Duration) -> Option<TrialResult> {
+    let due = if trial.step == Step::Watch { trial.version } else { trial.before };
+    let status = system::status();
+    let uptime_ms = status["uptime_ms"].as_u64().unwrap_or_default();
+    let every_ms = u64::try_from(every.as_millis()).unwrap_or(u64::MAX);
+    trial.record_check(system::health(&status, due, trial.needs_others), uptime_ms, every_ms)
+}
+
+fn pause(time: Duration) {
+    smol::block_on(smol::Timer::after(time));
+}
+
+/// Records the result of a trial, deletes its files, and returns the result in words.
+fn conclude(mut memory: Memory, result: TrialResult) -> Result<String, Failure> {
+    let Trial { sequence, version, .. } = memory.trial.take().expect("a trial has begun");
+    let waiting = memory.waiting.take().unwrap_or_default();
+    // If the node was not healthy before either, the trial says nothing about the release.
+    let tries = waiting.tries + u32::from(waiting.unwell == 0);
+    let outcome = match result {
+        TrialResult::Good => {
+            memory.sequence = sequence;
+            memory.rejected = memory.rejected.filter(|it| it.version != version);
+            Ok(format!("hypernode {version} is installed, and the node is healthy"))
+        }
+        TrialResult::Superseded => Ok("another version was installed in the meantime".to_owned()),
+        TrialResult::Inconclusive(why) if tries < TRIES_MAX => {
+            memory.waiting = Some(Waiting { tries, looks: 0, unwell: 0, ..waiting });
+            let message =
+                format!("hypernode {version} was taken back: {why}. The cause may be another one");
+            Err(Failure::new(Exit::Later, "update_unknown", message)
+                .action("it is tried again later; `hypernode status` says what the node lacks"))
+        }
+        TrialResult::Bad(why) | TrialResult::Inconclusive(why) => {
+            let message = format!("hypernode {version} was taken back: {why}");
+            memory.rejected = Some(Rejected { sequence, version, why });
+            Err(Failure::new(Exit::Failed, "release_rejected", message).action(
+                "tell its publishers. It is not tried again, unless you say it: sudo hypernode update apply",
+            ))
+        }
+    };
+    memory.write()?;
+    clean_up();
+    outcome
+}
+
+/// Reinstalls the version from before the last update at the owner's request, and returns that
+/// version.
+pub fn roll_back() -> Result<Version, Failure> {
+    let _lock = memory::lock()?;
+    let mut memory = Memory::read()?;
+    let now = system::installed_version();
+    let before = system::version_of(&memory::path(OLD_PACKAGE)).ok();
+    // A package that is left from an earlier update may be too old to read what was written since.
+    let before = before.filter(|_| memory.trial.is_some() || now == memory.replaced_by);
+    let Some(before) = before else {
+        let message = "the version before the installed one is not kept here";
+        return Err(Failure::new(Exit::Missing, "no_version_before", message)
+            .action("install the package that you want with `apt install`"));
+    };
+    if before < Version::FIRST_WITH_SWITCH && system::status()["switch"]["height"].is_u64() {
+        note(format_args!(
+            "warning: the network has switched to the rules of version 0.3, so with {before} this node takes no part until it is updated again"
+        ));
+    }
+    let why = "you went back with `update rollback`";
+    // By hand a release can be installed that was rejected before.
+    let rejected = memory.rejected.as_ref().filter(|it| Some(it.version) == now);
+    let sequence = rejected.map_or(memory.sequence, |it| it.sequence.max(memory.sequence));
+    let mut trial = memory.trial.take().unwrap_or_else(|| {
+        Trial::new(sequence, now.unwrap_or(Version::of_this_program()), before, false)
+    });
+    trial.go_back(why.to_owned());
+    let Trial { sequence, version, .. } = trial;
+    memory.rejected = Some(Rejected { sequence, version, why: why.to_owned() });
+    (memory.trial, memory.waiting) = (Some(trial.clone()), None);
+    memory.write()?;
+    while trial.step == Step::GoBack {
+        install(&mut trial, RETRY_DELAY);
+    }
+    memory.trial = None;
+    memory.write()?;
+    memory::delete_files_except(&[]);
+    Ok(before)
+}

@@ -1,0 +1,118 @@
+//! Whether a release is for this machine: newer, in time, for its processor, and with a way back.
+
+use hypernode_core::types::clock::Timestamp;
+use time::OffsetDateTime;
+
+use super::release::{Package, Refusal, Release};
+use super::version::Version;
+use crate::base::text::date::date_time;
+
+/// The facts about this machine that decide whether it can install a release.
+#[derive(Debug)]
+pub struct Machine {
+    /// The version of the running program.
+    pub version: Version,
+    architecture: &'static str,
+    channel: String,
+    /// The newest formats of the sign state and of the database that this program reads.
+    formats: [u32; 2],
+    /// The current time, which may be wrong. A board without a battery starts in the past, so no
+    /// release has expired for it and it still gets updates.
+    now: OffsetDateTime,
+    /// The highest sequence that was installed here.
+    sequence: u64,
+}
+
+impl Machine {
+    /// Describes the machine on which this program runs.
+    pub fn local(channel: String, formats: [u32; 2], now: Timestamp, sequence: u64) -> Machine {
+        Machine {
+            version: Version::of_this_program(),
+            architecture: architecture(),
+            channel,
+            formats,
+            now: date_time(now),
+            sequence,
+        }
+    }
+
+    /// The package of a release for this machine; `None` if the release is not newer.
+    pub fn package<'a>(&self, release: &'a Release) -> Result<Option<&'a Package>, Refusal> {
+        if release.channel != self.channel {
+            let (theirs, ours) = (release.channel.clone(), self.channel.clone());
+            return Err(Refusal::OtherChannel { theirs, ours });
+        }
+        // Expiry is checked even for our own version, or a stale mirror would look like "there is
+        // nothing newer".
+        if release.is_expired(self.now) {
+            return Err(Refusal::Expired(release.expires));
+        }
+        if release.sequence < self.sequence {
+            return Err(Refusal::Older { theirs: release.sequence, ours: self.sequence });
+        }
+        if release.version <= self.version {
+            return Ok(None);
+        }
+        if self.version < release.oldest {
+            return Err(Refusal::TooNew { oldest: release.oldest, ours: self.version });
+        }
+        let written =
+            [("sign state", release.sign_state_format), ("database", release.database_format)];
+        for ((of, theirs), ours) in written.into_iter().zip(self.formats) {
+            if theirs > ours {
+                return Err(Refusal::Format { of, theirs, ours });
+            }
+        }
+        let mut packages = release.packages.iter();
+        let package = packages.find(|package| package.architecture == self.architecture);
+        package.map(Some).ok_or(Refusal::NoPackage(self.architecture))
+    }
+}
+
+/// What Debian calls the processor that this program is made for.
+fn architecture() -> &'static str {
+    match std::env::consts::ARCH {
+        "aarch64" => "arm64",
+        "arm" => "armhf",
+        "x86_64" => "amd64",
+        // Debian and Rust agree on riscv64.
+        other => other,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn release() -> Release {
+        let text = format!(
+            r#"product = "hypernode"
+channel = "stable"
+sequence = 7
+version = "99.0.0"
+oldest = "0.1.0"
+expires = 2027-01-01
+urgency = "security"
+sign_state_format = 1
+
+[[packages]]
+architecture = "{}"
+file = "hypernode.deb"
+size = 1
+blake2b = """#,
+            architecture()
+        );
+        Release::parse(&text).expect("a release")
+    }
+
+    #[test]
+    fn board_whose_clock_has_stopped_takes_an_update_and_one_that_is_shown_an_old_release_does_not()
+    {
+        let day: u64 = 24 * 3_600_000;
+        let now = |days| Machine::local("stable".to_owned(), [1, 1], Timestamp(days * day), 0);
+        // Without a battery a clock starts in 1970.
+        assert!(matches!(now(0).package(&release()), Ok(Some(_))));
+        assert!(matches!(now(20_819).package(&release()), Ok(Some(_))), "its last day");
+        assert!(matches!(now(20_820).package(&release()), Err(Refusal::Expired(_))));
+    }
+}

@@ -1,0 +1,154 @@
+//! The updater's persistent state: one small file that belongs to root and is replaced atomically.
+//!
+//! Everybody may read it, so that `update status` needs no `sudo`.
+
+use std::io::ErrorKind;
+use std::path::{Path, PathBuf};
+
+use serde::{Deserialize, Serialize};
+
+use super::release::Release;
+use super::trial::Trial;
+use super::version::Version;
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::file::{self, io_failure};
+use crate::shell::disk::directory::{Lock, LockError};
+
+/// The updater's directory, which only root may write.
+const DIRECTORY: &str = "/var/lib/hypernode-update";
+const FILE: &str = "memory.toml";
+const LOCK: &str = "lock";
+const FILE_MAX: u64 = 64 * 1024;
+
+/// The state that the updater keeps between runs.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Memory {
+    /// The highest sequence of a release that was installed here and found good. Older ones are never taken.
+    pub sequence: u64,
+    /// The owner wants no updates for now.
+    pub paused: bool,
+    /// The newest release that did not work here.
+    pub rejected: Option<Rejected>,
+    /// The version that the last update installed. The package kept for a rollback is valid only
+    /// while this version is installed.
+    pub replaced_by: Option<Version>,
+    /// A release that waits for its turn.
+    pub waiting: Option<Waiting>,
+    /// The release that is being installed or tested.
+    pub trial: Option<Trial>,
+}
+
+/// A release that failed its checks or was rolled back.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Rejected {
+    pub sequence: u64,
+    pub version: Version,
+    pub why: String,
+}
+
+/// A release that is not installed yet.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Waiting {
+    pub sequence: u64,
+    pub version: Option<Version>,
+    /// How many runs of the timer have seen this release while the node was healthy.
+    pub looks: u32,
+    /// How many consecutive runs have found enough other members running the release.
+    pub ahead: u32,
+    /// How many consecutive runs have found the node unhealthy.
+    pub unwell: u32,
+    /// How many trials of the release were inconclusive.
+    pub tries: u32,
+    /// Why the release is waiting, for `update status`.
+    pub why: String,
+}
+
+impl Waiting {
+    /// Resets the counters if `release` is newer than the one that is waiting.
+    pub fn reset_if_newer(&mut self, release: &Release) {
+        if release.sequence > self.sequence {
+            let version = Some(release.version);
+            *self = Waiting { sequence: release.sequence, version, ..Waiting::default() };
+        }
+    }
+
+    /// Records why the release waits. The text is partly untrusted, so it is sanitised and
+    /// truncated.
+    pub fn set_reason(&mut self, why: &str) {
+        self.why = why.chars().filter(|letter| !letter.is_control()).take(200).collect();
+    }
+}
+
+impl Memory {
+    /// Reads the file. Without one the memory is empty.
+    pub fn read() -> Result<Memory, Failure> {
+        let path = path(FILE);
+        let damaged = |why: &str| {
+            let message = format!("{} is damaged: {why}", path.display());
+            Failure::new(Exit::Damaged, "update_memory", message)
+                .action("`sudo hypernode update apply` repairs it. It may go back to the version before, or install a new one")
+        };
+        match file::read(&path, FILE_MAX, "the memory of updates") {
+            Ok(text) if text.trim().is_empty() => Err(damaged("it is empty")),
+            Ok(text) => toml::from_str(&text).map_err(|error| damaged(error.message())),
+            Err(failure) => match failure.exit() {
+                Exit::Missing => Ok(Memory::default()),
+                // The file is too long, or is not text.
+                Exit::Configuration => Err(damaged(failure.message())),
+                _ => Err(failure),
+            },
+        }
+    }
+
+    /// Writes the state to disk, durably.
+    pub fn write(&self) -> Result<(), Failure> {
+        let text = toml::to_string(self).expect("plain data");
+        write_file(FILE, 0o644, text.as_bytes())
+    }
+}
+
+/// The path of a file in the updater's directory.
+pub fn path(name: &str) -> PathBuf {
+    Path::new(DIRECTORY).join(name)
+}
+
+/// Atomically writes a file in the updater's directory.
+pub fn write_file(name: &str, mode: u32, bytes: &[u8]) -> Result<(), Failure> {
+    file::replace(&path(name), bytes, mode)
+}
+
+/// Deletes all files in the updater's directory except the state, the lock and `kept`.
+pub fn delete_files_except(kept: &[&str]) {
+    let files = std::fs::read_dir(DIRECTORY).into_iter().flatten().flatten();
+    for file in files {
+        let name = file.file_name();
+        let is_kept = [FILE, LOCK].iter().chain(kept).any(|kept| name == *kept);
+        // A file that cannot be deleted harms nobody.
+        let _ = match file.path().is_dir() {
+            _ if is_kept => Ok(()),
+            true => std::fs::remove_dir_all(file.path()),
+            false => std::fs::remove_file(file.path()),
+        };
+    }
+}
+
+/// Makes the directory, and keeps other updates out until dropped.
+pub fn lock() -> Result<Lock, Failure> {
+    let denied = |error: &std::io::Error| match error.kind() {
+        ErrorKind::PermissionDenied => {
+            Failure::new(Exit::Permission, "permission", "only root installs programs")
+                .action("run it with sudo")
+        }
+        _ => io_failure("file", format!("{DIRECTORY} cannot be used"), error),
+    };
+    std::fs::create_dir_all(DIRECTORY).map_err(|error| denied(&error))?;
+    Lock::acquire(&path(LOCK)).map_err(|error| match error {
+        LockError::Io(error) => denied(&error),
+        LockError::Held { .. } => {
+            Failure::new(Exit::Later, "update_runs", "an update is going on already")
+                .action("`hypernode update status` shows how far it is; to interrupt it: sudo systemctl stop hypernode-update")
+        }
+    })
+}

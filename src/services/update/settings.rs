@@ -1,0 +1,205 @@
+//! Whose releases are trusted, and where they are.
+//!
+//! These settings are not in the configuration of the node, because what is installed runs as root, and the directory of that
+//! configuration belongs to the node's user. Somebody who has taken over a node must not be able to name himself as a publisher.
+
+use std::path::Path;
+use std::time::Duration;
+
+use minisign_verify::PublicKey;
+use serde::{Deserialize, Serialize};
+
+use super::source::Source;
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::toml_text;
+use crate::base::text::duration;
+use crate::base::text::number::whole;
+
+/// How long a trial lasts if the settings do not say it.
+pub const TRIAL: Duration = Duration::from_secs(30 * 60);
+/// The shortest trial that the settings accept.
+const TRIAL_MIN: Duration = Duration::from_secs(1);
+/// The default path of the updater's settings.
+pub const FILE: &str = "/etc/hypernode-update.toml";
+const FILE_MAX: u64 = 64 * 1024;
+const DAY_MINUTES: u64 = 24 * 60;
+/// The most publisher keys that the settings may list.
+const KEYS_MAX: usize = 16;
+/// How many leading characters of a minisign key hold its algorithm and id.
+const KEY_ID_CHARS: usize = 14;
+const EXAMPLE: &str = "the manual shows the file, below \"Updates\"";
+
+/// The validated settings of the updater.
+#[derive(Debug, Clone)]
+pub struct Settings {
+    pub source: Source,
+    /// The publishers' public keys. No key appears twice.
+    pub keys: Vec<PublicKey>,
+    pub channel: String,
+    pub policy: Policy,
+    /// When updates may begin; at any time if there is none.
+    pub window: Option<Window>,
+    /// How long the node may take to get healthy with a new version.
+    pub trial: Duration,
+}
+
+/// How the board treats a new version when nobody gives a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Policy {
+    /// Install a new version when it is this node's turn.
+    Auto,
+    /// Only announce a new version.
+    Notify,
+    Off,
+}
+
+/// A part of the day, by the clock on the wall: `02:00-05:00`. It may go over midnight.
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(try_from = "String")]
+pub struct Window {
+    /// The start of the window as `HHMM`, which never equals `until`.
+    from: String,
+    until: String,
+}
+
+#[derive(Deserialize)]
+#[serde(deny_unknown_fields)]
+struct RawSettings {
+    source: Source,
+    keys: Vec<String>,
+    #[serde(default = "stable")]
+    channel: String,
+    #[serde(default = "auto")]
+    policy: Policy,
+    window: Option<Window>,
+    trial: Option<String>,
+}
+
+fn stable() -> String {
+    "stable".to_owned()
+}
+
+fn auto() -> Policy {
+    Policy::Auto
+}
+
+impl TryFrom<String> for Window {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Window, String> {
+        let minute = |text: &str| {
+            let (hours, minutes) =
+                text.trim().split_once([':', '.']).unwrap_or((text.trim(), "00"));
+            let (hours, minutes) =
+                (whole(hours).ok()?, whole(minutes).ok().filter(|_| minutes.len() == 2)?);
+            (hours < 24 && minutes < 60 || (hours, minutes) == (24, 0))
+                .then(|| hours % 24 * 60 + minutes)
+        };
+        let parts = text.split_once(['-', '–', '—']).or_else(|| text.split_once(" to "));
+        let window = parts.and_then(|(from, until)| Some((minute(from)?, minute(until)?)));
+        let window = window.filter(|(from, until)| from != until);
+        let (from, until) = window.ok_or(format!("{text:?} is no window such as 02:00-05:00"))?;
+        // The timer comes up to a minute after each quarter of an hour.
+        if from.next_multiple_of(15) >= from + (until + DAY_MINUTES - from) % DAY_MINUTES {
+            return Err(format!(
+                "the window {text:?} would never open: updates begin only at a full quarter of an hour"
+            ));
+        }
+        let digits = |minute: u64| format!("{:02}{:02}", minute / 60, minute % 60);
+        Ok(Window { from: digits(from), until: digits(until) })
+    }
+}
+
+impl Window {
+    /// Whether a time such as `0215` lies in the window.
+    pub fn has(&self, now: &str) -> bool {
+        let (from, until) = (self.from.as_str(), self.until.as_str());
+        match from <= until {
+            true => from <= now && now < until,
+            false => from <= now || now < until,
+        }
+    }
+}
+
+impl Settings {
+    /// Reads the settings from `path`, or from [`FILE`] by default.
+    pub fn read(path: Option<&Path>) -> Result<Settings, Failure> {
+        let path = path.unwrap_or(Path::new(FILE));
+        let text = toml_text::read(path, FILE_MAX, "settings").map_err(|failure| match failure
+            .exit()
+        {
+            Exit::Missing => {
+                let name = path.display();
+                let message = format!("there is no {name}, so no publisher of updates is trusted");
+                Failure::new(Exit::Missing, "file_missing", message).action(EXAMPLE)
+            }
+            // Do not advise `chown`: whoever owns this file can choose what is installed as root.
+            Exit::Permission => failure.action(format!("sudo chmod 644 {}", path.display())),
+            _ => failure,
+        })?;
+        Settings::parse(&text).map_err(|why| {
+            let message = format!("{}: {why}", path.display());
+            Failure::new(Exit::Configuration, "configuration", message).action(EXAMPLE)
+        })
+    }
+
+    /// Parses the text of a settings file, or describes the mistake in it.
+    pub fn parse(text: &str) -> Result<Settings, String> {
+        let written: RawSettings =
+            toml::from_str(text).map_err(|error| toml_text::describe(text, &error))?;
+        let RawSettings { source, keys, channel, policy, window, trial } = written;
+        let trial = trial.map_or(Ok(TRIAL), |trial| duration::parse(&trial));
+        let trial = trial.map_err(|why| format!("trial: {why}"))?;
+        if trial < TRIAL_MIN {
+            return Err("trial: the node needs some time to start".to_owned());
+        }
+        if keys.is_empty() || keys.len() > KEYS_MAX {
+            return Err(format!("keys: expected 1 to {KEYS_MAX} keys"));
+        }
+        let parse = |key: &String| {
+            PublicKey::from_base64(key.trim()).map_err(|_| {
+                format!("keys: {key:?} is no public key of minisign, such as RWQf6LRC…")
+            })
+        };
+        let parsed: Vec<PublicKey> = keys.iter().map(parse).collect::<Result<_, String>>()?;
+        // With a duplicate key, one signature would count twice. Keys are compared without their
+        // ids.
+        let key = |at: usize| keys[at].trim().get(KEY_ID_CHARS..);
+        if let Some(twice) = (1..keys.len()).find(|at| (0..*at).any(|it| key(it) == key(*at))) {
+            return Err(format!("keys: {} stands there twice", keys[twice]));
+        }
+        Ok(Settings { source, keys: parsed, channel, policy, window, trial })
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn window_is_a_part_of_the_day_and_may_go_over_midnight() {
+        let window = |text: &str| Window::try_from(text.to_owned());
+        let night = window("02:00-05:30").expect("a window");
+        assert_eq!(
+            ["0159", "0200", "0529", "0530"].map(|now| night.has(now)),
+            [false, true, true, false]
+        );
+        let late = window("23:00-01:00").expect("a window");
+        assert_eq!(
+            ["2259", "2300", "0059", "0100"].map(|now| late.has(now)),
+            [false, true, true, false]
+        );
+        for typed in ["2:00-5:00", "02:00 – 05:00", "2-5", "2.00 to 5.00"] {
+            assert_eq!(window(typed), window("02:00-05:00"), "{typed}");
+        }
+        assert_eq!(window("22:00-24:00"), window("22:00-00:00"));
+        assert!(window("23:55-00:01").is_ok(), "the timer comes at midnight");
+        for bad in
+            ["", "02:00-02:00", "02:00", "02:00-24:01", "02:60-03:00", "+2:00-05:00", "02:05-02:15"]
+        {
+            assert!(window(bad).is_err(), "{bad:?}");
+        }
+    }
+}

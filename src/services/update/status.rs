@@ -1,0 +1,96 @@
+//! Collects the state of updates for `update status`.
+
+use std::path::Path;
+
+use hypernode_core::types::clock::DAY_MS;
+use rustix::system::sysinfo;
+use serde::Serialize;
+
+use super::memory::{Memory, Rejected, Waiting};
+use super::settings::{self, Policy, Settings};
+use super::source::Source;
+use super::trial::Trial;
+use super::version::Version;
+use super::{VerifiedRelease, release, system};
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::input::api::Api;
+
+/// The directory of the last fetched release (`systemd/hypernode-update-fetch.service`).
+const FETCH_DIR: &str = "/var/lib/hypernode-update-fetch";
+/// A release source that has not answered for this long is reported as a problem.
+pub const STALE_MS: u64 = 2 * DAY_MS;
+
+#[derive(Serialize)]
+pub(crate) struct Report {
+    /// The version of the installed program, by its own word; null if it does not answer.
+    pub installed: Option<Version>,
+    /// The version of the running node, by its own word; null if no node answers.
+    pub running: Option<String>,
+    /// The reason why no node answers.
+    pub no_answer: Option<String>,
+    /// Null if there are no settings, so that no publisher is trusted.
+    pub policy: Option<Policy>,
+    pub paused: bool,
+    pub trial: Option<Trial>,
+    pub waiting: Option<Waiting>,
+    pub rejected: Option<Rejected>,
+    /// Milliseconds since a release was fetched last; null if none ever was.
+    pub fetched_ms: Option<u64>,
+    /// For how many milliseconds the source has not answered. If it never did, they count from the last change of the settings or
+    /// the start of the machine, whichever is later.
+    pub silent_ms: Option<u64>,
+    /// A fault in the settings, or in the release that was fetched last.
+    pub problem: Option<Failure>,
+}
+
+impl Report {
+    /// Reads the settings and the saved state, and asks the installed program and the node.
+    pub fn collect(config: Option<&Path>) -> Result<Report, Failure> {
+        let settings = Settings::read(config);
+        let Memory { paused, trial, waiting, rejected, .. } = Memory::read()?;
+        let fetched_ms = age_ms(&Path::new(FETCH_DIR).join(release::FILE));
+        // The settings may be older than the board: they can come with the image of its card.
+        let uptime_ms = u64::try_from(sysinfo().uptime).unwrap_or_default() * 1000;
+        let trusted_ms = age_ms(config.unwrap_or(Path::new(settings::FILE)));
+        let source = Source::Directory(FETCH_DIR.into());
+        let problem = match &settings {
+            Err(failure) if failure.exit() == Exit::Missing => None,
+            Err(failure) => Some(failure.clone()),
+            Ok(_) if fetched_ms.is_none() => None,
+            Ok(settings) => VerifiedRelease::fetch(settings, Some(source))
+                .and_then(|found| found.package().map(|_| ()))
+                .err(),
+        };
+        let node = Api::choose(None, None).and_then(|api| api.version());
+        Ok(Report {
+            installed: system::installed_version(),
+            no_answer: node.as_ref().err().map(|failure| failure.message().to_owned()),
+            running: node.ok(),
+            policy: settings.as_ref().ok().map(|settings| settings.policy),
+            paused,
+            trial,
+            waiting,
+            rejected,
+            fetched_ms,
+            silent_ms: fetched_ms.or(trusted_ms.map(|ms| ms.min(uptime_ms))),
+            problem,
+        })
+    }
+
+    /// Whether the source of releases has been unreachable for too long.
+    pub fn is_stale(&self) -> bool {
+        self.silent_ms.is_some_and(|ms| ms > STALE_MS)
+    }
+}
+
+/// The milliseconds since a file was modified, if that can be read.
+#[allow(
+    clippy::disallowed_methods,
+    reason = "the age of a file is told by the clock that has dated it"
+)]
+fn age_ms(path: &Path) -> Option<u64> {
+    let written = path.metadata().ok()?.modified().ok()?;
+    // If the clock was set back, the age is zero.
+    u64::try_from(written.elapsed().unwrap_or_default().as_millis()).ok()
+}

@@ -1,0 +1,70 @@
+//! Version numbers of hypernode.
+
+use std::fmt;
+use std::str::FromStr;
+
+use serde::{Deserialize, Serialize};
+
+use crate::base::text::number::whole;
+
+/// A version such as 0.2.0, ordered by major, minor and patch number.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(try_from = "String", into = "String")]
+pub struct Version([u64; 3]);
+
+impl Version {
+    /// The first version that keeps working after a network has switched to the rules of 0.3.
+    pub const FIRST_WITH_SWITCH: Version = Version([0, 3, 0]);
+
+    /// The version of this program.
+    pub fn of_this_program() -> Version {
+        env!("CARGO_PKG_VERSION").parse().expect("Cargo.toml has three numbers")
+    }
+}
+
+impl FromStr for Version {
+    type Err = String;
+
+    fn from_str(text: &str) -> Result<Version, String> {
+        let parts: Result<Vec<u64>, String> = text.splitn(4, '.').map(whole).collect();
+        let numbers = parts.ok().and_then(|parts| parts.try_into().ok());
+        numbers.map(Version).ok_or_else(|| format!("{text:?} is no version such as 0.2.0"))
+    }
+}
+
+impl TryFrom<String> for Version {
+    type Error = String;
+
+    fn try_from(text: String) -> Result<Version, String> {
+        text.parse()
+    }
+}
+
+impl From<Version> for String {
+    fn from(version: Version) -> String {
+        version.to_string()
+    }
+}
+
+impl fmt::Display for Version {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Version([major, minor, patch]) = self;
+        write!(f, "{major}.{minor}.{patch}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn versions_are_ordered_by_their_numbers() {
+        let version = |text: &str| text.parse::<Version>();
+        assert!(version("0.10.0") > version("0.9.9"));
+        assert!(version("1.0.0") > version("0.99.0"));
+        assert_eq!(version("0.2.0").map(|version| version.to_string()), Ok("0.2.0".to_owned()));
+        for bad in ["", "1", "1.2", "1.2.3.4", "1.2.x", "1.-2.3", "1.2.3 ", "v1.2.3"] {
+            assert!(version(bad).is_err(), "{bad:?}");
+        }
+    }
+}

@@ -1,0 +1,320 @@
+//! Collects the conditions that an owner should know about, from the node and its machine.
+
+use std::path::Path;
+
+use hypernode_core::contract::status::{Duty, Status};
+use hypernode_core::monitor::health::{Health, Reason, Verdict};
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::name::title;
+use serde::{Deserialize, Serialize};
+
+use crate::base::check;
+use crate::base::input::api::Api;
+use crate::base::text::date;
+use crate::services::update;
+use crate::shell::http::document::{
+    AwayDocument, DecisionDocument, MemberDocument, MembersDocument, StatusDocument, WatchDocument,
+};
+
+/// Reasons that leave the node healthy, and that the owner is told all the same.
+const REPORTED_HINTS: [&str; 11] = [
+    "voters_leaving",
+    "disk_fills",
+    "upgrade_ready",
+    "disk_reserve",
+    "records_refused",
+    "space_down",
+    "space_stuck",
+    "space_differs",
+    "space_nearly_full",
+    "space_full",
+    "archive_failing",
+];
+
+/// What a message is about. Programs find the name in `HN_EVENT`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Event {
+    MemberAway,
+    MemberBack,
+    /// This node reaches at most half of the others.
+    CutOff,
+    /// A problem that was reported earlier has ended.
+    Over,
+    SlotMissed,
+    SealLate,
+    DecisionOpen,
+    Disk,
+    Clock,
+    Update,
+    /// Anything else for which the node does not do its work.
+    Trouble,
+    Test,
+}
+
+/// An ongoing situation that the owner should know about.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Condition {
+    pub event: Event,
+    /// The member or thing concerned, which distinguishes conditions with the same event.
+    pub subject: Option<String>,
+    /// When the condition began, in Unix seconds, if that is known.
+    pub since: Option<u64>,
+    pub text: String,
+    /// Whether to report the condition at once. Otherwise it is reported only if it persists.
+    pub is_certain: bool,
+}
+
+/// How badly the node is cut off. The higher the value, the likelier it is that members seem
+/// offline only because our own uplink is down.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Isolation {
+    #[default]
+    None,
+    /// No member is connected, and only one is missing, as in a network of two.
+    Alone,
+    CutOff,
+}
+
+/// The results of one poll of the node and its machine.
+#[derive(Debug, Default)]
+pub struct Facts {
+    pub conditions: Vec<Condition>,
+    /// Slots of this node that are over, the oldest first.
+    pub slots: Vec<Duty>,
+    /// The members that are known to be online.
+    pub there: Vec<String>,
+    pub members: Vec<String>,
+    /// All reasons for which the node is not healthy, also those that are not reported: event and code.
+    pub reasons: Vec<(Event, String)>,
+    /// Whether the node starts or fetches blocks. Then it does not know yet how the network is.
+    pub is_settling: bool,
+    pub isolation: Isolation,
+    /// Whether the node answered. Without an answer, no condition can be declared over.
+    pub node_answered: bool,
+}
+
+impl Event {
+    /// The name of the event in `HN_EVENT`.
+    pub fn name(self) -> &'static str {
+        match self {
+            Event::MemberAway => "member_away",
+            Event::MemberBack => "member_back",
+            Event::CutOff => "cut_off",
+            Event::Over => "over",
+            Event::SlotMissed => "slot_missed",
+            Event::SealLate => "seal_late",
+            Event::DecisionOpen => "decision_open",
+            Event::Disk => "disk",
+            Event::Clock => "clock",
+            Event::Update => "update",
+            Event::Trouble => "trouble",
+            Event::Test => "test",
+        }
+    }
+}
+
+impl Condition {
+    fn new(event: Event, subject: Option<String>, text: String) -> Condition {
+        Condition { event, subject, since: None, text, is_certain: false }
+    }
+}
+
+impl Facts {
+    /// Asks the node and looks at the machine. `watch` is what the node said a moment ago; `None` if it did not answer.
+    pub fn gather(api: &Api, config: Option<&Path>, watch: Option<&WatchDocument>) -> Facts {
+        let mut facts = Facts::default();
+        facts.conditions.extend(check::warnings(config).into_iter().map(|(subject, text)| {
+            let event = if subject == "disk" { Event::Disk } else { Event::Trouble };
+            Condition::new(event, Some(subject.to_owned()), text)
+        }));
+        let news = update::news().into_iter();
+        facts
+            .conditions
+            .extend(news.map(|text| Condition::new(Event::Update, Some(text.clone()), text)));
+        let documents = (api.value("/v1/status"), api.value("/v1/members"));
+        if let (Some(watch), (Ok(status), Ok(members))) = (watch, documents) {
+            facts.add(watch, status, &members);
+        } else {
+            let text = "The node does not answer: `systemctl status hypernode` says why.";
+            let subject = Some("node".to_owned());
+            facts.conditions.push(Condition::new(Event::Trouble, subject, text.to_owned()));
+        }
+        facts
+    }
+
+    /// Whether a condition that this poll did not find may still hold. A restarted node may not
+    /// know yet who is back, and seals may now be missing for another reason.
+    pub fn may_hold(&self, condition: &Condition) -> bool {
+        let subject = condition.subject.as_ref();
+        let is_listed = |list: &[String]| subject.is_some_and(|subject| list.contains(subject));
+        let mut reasons = self.reasons.iter().filter(|(event, _)| *event == condition.event);
+        if condition.event == Event::SealLate {
+            return self.is_settling || reasons.next().is_some();
+        }
+        let may_be_away = is_listed(&self.members) && !is_listed(&self.there);
+        condition.event == Event::MemberAway && may_be_away
+            || reasons.any(|(_, code)| Some(code) == subject)
+    }
+
+    /// Whether the condition is the absence of a member that has since left the network.
+    pub fn has_left(&self, condition: &Condition) -> bool {
+        let subject = condition.subject.as_ref();
+        condition.event == Event::MemberAway && !subject.is_some_and(|it| self.members.contains(it))
+    }
+
+    /// Adds the conditions found in the node's answers.
+    fn add(&mut self, watch: &WatchDocument, status: StatusDocument, members: &MembersDocument) {
+        self.node_answered = true;
+        self.conditions.extend(watch.away.iter().map(away));
+        self.there.clone_from(&watch.there);
+        let title = |member: &MemberDocument| title(member.name, &member.address);
+        self.members = members.members.iter().map(title).collect();
+        if status.status.as_ref().is_some_and(|it| it.peers.masternodes == 0) {
+            self.isolation = Isolation::Alone;
+        }
+        if let Some(since) = watch.cut_off {
+            self.isolation = Isolation::CutOff;
+            let cause = status.verdict.reasons.iter().find(|it| it.code == "port_lost");
+            let cause =
+                cause.map_or("its own line is down, or most of the others are", |it| &it.text);
+            let text = format!("This node reaches hardly any other member. {}", sentence(cause));
+            let condition = Condition::new(Event::CutOff, None, text);
+            self.conditions.push(Condition {
+                since: Some(since.0 / 1000),
+                is_certain: true,
+                ..condition
+            });
+        }
+        let is_cut_off = watch.cut_off.is_some();
+        let Verdict { health, reasons } = &status.verdict;
+        self.is_settling = matches!(health, Health::Starting | Health::Syncing);
+        let unwell = reasons.iter().filter(|reason| reason.health > Health::Healthy);
+        self.reasons = unwell.map(|reason| (event_of(reason), reason.code.clone())).collect();
+        let told = reasons.iter().filter(|it| {
+            it.health >= Health::Degraded || REPORTED_HINTS.contains(&it.code.as_str())
+        });
+        self.conditions.extend(told.filter_map(|reason| health_condition(reason, is_cut_off)));
+        if let Some(Status { duties, disk, .. }) = status.status {
+            // For a while after a start, the node does not know how fast its database grows.
+            let is_unknown = disk.is_none_or(|disk| disk.growth_bytes_per_day.is_none());
+            self.reasons.extend(is_unknown.then(|| (Event::Disk, "disk_fills".to_owned())));
+            self.slots = duties.recent;
+        }
+        self.conditions.extend(open_decisions(members));
+    }
+}
+
+fn away(away: &AwayDocument) -> Condition {
+    let AwayDocument { member, since, switched_off } = away;
+    Condition {
+        since: Some(since.0 / 1000),
+        is_certain: true,
+        ..Condition::new(
+            Event::MemberAway,
+            Some(member.clone()),
+            away_text(member, *since, *switched_off),
+        )
+    }
+}
+
+/// What people are told about a member that is away.
+fn away_text(member: &str, since: Timestamp, switched_off: bool) -> String {
+    let since = date::in_words(since);
+    match switched_off {
+        true => format!("{member} was switched off on {since}."),
+        false => format!(
+            "{member} has vanished. No other member has reached it since {since}. It may have lost its power or its line."
+        ),
+    }
+}
+
+fn event_of(reason: &Reason) -> Event {
+    match reason.code.as_str() {
+        "clock" => Event::Clock,
+        "storage" | "disk_fills" | "disk_reserve" | "records_refused" => Event::Disk,
+        "update_needed" => Event::Update,
+        "upgrade_ready" => Event::DecisionOpen,
+        "no_seal" | "first_seal" | "votes_missing" | "no_blocks" | "sealed_ahead"
+        | "prepared_ahead" => Event::SealLate,
+        _ => Event::Trouble,
+    }
+}
+
+/// Turns a health reason into a condition, unless it is only a consequence of being cut off.
+fn health_condition(reason: &Reason, is_cut_off: bool) -> Option<Condition> {
+    let event = event_of(reason);
+    // These problems never end by themselves, and are not caused by a dead uplink.
+    let is_certain = ["dropped", "still_needed", "halted"].contains(&reason.code.as_str());
+    let is_beside_core = reason.code.starts_with("space_") || reason.code == "archive_failing";
+    let follows = is_cut_off
+        && !is_certain
+        && !is_beside_core
+        && matches!(event, Event::SealLate | Event::Trouble);
+    let condition = Condition::new(event, Some(reason.code.clone()), sentence(&reason.text));
+    (!follows).then_some(Condition { is_certain, ..condition })
+}
+
+fn sentence(text: &str) -> String {
+    let mut text = format!("{text}.");
+    if let Some(first) = text.get_mut(..1) {
+        first.make_ascii_uppercase();
+    }
+    text
+}
+
+/// A condition for each request to join and each decision on which this node has not voted.
+fn open_decisions(document: &MembersDocument) -> Vec<Condition> {
+    let own = document.members.iter().find(|member| member.address == document.own);
+    let Some(own) = own.filter(|own| own.votes) else { return Vec::new() };
+    let own = title(own.name, &own.address);
+    let requests = document.requests.iter().filter(|request| !request.voted).map(|request| {
+        let (name, by) = (request.name, &request.invited_by);
+        let text = format!(
+            "{name} wants to join, and was invited by {by}. To admit {name}: hypernode members admit {name}"
+        );
+        (name.to_string(), text)
+    });
+    let wanted = |name: &String| document.requests.iter().any(|it| it.name.as_str() == name);
+    let others = document.decisions.iter().filter(|decision| {
+        let is_request =
+            decision.kind == "admit" && decision.name.is_some_and(|it| wanted(&it.to_string()));
+        // Under rules 2 the nodes vote on an upgrade by themselves.
+        let has_rules_2 = document.rules.as_ref().is_some_and(|it| it.upgrade.is_none());
+        let needs_nobody = decision.kind == "upgrade" && has_rules_2;
+        !decision.yes.contains(&own) && !is_request && !needs_nobody
+    });
+    let others = others.map(|decision| {
+        let (kind, subject) = (&decision.kind, &decision.subject);
+        let value = decision.value.map(|value| format!(" = {value}")).unwrap_or_default();
+        let warning =
+            decision.warning.as_ref().map(|it| format!(" Warning: {it}.")).unwrap_or_default();
+        let text = format!(
+            "{}.{warning} `hypernode members` shows all votes.",
+            describe_decision(decision)
+        );
+        (format!("{kind} {subject}{value}"), text)
+    });
+    let condition = |(subject, text)| Condition {
+        is_certain: true,
+        ..Condition::new(Event::DecisionOpen, Some(subject), text)
+    };
+    requests.chain(others).map(condition).collect()
+}
+
+/// Who is for a decision, and what it would do.
+fn describe_decision(decision: &DecisionDocument) -> String {
+    let DecisionDocument { kind, subject, yes, .. } = decision;
+    let name = decision.name.map(|name| name.to_string()).unwrap_or_default();
+    let what = match (kind.as_str(), decision.value, decision.weight) {
+        ("drop", _, _) if yes.contains(subject) => return format!("{subject} would like to leave"),
+        ("change", _, _) if name != *subject => format!("rename {subject} to {name}"),
+        ("change", _, Some(weight)) => format!("give {subject} the weight {weight}"),
+        ("admit", _, _) if decision.replaces.is_some() => format!("give {name} a new key"),
+        ("admit", _, _) => format!("admit {name}"),
+        ("upgrade", _, _) => "switch to rules 2: see `hypernode members upgrade --help`".to_owned(),
+        (_, Some(value), _) => format!("set {subject} to {value}"),
+        _ => format!("{kind} {subject}"),
+    };
+    format!("{} would like to {what}", yes.join(", "))
+}

@@ -1,0 +1,306 @@
+//! Messages, and the program that sends them.
+
+use std::collections::BTreeMap;
+use std::fs::File;
+use std::io::{Read, Seek};
+use std::net::{IpAddr, ToSocketAddrs};
+use std::path::{Path, PathBuf};
+use std::process::{Command, Stdio};
+
+use hypernode_core::types::clock::Timestamp;
+use hypernode_core::types::contact::Contact;
+use hypernode_core::types::endpoint::is_public;
+use hypernode_core::types::key::PublicKey;
+use hypernode_core::types::text::plain;
+use hypernode_core::types::watch::{Occasion, SendingReport};
+use rustix::fs::{Access, MemfdFlags, access, memfd_create};
+use serde::{Deserialize, Serialize};
+
+use super::condition::{Condition, Event, Isolation};
+use super::uplink::Uplink;
+use crate::base::exit::Exit;
+use crate::base::failure::Failure;
+use crate::base::text::date;
+use crate::shell::http::document::NoticeDocument;
+
+/// Seconds that the program may take for a message.
+const TIMEOUT_SECONDS: &str = "60";
+/// After a message could not be sent, the next try comes after so many seconds, then after twice as many, and so on.
+const RETRY_FIRST: u64 = 60;
+const RETRY_LAST: u64 = 3_600;
+
+/// The exit code with which the program says that it needs a contact, and the owner has set none.
+const NO_CONTACT: i32 = 78;
+/// For so many seconds a failure to write to the owner of another member is reported.
+const FAILURE_SECONDS: u64 = 24 * 60 * 60;
+/// Seconds between two runs of the program with `--check`.
+const CHECK_SECONDS: u64 = 60;
+/// The most members with undelivered messages that are reported to the node.
+const FAILED_MAX: usize = 64;
+/// The most characters that are kept of the program's standard error.
+const STDERR_CHARS_MAX: usize = 200;
+
+/// A message for an owner.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Message {
+    pub event: Event,
+    /// The member that the message is about, if any.
+    pub member: Option<String>,
+    /// When the event happened, in Unix seconds.
+    pub at: u64,
+    pub text: String,
+}
+
+/// The program that sends messages.
+pub struct Notifier {
+    path: PathBuf,
+    /// Messages to the owners of other members that could not be sent. Until the next try, another member may have sent them.
+    failed: BTreeMap<(PublicKey, Occasion), (Backoff, String)>,
+    /// Why the program cannot send mail and webhooks, and when to check again. `None` if it does
+    /// not support `--check`.
+    check_errors: Option<([Option<String>; 2], u64)>,
+    uplink: Uplink,
+}
+
+#[derive(Debug)]
+pub(crate) enum SendError {
+    /// The program needs a contact, and the owner has set none.
+    NoContact,
+    Failed(String),
+}
+
+/// Exponential backoff for sending a message. The first attempt is due at once.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Backoff {
+    /// The earliest time for the next attempt, in Unix seconds.
+    at: u64,
+    /// The current delay in seconds.
+    wait: u64,
+}
+
+impl Backoff {
+    pub(crate) fn is_due(&self, now: u64) -> bool {
+        now >= self.at
+    }
+
+    /// A try has failed. Returns in how many seconds the next one comes.
+    pub fn record_failure(&mut self, now: u64) -> u64 {
+        self.wait = (self.wait * 2).clamp(RETRY_FIRST, RETRY_LAST);
+        self.at = now + self.wait;
+        self.wait
+    }
+}
+
+impl Message {
+    /// The message that a condition began at `at`.
+    pub fn new(condition: &Condition, at: u64) -> Message {
+        let member = condition.subject.clone().filter(|_| condition.event == Event::MemberAway);
+        Message { event: condition.event, member, at, text: condition.text.clone() }
+    }
+
+    /// The message for another member's owner. `is_isolated` means that no other member could
+    /// confirm the outage.
+    fn from_notice(notice: &NoticeDocument, is_isolated: bool) -> Message {
+        let NoticeDocument { member, at, .. } = notice;
+        let (event, text) = match notice.event {
+            Occasion::Away if notice.switched_off => {
+                let at = date::in_words(*at);
+                (Event::MemberAway, format!("Your board {member} was switched off on {at}."))
+            }
+            Occasion::Away => {
+                let since = date::in_words(*at);
+                let whom = if is_isolated { "" } else { " anybody" };
+                let text = format!(
+                    "Your board {member} has not answered{whom} since {since}. It may have lost its power or its line."
+                );
+                (Event::MemberAway, text)
+            }
+            Occasion::Back => (Event::MemberBack, format!("Your board {member} is back.")),
+            Occasion::Test => (
+                Event::Test,
+                format!("This is a test that was asked for on {member}. All is well."),
+            ),
+        };
+        Message { event, member: Some(member.clone()), at: at.0 / 1000, text }
+    }
+
+    /// Formats the message as a line with its time.
+    pub fn line(&self) -> String {
+        format!("{}  {}", date::to_second(Timestamp::from_secs(self.at)), plain(&self.text))
+    }
+
+    pub(crate) fn json(&self) -> String {
+        serde_json::to_string(self).expect("plain data")
+    }
+}
+
+impl Notifier {
+    /// Checks that `path` is executable. `supports_check` says that the program understands
+    /// `--check`.
+    pub fn new(path: &Path, supports_check: bool) -> Result<Notifier, Failure> {
+        // Without its directory, `timeout` would look for it on the PATH.
+        let whole = std::path::absolute(path).ok();
+        let Some(path) = whole.filter(|it| it.is_file() && access(it, Access::EXEC_OK).is_ok())
+        else {
+            let message =
+                format!("--on-change: {} is no program that can be started", path.display());
+            return Err(Failure::new(Exit::Usage, "no_program", message).action(
+                "name its whole path, such as /usr/lib/hypernode/tell, and `chmod +x` it",
+            ));
+        };
+        let check_errors = supports_check.then(Default::default);
+        Ok(Notifier { path, failed: BTreeMap::new(), check_errors, uplink: Uplink::default() })
+    }
+
+    /// Whether a contact's server has been reachable for long enough. `None` if the program does
+    /// not support `--check`.
+    pub fn has_steady_uplink(&mut self, now: u64, to: &Contact, is_own: bool) -> Option<bool> {
+        self.check_errors.as_ref()?;
+        let mut uplink = std::mem::take(&mut self.uplink);
+        let is_steady = uplink.is_steady(now, to, || {
+            self.command_for(Some(to), is_own)
+                .is_ok_and(|mut it| self.run(it.arg("--check").env("HN_CONNECT", "1")).is_ok())
+        });
+        self.uplink = uplink;
+        Some(is_steady)
+    }
+
+    /// Reports to the node what the program can send. `contact` is our own owner's, and
+    /// `last_error` is why the last message to it failed.
+    pub fn report(
+        &mut self,
+        now: u64,
+        contact: Option<&Contact>,
+        last_error: Option<&String>,
+    ) -> SendingReport {
+        if self.check_errors.as_ref().is_some_and(|(_, due)| now >= *due) {
+            let check =
+                |to| self.run(self.command().arg("--check").env("HN_TO", to)).err().map(|it| it.1);
+            self.check_errors = Some((["mailto:", "https://"].map(check), now + CHECK_SECONDS));
+        }
+        self.failed.retain(|_, (retry, _)| now < retry.at + FAILURE_SECONDS);
+        let [mail, pages] = self
+            .check_errors
+            .as_ref()
+            .map(|(check_errors, _)| check_errors.each_ref().map(Option::as_ref))
+            .unwrap_or_default();
+        let lack =
+            contact.and_then(|contact| if contact.web_host().is_some() { pages } else { mail });
+        let of_others = self.failed.values().map(|(_, why)| why).next();
+        SendingReport {
+            mail: mail.is_none(),
+            pages: pages.is_none(),
+            failed: self.failed.keys().map(|(member, _)| *member).take(FAILED_MAX).collect(),
+            error: lack.or(last_error).or(of_others).cloned(),
+        }
+    }
+
+    /// Sends a message. Only one to our own owner may go into a private network.
+    pub fn send(
+        &self,
+        message: &Message,
+        to: Option<&Contact>,
+        is_own: bool,
+    ) -> Result<(), SendError> {
+        let mut command = self.command_for(to, is_own).map_err(SendError::Failed)?;
+        command.env("HN_EVENT", message.event.name());
+        command.env("HN_MEMBER", message.member.as_deref().unwrap_or_default());
+        command.env("HN_TIME", message.at.to_string()).env("HN_TEXT", &*plain(&message.text));
+        self.run(&mut command).map_err(|(code, why)| match code {
+            Some(NO_CONTACT) if to.is_none() => SendError::NoContact,
+            _ => SendError::Failed(why),
+        })
+    }
+
+    /// Sends a message that the node asks for, unless that has just failed. The node asks again and again until it is sent.
+    pub fn send_notice(
+        &mut self,
+        now: u64,
+        notice: &NoticeDocument,
+        isolation: Isolation,
+    ) -> Option<Result<(), String>> {
+        let key = (notice.public_key, notice.event);
+        if self.failed.get(&key).is_some_and(|(retry, _)| !retry.is_due(now)) {
+            return None;
+        }
+        let is_isolated = isolation != Isolation::None && notice.event == Occasion::Away;
+        if is_isolated {
+            // A program that cannot check the line might only put the message into a queue, from which it would leave late.
+            let is_steady = self.has_steady_uplink(now, &notice.contact, notice.own);
+            is_steady.unwrap_or(isolation != Isolation::CutOff).then_some(())?;
+        }
+        let Err(SendError::Failed(why)) = self.send(
+            &Message::from_notice(notice, is_isolated),
+            Some(&notice.contact),
+            notice.own,
+        ) else {
+            self.failed.retain(|(member, _), _| *member != notice.public_key);
+            return Some(Ok(()));
+        };
+        let (retry, said) = self.failed.entry(key).or_default();
+        retry.record_failure(now);
+        *said = format!("to the owner of {}: {why}", notice.member);
+        Some(Err(why))
+    }
+
+    /// Builds the command with the recipient in its environment.
+    fn command_for(&self, to: Option<&Contact>, is_own: bool) -> Result<Command, String> {
+        let mut command = self.command();
+        command.env("HN_TO", to.map(Contact::as_str).unwrap_or_default());
+        if let Some(host) = to.and_then(Contact::web_host) {
+            command.env("HN_ADDRESS", address(host, is_own)?.to_string());
+        }
+        Ok(command)
+    }
+
+    fn command(&self) -> Command {
+        let mut command = Command::new("timeout");
+        command.args(["--kill-after=5", TIMEOUT_SECONDS]).arg(&self.path).stdin(Stdio::null());
+        command
+    }
+
+    /// Runs the program. An error holds its exit code and the start of its standard error.
+    fn run(&self, command: &mut Command) -> Result<(), (Option<i32>, String)> {
+        // Standard error goes to a memfd. A child of the program could hold a pipe open, and the
+        // disk may be full.
+        let mut file = memfd_create("said", MemfdFlags::CLOEXEC).map(File::from).ok();
+        if let Some(copy) = file.as_ref().and_then(|file| file.try_clone().ok()) {
+            command.stderr(copy);
+        }
+        let status = command.status().map_err(|error| (None, format!("timeout: {error}")))?;
+        let mut said = Vec::new();
+        if let Some(file) = &mut file {
+            let _ = file.rewind().and_then(|()| file.take(4096).read_to_end(&mut said));
+        }
+        let said = String::from_utf8_lossy(&said).split_whitespace().collect::<Vec<_>>().join(" ");
+        let why = match status.code() {
+            Some(0) => return Ok(()),
+            Some(124 | 137) => {
+                format!("{} took longer than {TIMEOUT_SECONDS} s", self.path.display())
+            }
+            _ if said.is_empty() => format!("{}: {status}", self.path.display()),
+            _ => said,
+        };
+        Err((status.code(), plain(&why).chars().take(STDERR_CHARS_MAX).collect()))
+    }
+}
+
+/// Resolves the host of a webhook. If another member has named it, the address must be public, or
+/// that member could make us send requests to our router or printer. The program must use exactly
+/// this address, since a second lookup may give another.
+fn address(host: &str, is_own: bool) -> Result<IpAddr, String> {
+    let found = (host, 443).to_socket_addrs().map_err(|error| format!("{host}: {error}"))?;
+    let allowed = found.map(|address| address.ip()).find(|ip| is_own || is_public(*ip));
+    allowed.ok_or_else(|| format!("{host} leads into a private network"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn page_at_home_is_reached_for_the_own_owner_only() {
+        assert_eq!(address("192.168.1.20", true), Ok(IpAddr::from([192, 168, 1, 20])));
+        assert!(address("192.168.1.20", false).unwrap_err().contains("private network"));
+    }
+}
