@@ -52,21 +52,22 @@ pub use reload::{Fresh, Reload};
 
 use report::Reporter;
 
-/// Messages that clients submitted and the core has not seen yet.
+/// The most client submissions that may queue before the core sees them.
 const SUBMISSIONS_MAX: usize = 32;
-/// Messages that the core has seen and not answered. It answers within the event; more would be a fault of ours.
+/// The most client requests that may wait for the core's reply. The core replies within the same
+/// event, so only a bug can reach this limit.
 const WAITING_MAX: usize = 256;
-/// Longest sleep, whatever the core says: the watchdog is petted on each turn.
+/// The longest that the loop sleeps, so that it pings systemd's watchdog in time.
 const SLEEP_MAX: Duration = Duration::from_secs(1);
-/// Inputs taken one after another before others get their turn: each change from one task to another costs some system calls, more
-/// than most events. What they make us send to a peer leaves in one piece, too.
+/// The most inputs handled before the loop yields to other tasks. A task switch costs more than
+/// most events, and the messages that a batch sends to a peer leave in one write.
 const INPUTS_IN_A_ROW: u32 = 16;
 
 /// What a node is started with.
 #[derive(Debug, Clone)]
 pub struct RunOptions {
     pub network: Network,
-    /// PEM, mode 0600.
+    /// The file with the node's secret key: PEM, mode 0600.
     pub key_file: PathBuf,
     pub listen: Endpoint,
     /// Where other nodes listen.
@@ -78,18 +79,18 @@ pub struct RunOptions {
     pub contact: Option<Contact>,
     /// Whether the owner pays for traffic.
     pub is_metered: bool,
-    /// The database is in `chain` below it.
+    /// The directory whose subdirectory `chain` holds the database.
     pub data_dir: PathBuf,
     pub sign_dir: PathBuf,
-    /// At most 107 bytes; its directory exists.
+    /// The path of the API's Unix socket. It has at most 107 bytes, and its directory must exist.
     pub api_socket: PathBuf,
     /// The PoW ledger to read.
     pub ledger: Option<PathBuf>,
-    /// How much the node may hold, and the size of the database's map to begin with.
+    /// The limits on memory and connections, and the initial size of the database's map.
     pub bounds: Bounds,
     /// When this software was built: a clock before it is wrong.
     pub built: Timestamp,
-    /// The number of a process whose end is ours too.
+    /// The id of another process. The node stops when that process exits.
     pub lives_with: Option<u32>,
 }
 
@@ -98,19 +99,20 @@ pub struct RunOptions {
 pub(crate) struct Extras {
     pub port: Option<HttpPort>,
     pub keep: Keep,
-    /// What runs the key-value store, and whether at once.
+    /// The command that runs the key-value store, and whether to start it at once.
     pub store: Option<(Command, bool)>,
     pub recorder: Option<Recorder>,
 }
 
-/// Runs a node until it is asked to stop, by SIGTERM or SIGINT. What `reload` reads counts after SIGHUP.
+/// Runs a node until SIGTERM or SIGINT. On SIGHUP it calls `reload` and applies the result.
 pub fn run(options: RunOptions, reload: Reload) -> Result<(), RunError> {
     run_with((options, Extras::default()), reload)
 }
 
-/// The same with all settings.
+/// Like [`run`], with the additional settings in [`Extras`].
 pub(crate) fn run_with(settings: (RunOptions, Extras), reload: Reload) -> Result<(), RunError> {
-    let tie = match settings.0.lives_with {
+    let (options, extras) = settings;
+    let tie = match options.lives_with {
         Some(process) => Tie::to(process).map_err(RunError::Tie)?,
         None => Tie::None,
     };
@@ -124,37 +126,38 @@ pub(crate) fn run_with(settings: (RunOptions, Extras), reload: Reload) -> Result
                 Control::Stop("the end of the process it lives with")
             };
             let asked = signals.next().or(ended).await;
-            // The driver is gone when nobody listens.
+            // Sending fails only when the driver has stopped.
             if sender.send(asked).await.is_err() {
                 return;
             }
         }
     });
-    smol::block_on(executor.run(drive_with(settings, reload, Rc::clone(&executor), control)))
+    smol::block_on(executor.run(drive_with(options, extras, reload, Rc::clone(&executor), control)))
 }
 
-/// Runs a node on an executor until it is asked to stop, or nobody is left to ask.
+/// Runs a node on an executor until `control` asks it to stop or is closed.
 pub async fn drive(
     options: RunOptions,
     reload: Reload,
     executor: Rc<LocalExecutor<'static>>,
     control: Receiver<Control>,
 ) -> Result<(), RunError> {
-    drive_with((options, Extras::default()), reload, executor, control).await
+    drive_with(options, Extras::default(), reload, executor, control).await
 }
 
 async fn drive_with(
-    (options, Extras { port, keep, store, recorder }): (RunOptions, Extras),
+    options: RunOptions,
+    Extras { port, keep, store, recorder }: Extras,
     reload: Reload,
     executor: Rc<LocalExecutor<'static>>,
     control: Receiver<Control>,
 ) -> Result<(), RunError> {
-    let mut driver = Driver::start((options, recorder), reload, &executor, control)?;
+    let mut driver = Driver::start(options, recorder, reload, &executor, control)?;
     driver.engine.borrow_mut().set_keep(keep);
     port.map_or(Ok(()), |port| driver.open_port(port))?;
     driver.service.ready();
     store.into_iter().for_each(|(command, is_needed)| driver.api.run_store(command, is_needed));
-    let why = driver.turn_until_stopped().await;
+    let why = driver.run_until_stopped().await;
     match &why {
         Ok(what) => log::info!("stopping: {what}"),
         Err(RunError::Stopped(StopReason::KeyElsewhere)) => {
@@ -181,25 +184,28 @@ struct Driver {
     last_request: u64,
     control: Receiver<Control>,
     reload: Reload,
-    /// Whether the last input was a wake-up: then others come first, so that a busy core hears them.
+    /// Whether the last input was a wake-up. If so, network input goes before the next wake-up, so
+    /// that a busy core still hears its peers.
     woke: bool,
-    /// Inputs since others had their turn.
+    /// The inputs handled since the loop last yielded. Invariant: below `INPUTS_IN_A_ROW` at the
+    /// start of each iteration.
     in_a_row: u32,
-    /// The core has asked for the end.
+    /// Set when the core has asked for the process to stop.
     ended: Option<StopReason>,
 }
 
 enum Work {
     Asked(Control),
     Submitted(Submission),
-    /// The PoW ledger is due.
+    /// It is time to poll the PoW ledger.
     Ledger,
     Input(Input),
 }
 
 impl Driver {
     fn start(
-        (options, recorder): (RunOptions, Option<Recorder>),
+        options: RunOptions,
+        recorder: Option<Recorder>,
         reload: Reload,
         executor: &Rc<LocalExecutor<'static>>,
         control: Receiver<Control>,
@@ -277,7 +283,8 @@ impl Driver {
     fn open_port(&mut self, port: HttpPort) -> Result<(), RunError> {
         let at = port.at;
         let listener = match listen(at) {
-            // A card has this port without being asked, and its node matters more than its page. Its task tries again.
+            // The SD card image opens this port by default, so a failure must not stop the node.
+            // The port's task retries.
             Err(_) if port.is_home_only => None,
             listener => Some(listener?),
         };
@@ -286,15 +293,16 @@ impl Driver {
         Ok(())
     }
 
-    /// Returns who has asked for the end.
-    async fn turn_until_stopped(&mut self) -> Result<&'static str, RunError> {
+    /// Runs the main loop. Returns what asked the node to stop, such as "SIGTERM".
+    async fn run_until_stopped(&mut self) -> Result<&'static str, RunError> {
         loop {
+            debug_assert!(self.in_a_row < INPUTS_IN_A_ROW);
             match self.next_input().await {
                 Work::Asked(Control::Stop(who)) => return Ok(who),
                 Work::Asked(Control::Reload) => self.reload(),
                 Work::Asked(Control::Report) => self.report(),
                 Work::Submitted(submission) => self.submit(submission),
-                Work::Ledger => self.look_at_ledger(),
+                Work::Ledger => self.poll_ledger(),
                 Work::Input(input) => {
                     self.woke = matches!(input, Input::Event(Event::Wake));
                     self.give(input);
@@ -314,7 +322,7 @@ impl Driver {
             self.service.turn(now.mono, || reporter.line(&engine.borrow(), now));
             self.in_a_row += 1;
             if self.in_a_row >= INPUTS_IN_A_ROW {
-                // Whoever is busiest, connections and the API get their turn.
+                // Yield, so that connections and the API run even under constant load.
                 self.in_a_row = 0;
                 yield_now().await;
             }
@@ -327,7 +335,7 @@ impl Driver {
         let may_be_next = self.woke || !wait.is_zero();
         let is_asked = !self.control.is_empty() || !self.submissions.is_empty();
         if may_be_next && !is_asked && !self.discoverer.has_result() {
-            // No timer is made for what is here already.
+            // Fast path: an input that is already queued needs no timer.
             if let Some(input) = self.tcp.try_next_input() {
                 return Work::Input(input);
             }
@@ -368,7 +376,7 @@ impl Driver {
     fn submit(&mut self, first: Submission) {
         let waiting = std::iter::from_fn(|| self.submissions.try_recv().ok());
         let all: Vec<_> = std::iter::once(first).chain(waiting).collect();
-        // Dropping a sender says that the storage has failed.
+        // Returning drops the reply channels, which clients see as a storage failure.
         if self.engine.borrow().node().is_err() || self.waiting.len() >= WAITING_MAX {
             return;
         }
@@ -378,14 +386,14 @@ impl Driver {
             self.waiting.insert(RequestId(self.last_request), answer);
             requests.push((RequestId(self.last_request), request));
         }
-        self.give_with(Event::Wake.into(), requests);
+        self.handle_with_requests(Event::Wake.into(), requests);
     }
 
     fn give(&mut self, input: impl Into<Input>) {
-        self.give_with(input.into(), Vec::new());
+        self.handle_with_requests(input.into(), Vec::new());
     }
 
-    fn give_with(&mut self, input: Input, requests: Vec<(RequestId, Request)>) {
+    fn handle_with_requests(&mut self, input: Input, requests: Vec<(RequestId, Request)>) {
         let mut from = None;
         if let Input::Event(event) = &input {
             self.watch_event(event);
@@ -419,14 +427,14 @@ impl Driver {
         }
     }
 
-    /// Carries out an effect that is for others.
+    /// Carries out an effect that concerns the network or an API client.
     fn perform(&mut self, effect: Effect) {
         match effect {
             Effect::Send { peers, message } => {
                 peers.iter().for_each(|peer| self.api.saw(*peer, &message, true));
                 self.tcp.send(&peers, &message);
-                // The next input may wait for the disk, and peers must not wait for that.
-                if is_awaited(&message) {
+                // Yield now so that the message leaves: the next input may block on the disk.
+                if is_latency_critical(&message) {
                     self.in_a_row = INPUTS_IN_A_ROW;
                 }
             }
@@ -445,7 +453,8 @@ impl Driver {
         }
     }
 
-    /// The core is gone or new: what was between it and others is void.
+    /// Drops all connections and pending requests, because the core that knew them has failed or
+    /// was replaced.
     fn forget(&mut self) {
         self.tcp.clear();
         self.waiting.clear();
@@ -473,8 +482,8 @@ impl Driver {
     }
 }
 
-/// Whether a seal waits for this message.
-fn is_awaited(message: &Message) -> bool {
+/// Whether a delay of this message would delay the next seal.
+fn is_latency_critical(message: &Message) -> bool {
     matches!(
         message,
         Message::Have(_)

@@ -1,8 +1,9 @@
-//! The core on its disk: gives it events, writes what it asks for, and opens it again after a failure. In which order, and when,
-//! the [`Supervisor`] says (`docs/internals/architecture.md`, the contract, 1, 2 and 8).
+//! Runs the core against its storage: passes it events, performs its writes, and reopens it after a
+//! failure. The [`Supervisor`] decides the order and the timing (`docs/internals/architecture.md`,
+//! the contract, 1, 2 and 8).
 //!
-//! Nothing leaves the process here: what is for others comes back as [`Outward`], after all that had to be on disk before it
-//! is. No clock is read.
+//! Nothing leaves the process here. Effects for peers and clients are returned as [`Outward`], once
+//! the writes that must precede them are on disk. No clock is read.
 //!
 //! May import: `host`, `telemetry`, `disk`.
 
@@ -51,10 +52,10 @@ pub(crate) mod recording;
 mod room;
 pub(crate) mod trace;
 
-/// Blocks remembered as they came in: some rounds of them, for who watches forks.
+/// How many recent blocks are remembered for the display of forks: a few rounds' worth.
 const RECENT_MAX: usize = 256;
 
-/// What an engine is made of.
+/// The storage, key and settings from which an [`Engine`] is opened.
 pub struct Parts {
     pub network: Rc<Network>,
     pub key: SecretKey,
@@ -86,7 +87,7 @@ pub struct Engine {
     room: RoomWatch,
     recorder: Option<Recorder>,
     trace: Trace,
-    /// What is wrong beside the core.
+    /// Health problems found outside the core.
     troubles: Vec<Reason>,
 }
 
@@ -99,7 +100,7 @@ pub struct RecentBlock {
     pub slot: Slot,
     pub forger: PublicKey,
     pub forger_name: Option<Name>,
-    /// How many messages it holds.
+    /// The number of messages in the block.
     pub messages: u32,
 }
 
@@ -107,11 +108,11 @@ pub struct RecentBlock {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Failure {
     pub cause: String,
-    /// What the owner can do about it.
+    /// Advice for the owner on how to fix the failure.
     pub action: &'static str,
 }
 
-/// An effect that is for others: to happen in this order.
+/// An effect on the network or on an API client. The caller must perform these in order.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Outward {
     Send { peers: Vec<PeerId>, message: Rc<Message> },
@@ -121,17 +122,18 @@ pub enum Outward {
     Reply { id: RequestId, answer: Answer },
 }
 
-/// What came of an event.
+/// The result of handling one event.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Step {
     pub outward: Vec<Outward>,
-    /// The core is gone or new: it knows none of the connections and requests of before.
+    /// Whether the core has failed or was replaced. If so, the caller must drop all connections and
+    /// pending requests.
     pub is_lost: bool,
-    /// The process is to end.
+    /// Set if the core asks for the process to stop.
     pub stop: Option<StopReason>,
 }
 
-/// A [`Step`] with all outputs that are for others, also those that [`Outward`] cannot express.
+/// Like [`Step`], but also with the outputs that [`Outward`] cannot express.
 #[derive(Debug, Default)]
 pub(crate) struct Outcome {
     pub outward: Vec<Output>,
@@ -147,7 +149,8 @@ pub enum EngineError {
 }
 
 impl Parts {
-    /// Has the database remember the sign state as well, so that an old copy of one of the two is noticed at the next start.
+    /// Copies the sign state into the database, so that the next start notices if either was
+    /// restored from an old copy.
     fn mirror_sign_state(&mut self) {
         self.store
             .mirror_sign_state(sign_state_mirror::encode(self.key.public(), &self.guard.state()));
@@ -155,12 +158,12 @@ impl Parts {
 }
 
 impl Engine {
-    /// Opens the core as its database and its sign state have it.
+    /// Opens the core from its database and its sign state.
     pub fn open(parts: Parts, now: Now) -> Result<Engine, EngineError> {
         Engine::open_with(parts, now, None)
     }
 
-    /// The same for a core that may be recorded.
+    /// Like [`Engine::open`], and records the core's inputs if a recorder is given.
     pub(crate) fn open_with(
         parts: Parts,
         now: Now,
@@ -187,13 +190,14 @@ impl Engine {
         self.room.set_keep(keep);
     }
 
-    /// Gives the core an event and does what follows from it, up to what is for others. Outputs that are no effects are left out.
+    /// Passes an event to the core, performs its writes, and returns its effects for peers and
+    /// clients. Outputs that [`Outward`] cannot express are dropped.
     pub fn handle(&mut self, now: Now, event: Event) -> Step {
         self.step(now, event.into(), Vec::new()).into()
     }
 
-    /// Gives the core an input, with the requests that have come at the same time, and does what follows from it, up to what is
-    /// for others.
+    /// Passes an input and a batch of client requests to the core, performs its writes, and returns
+    /// its outputs for peers and clients.
     pub(crate) fn step(
         &mut self,
         now: Now,
@@ -214,7 +218,7 @@ impl Engine {
 
     fn give(&mut self, now: Now, input: Input, requests: Vec<(RequestId, Request)>) -> Outcome {
         let Some(node) = self.supervisor.node_mut() else {
-            self.open_again(now);
+            self.reopen_if_due(now);
             return Outcome::lost();
         };
         let round_ms = self.parts.network.clock.round_ms();
@@ -247,22 +251,22 @@ impl Engine {
         self.perform(now, effects)
     }
 
-    /// Says what is wrong beside the core, for everything that shows the node's health.
+    /// Sets the problems found outside the core, which every health report then includes.
     pub(crate) fn set_troubles(&mut self, troubles: Vec<Reason>) {
         self.troubles = troubles;
     }
 
-    /// What is wrong beside the core.
+    /// The health problems found outside the core.
     pub(crate) fn troubles(&self) -> &[Reason] {
         &self.troubles
     }
 
-    /// If it was opened with one.
+    /// The recorder, if the engine was opened with one.
     pub(crate) fn recorder(&self) -> Option<&Recorder> {
         self.recorder.as_ref()
     }
 
-    /// What has lately happened to messages.
+    /// The history of recent messages, from acceptance to seal.
     pub(crate) fn trace(&self) -> &Trace {
         &self.trace
     }
@@ -306,21 +310,21 @@ impl Engine {
         self.supervisor.next_wake()
     }
 
-    /// How the core is.
+    /// The core's status, or the failure that keeps it from running.
     pub fn status(&self, now: Now) -> Result<Status, &Failure> {
         let mut status = self.node()?.status(now);
-        // The core counts since it was opened, this counts since the process started.
+        // The core's counter restarts when it is reopened. Ours covers the life of the process.
         status.refused_signature = self.refused_signature;
         status.disk = self.room.status(now, status.round_ms);
         Ok(status)
     }
 
-    /// The core, for plain reads.
+    /// Read access to the core, or the failure that keeps it from running.
     pub fn node(&self) -> Result<&Node, &Failure> {
         self.supervisor.node()
     }
 
-    /// What people call the members. Nobody has a name while the core has failed.
+    /// Looks up the members' display names. There are none while the core is down.
     pub fn names(&self) -> Names<'_> {
         Names { network: self.network(), state: self.node().ok().map(Node::sealed_state) }
     }
@@ -330,7 +334,7 @@ impl Engine {
         self.recent.iter()
     }
 
-    /// Reads of the database, as it is now.
+    /// Runs `read` on the current state of the database. Fails if any of its reads failed.
     pub fn read<T>(&self, read: impl FnOnce(&dyn Reader) -> T) -> Result<T, StoreError> {
         let reader = self.parts.store.reader();
         let value = read(&reader);
@@ -342,12 +346,12 @@ impl Engine {
         &self.parts.network
     }
 
-    /// Goes on with another text of the same network: other listed checkpoints, parameters of rounds to come. The core
-    /// starts over with it; when that fails it goes on with the text that it has.
+    /// Reopens the core with a new version of the network file, which may list other checkpoints or
+    /// future parameters. If that fails, the old core and the old file stay in use.
     pub fn renew(&mut self, network: Rc<Network>, now: Now) -> Result<Step, EngineError> {
         let before = std::mem::replace(&mut self.parts.network, network);
         if self.node().is_err() {
-            // It takes the new one when it is opened again.
+            // The core is down. It will use the new file when it is reopened.
             return Ok(Step::default());
         }
         match open_node(&self.parts, &self.verifier, now, &mut self.recorder) {
@@ -362,7 +366,7 @@ impl Engine {
         }
     }
 
-    /// Closes the database in order: the next start need not check it.
+    /// Closes the database cleanly, so that the next start need not check it.
     pub fn close(self) -> Result<(), StoreError> {
         self.parts.store.close()
     }
@@ -425,7 +429,7 @@ impl Engine {
         }
     }
 
-    fn open_again(&mut self, now: Now) {
+    fn reopen_if_due(&mut self, now: Now) {
         if now.mono < self.next_wake() {
             return;
         }
@@ -477,7 +481,7 @@ fn open_node(
     recorder: &mut Option<Recorder>,
 ) -> Result<Node, EngineError> {
     let mut seed = Hash::default();
-    // Jitter and choices only: without random bytes they are the same each time, which harms nobody.
+    // The seed only drives jitter and arbitrary choices, so a fixed one is an acceptable fallback.
     if getrandom::fill(&mut seed.0).is_err() {
         log::warn!("the system gives no random bytes");
     }
@@ -509,7 +513,7 @@ fn open_node(
 }
 
 impl EngineError {
-    /// What the owner can do about it.
+    /// Advice for the owner on how to fix the error.
     pub fn action(&self) -> &'static str {
         match self {
             EngineError::Store(error) => error.action(),

@@ -28,11 +28,11 @@ pub enum RunError {
         at: Endpoint,
         error: io::Error,
     },
-    /// The process that this one lives with is gone.
+    /// The node could not be tied to the process in `lives_with`, usually because that has exited.
     Tie(io::Error),
-    /// The node has ended by itself, for good.
+    /// The core has stopped the node, which must not be restarted automatically.
     Stopped(StopReason),
-    /// The system gives no signals, sockets or timers.
+    /// The operating system refused a signal handler, socket or timer, or an essential task failed.
     System(io::Error),
 }
 
@@ -51,7 +51,7 @@ impl RunError {
                 | SignStateError::OtherNetwork { .. }
                 | SignStateError::NewerFormat { .. } => 78,
                 SignStateError::Locked { .. } => 75,
-                // Opening signs nothing.
+                // Not expected here, since opening the sign state signs nothing.
                 SignStateError::Refused(_) => 1,
             },
             RunError::Socket(error) => match error {
@@ -62,12 +62,13 @@ impl RunError {
             RunError::Listen { error, .. } if file_permissions::is_denied(error) => 77,
             RunError::Unmounted(_) => 75,
             RunError::Stopped(StopReason::KeyElsewhere) => 76,
-            // Not for good: the address may come with the network, and another node may end.
+            // A restart may help: the address may appear when the network is up, or the port may
+            // become free.
             RunError::Listen { .. } | RunError::Tie(_) | RunError::System(_) => 1,
         }
     }
 
-    /// Its name in JSON.
+    /// The error's code in JSON output.
     pub fn code(&self) -> &'static str {
         match self {
             RunError::Key(error) => error.code(),
@@ -82,7 +83,7 @@ impl RunError {
         }
     }
 
-    /// What the owner can do about it.
+    /// Advice for the owner on how to fix the error.
     pub fn action(&self) -> &'static str {
         match self {
             RunError::Key(error) => error.action(),

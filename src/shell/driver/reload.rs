@@ -1,4 +1,4 @@
-//! What a running node reads again when its operator asks for it (SIGHUP): how much it logs, and the text of its network.
+//! Reloads the log levels and the network file of a running node, on SIGHUP.
 
 use std::rc::Rc;
 
@@ -13,16 +13,16 @@ use crate::shell::telemetry::parts::Levels;
 /// Reads the configuration again. An error says what is wrong with it and what to do.
 pub type Reload = Box<dyn Fn() -> Result<Fresh, String>>;
 
-/// A configuration that was read again, and is right.
+/// A configuration that was reloaded and found valid.
 pub struct Fresh {
     pub network: Network,
     pub log: LevelFilter,
-    /// Keys that have changed and count from the next start only.
+    /// The configuration keys that have changed but take effect only after a restart.
     pub later: Vec<&'static str>,
 }
 
 impl Driver {
-    /// Reads the configuration again. What is wrong changes nothing: the node goes on as it was.
+    /// Reloads the configuration. If it is invalid, the node logs why and keeps the old one.
     pub(super) fn reload(&mut self) {
         self.service.reloading();
         let fresh = (self.reload)().and_then(|fresh| match self.refusal(&fresh.network) {
@@ -48,7 +48,7 @@ impl Driver {
             log::info!("reloaded: the network is as it was, the log is {log}");
             return;
         }
-        // A new core takes the place of this one.
+        // Let the old core shut down cleanly before a new one replaces it.
         self.give(Input::Stopping);
         let renewed = self.engine.borrow_mut().renew(Rc::new(network), now);
         match renewed {
@@ -64,7 +64,7 @@ impl Driver {
         }
     }
 
-    /// Why a node does not go on with another text of its network.
+    /// Returns why the node cannot switch to this network file, or `None` if it can.
     fn refusal(&self, network: &Network) -> Option<String> {
         let engine = self.engine.borrow();
         let held = engine.network();

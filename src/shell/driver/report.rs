@@ -1,5 +1,5 @@
-//! How a node is, in words: a line for the service manager, and some for the log (SIGUSR1), also when nobody can ask it
-//! over its socket.
+//! Describes the node's status in words: one line for the service manager, and several for the log
+//! on SIGUSR1. Both work even when the API socket does not.
 
 use hypernode_core::contract::status::Status;
 use hypernode_core::monitor::health::{Health, Verdict};
@@ -15,14 +15,14 @@ use crate::shell::telemetry::parts::ASKED;
 /// Says in the log when the health of the node or its reasons change.
 #[derive(Default)]
 pub(super) struct Reporter {
-    /// Health and codes of reasons, as in the last line.
+    /// The health and the reason codes that were logged last.
     said: Option<(Health, Vec<String>)>,
-    /// Peers can make some reasons come and go.
+    /// Throttles the health lines, since peers can make some reasons flap.
     log_throttle: LogThrottle,
 }
 
 impl Reporter {
-    /// How the node is, in one line; a change goes into the log.
+    /// Returns the node's status as one line, and logs the health if it has changed.
     pub(super) fn line(&mut self, engine: &Engine, now: Now) -> String {
         let status = engine.status(now);
         let verdict = health_of(engine, &status);
@@ -42,11 +42,11 @@ impl Reporter {
     fn tell(&mut self, verdict: &Verdict, now: Monotonic) {
         let health = verdict.health;
         let codes = verdict.reasons.iter().map(|reason| reason.code.clone()).collect();
-        let now_said = Some((health, codes));
-        if self.said == now_said {
+        let current = Some((health, codes));
+        if self.said == current {
             return;
         }
-        self.said = now_said;
+        self.said = current;
         let level = match self.log_throttle.count(health.name(), now) {
             None => Level::Debug,
             Some(_) if health >= Health::Degraded => Level::Warn,
@@ -62,7 +62,7 @@ impl Reporter {
 }
 
 impl Driver {
-    /// Writes into the log how the node is.
+    /// Writes the node's status to the log.
     pub(super) fn report(&self) {
         let engine = self.engine.borrow();
         let status = engine.status(self.clock.now());

@@ -61,7 +61,7 @@ fn options(network: &Network, dir: &Path, node: u8) -> RunOptions {
     }
 }
 
-/// Of nodes that nobody asks to read anything again.
+/// A reload callback for tests that never reload.
 fn unread() -> Reload {
     Box::new(|| Err("nothing is there to be read".to_owned()))
 }
@@ -74,11 +74,11 @@ fn run(options: Vec<RunOptions>, mut is_done: impl FnMut(&[Status]) -> bool) -> 
         for options in options {
             let (stop, control) = smol::channel::bounded(1);
             let mut driver =
-                Driver::start((options, None), unread(), &executor, control).expect("it starts");
+                Driver::start(options, None, unread(), &executor, control).expect("it starts");
             engines.push((Rc::clone(&driver.engine), Rc::clone(&driver.clock)));
             stops.push(stop);
             ends.push(executor.spawn(async move {
-                driver.turn_until_stopped().await.expect("it is asked to stop");
+                driver.run_until_stopped().await.expect("it is asked to stop");
                 driver.stop().await
             }));
         }
@@ -126,7 +126,7 @@ fn failed_start_has_exit_code_of_its_reason() {
     let dir = tempfile::tempdir().expect("a temporary directory");
     let (network, other) = (network(2, 1), network(3, 1));
     let good = || options(&network, dir.path(), 1);
-    // What opens it once makes the database and the sign state.
+    // The first start creates the database and the sign state.
     assert_eq!(exit_code(good()), None);
     let missing = RunOptions { key_file: dir.path().join("nowhere"), ..good() };
     assert_eq!(exit_code(missing), Some(66));
@@ -152,10 +152,10 @@ fn failed_start_has_exit_code_of_its_reason() {
     assert_eq!(exit_code(damaged), Some(65));
 }
 
-/// The code of a node that does not start; nothing when it does.
+/// The exit code with which a node fails to start, or `None` if it starts.
 fn exit_code(options: RunOptions) -> Option<u8> {
     let executor = Rc::new(LocalExecutor::new());
-    // Nobody is left to ask for anything: it ends at once.
+    // The control channel is closed, so the node stops at once.
     let (_, control) = smol::channel::bounded(1);
     let node = drive(options, unread(), Rc::clone(&executor), control);
     let ended = smol::block_on(executor.run(node));

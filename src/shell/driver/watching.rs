@@ -1,4 +1,4 @@
-//! Tells the supervisor how the jobs are that have no task of their own.
+//! Reports to the task supervisor the state of those jobs that have no task of their own.
 
 use hypernode_core::contract::discovery::DialFailure;
 use hypernode_core::contract::event::Event;
@@ -9,7 +9,7 @@ use crate::shell::host::tasks::Job;
 use crate::shell::telemetry::logging;
 
 impl Driver {
-    /// Called on each turn.
+    /// Updates the state of the database, log and recorder jobs. Called on each loop iteration.
     pub(super) fn watch_jobs(&self) {
         let engine = self.engine.borrow();
         self.tasks.set(Job::Database, engine.node().err().map(|it| it.cause.as_str()));
@@ -20,7 +20,7 @@ impl Driver {
         }
     }
 
-    /// Called with each event, before the core gets it.
+    /// Updates the state of the dialler and ledger jobs from an event, before the core gets it.
     pub(super) fn watch_event(&self, event: &Event) {
         match event {
             Event::DialFailed { why: why @ DialFailure::Busy, .. } => {
@@ -43,11 +43,11 @@ impl Driver {
         }
     }
 
-    /// Reads a piece of the PoW ledger.
-    pub(super) fn look_at_ledger(&mut self) {
+    /// Reads the next part of the PoW ledger and passes it to the core.
+    pub(super) fn poll_ledger(&mut self) {
         let engine = self.engine.borrow();
         let Some(watch) = &mut self.ledger else { return };
-        // While the database fails there is nobody to tell.
+        // While the database is down there is no core, so skip this poll.
         let Ok(node) = engine.node() else { return watch.rest() };
         let event = watch.look(node.ledger());
         drop(engine);

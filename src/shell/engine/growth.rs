@@ -5,14 +5,16 @@ use std::collections::VecDeque;
 use hypernode_core::types::clock::{DAY_MS, Monotonic, Round};
 
 const HOUR_MS: u64 = 3_600_000;
-/// The rate is told after so many rounds, or after an hour if that has two.
+/// A growth rate is reported after this many rounds or an hour, whichever comes first, but never
+/// before two rounds.
 const ROUNDS_MIN: u64 = 20;
-/// Samples are taken each round at first, and thinned out when there are so many.
+/// When there are this many samples, every second one is dropped.
 const SAMPLES_MAX: usize = 256;
-/// When more rounds were sealed than have passed, by so many, the node has caught up. That is no growth.
+/// If sealed rounds outrun elapsed rounds by more than this, the node is catching up. That is not
+/// normal growth, so the samples are discarded.
 const CATCH_UP_ROUNDS: u64 = 3;
 
-/// The size at one moment, and the round of the newest seal then.
+/// The size of the database at one moment, and the round of the newest seal then.
 #[derive(Debug, Clone, Copy)]
 pub struct Sample {
     pub at: Monotonic,
@@ -20,7 +22,8 @@ pub struct Sample {
     pub sealed: Round,
 }
 
-/// The samples, the oldest first.
+/// Estimates a growth rate from samples of a size. Invariant: there are at most `SAMPLES_MAX`
+/// samples, oldest first.
 #[derive(Default)]
 pub struct Growth {
     samples: VecDeque<Sample>,
@@ -34,7 +37,7 @@ impl Growth {
         self.samples.back().is_none_or(|last| now.since(last.at) >= step_ms)
     }
 
-    /// Adds one.
+    /// Adds a sample, and drops those that are no longer needed.
     pub fn add(&mut self, sample: Sample, round_ms: u64) {
         let has_caught_up = |last: &Sample| {
             sample.sealed.0 > last.sealed.0 + sample.at.since(last.at) / round_ms + CATCH_UP_ROUNDS
@@ -50,9 +53,11 @@ impl Growth {
             self.step_ms = sample.at.since(self.samples[0].at) / self.samples.len() as u64;
         }
         self.samples.push_back(sample);
+        debug_assert!(self.samples.len() <= SAMPLES_MAX);
     }
 
-    /// Bytes in a day. `pass_ms` is the time between two passes of pruning, if there are any.
+    /// The growth in bytes per day, or `None` if it is too early to say. `pass_ms` is the time
+    /// between two pruning passes, if the node prunes.
     pub fn per_day(&self, round_ms: u64, pass_ms: Option<u64>) -> Option<u64> {
         let (first, last) = (self.samples.front()?, self.samples.back()?);
         let measured = last.at.since(first.at);
@@ -66,7 +71,7 @@ impl Growth {
             None => {
                 aged(0, DAY_MS).next().map(|it| (it.bytes, last.bytes, last.at.since(it.at)))?
             }
-            // The size rises and falls. So the lowest sizes are compared.
+            // Pruning makes the size rise and fall, so compare the minima of two periods.
             Some(_) => {
                 let span = (measured / 2).min(DAY_MS);
                 let lowest = |from: u64| aged(from, from + span).map(|it| it.bytes).min();

@@ -33,23 +33,25 @@ enum Entry {
     /// The core is about to be opened. The rows of its database follow, by the names of their tables.
     Begin,
     Row(String, Vec<u8>, Vec<u8>),
-    /// With a `Start`.
+    /// The core is opened. The string is a `Start` in JSON.
     Open(Now, String),
     Retention(Retention, bool),
-    /// With its requests. It is written before the core gets it, so that an event that ends the process is there.
+    /// An input, and its client requests in JSON. It is written before the core runs, so that an
+    /// input that crashes the process is recorded.
     Event(Now, RecordedInput, String),
-    /// What the key and the files of snapshots have answered during that event, and its effects.
+    /// For the preceding event: the results of secret-key operations, the snapshot parts that were
+    /// read, and the digests of the effects.
     Outcome(Vec<KeyResult>, Vec<Option<Vec<u8>>>, Vec<Digest>),
 }
 
 #[derive(Serialize, Deserialize)]
 enum RecordedInput {
     Wake,
-    /// The length that the core was told, and the frame.
+    /// A message from a peer: the sender, the length reported to the core, and the frame.
     Received(PeerId, u32, Vec<u8>),
-    /// Any other event.
+    /// Any other `Event`, in JSON.
     Other(String),
-    /// An input that is no event.
+    /// An `Input` that is not an `Event`, in JSON.
     Input(String),
 }
 
@@ -70,11 +72,12 @@ struct Start {
     is_metered: bool,
 }
 
-/// What an effect is in a word or two, and the start of its hash.
+/// The fingerprint of an effect: a short label, and the first 8 bytes of its hash.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Digest(String, u64);
 
-/// Notes have none: they change nothing, and differ between versions.
+/// Computes the fingerprint of an output. Notes get none, since they change nothing and differ
+/// between versions.
 fn digest(output: &Output) -> Option<Digest> {
     let mut hasher = Hasher::new("effect");
     let mut add = |bytes: &[u8]| {
@@ -125,7 +128,7 @@ fn json(value: &impl Serialize) -> String {
     serde_json::to_string(value).expect("it is plain data")
 }
 
-/// Of the bytes of a length or of an entry.
+/// The checksum that protects an entry's length field or its body.
 fn checksum(bytes: &[u8]) -> [u8; 4] {
     *hash("entry", &[bytes]).0.first_chunk().expect("a hash is longer")
 }

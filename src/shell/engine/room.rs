@@ -1,4 +1,4 @@
-//! Watches the room that the database has left, and tells the core.
+//! Measures the space that the database has left, and reports the disk pressure to the core.
 
 use hypernode_core::contract::event::step::DiskReserve;
 use hypernode_core::contract::status::DiskStatus;
@@ -9,11 +9,11 @@ use hypernode_core::types::clock::{DAY_MS, Monotonic, Now};
 use super::growth::{Growth, Sample};
 use crate::shell::disk::store::{Store, Usage};
 
-const LOOK_MS: u64 = 5_000;
-/// A date further off than this says nothing.
+const MEASURE_INTERVAL_MS: u64 = 5_000;
+/// No forecast is shown if the disk would take more than this many days to fill.
 const FORECAST_DAYS_MAX: u64 = 100 * 365;
 
-/// The setting, and what was measured last.
+/// Tracks disk usage and growth, from which follow the retention and the disk's status.
 #[derive(Default)]
 pub struct RoomWatch {
     keep: Keep,
@@ -22,31 +22,32 @@ pub struct RoomWatch {
     growth: Growth,
     total_growth: Growth,
     reserve: DiskReserve,
-    /// What the core knows of the reserve.
-    told_reserve: DiskReserve,
-    next_look: Monotonic,
+    /// The state of the disk reserve that was last reported to the core.
+    reported_reserve: DiskReserve,
+    next_measurement: Monotonic,
 }
 
 impl RoomWatch {
-    /// Takes the owner's setting.
+    /// Sets how long old blocks are kept. The core learns of it with the next event.
     pub fn set_keep(&mut self, keep: Keep) {
         self.keep = keep;
-        self.next_look = Monotonic(0);
+        self.next_measurement = Monotonic(0);
     }
 
-    /// A new core knows nothing of the room yet.
+    /// Forgets what the core was told, so that a reopened core is told again.
     pub fn start_over(&mut self) {
-        self.next_look = Monotonic(0);
-        self.told_reserve = DiskReserve::Untouched;
+        self.next_measurement = Monotonic(0);
+        self.reported_reserve = DiskReserve::Untouched;
     }
 
     /// The state of the reserve, if the core does not know it yet.
     pub fn take_reserve_change(&mut self) -> Option<DiskReserve> {
-        let told = std::mem::replace(&mut self.told_reserve, self.reserve);
+        let told = std::mem::replace(&mut self.reported_reserve, self.reserve);
         (told != self.reserve).then_some(self.reserve)
     }
 
-    /// Measures, if it is time. Returns what it has then told the core.
+    /// If a measurement is due, measures the disk and updates the core. Returns the retention that
+    /// the core was given, and whether pruning is paused.
     pub fn look(
         &mut self,
         now: Now,
@@ -54,11 +55,11 @@ impl RoomWatch {
         node: &mut Node,
         round_ms: u64,
     ) -> Option<(Retention, bool)> {
-        if now.mono < self.next_look {
+        if now.mono < self.next_measurement {
             return None;
         }
-        self.next_look = now.mono.plus(LOOK_MS);
-        // A disk that fails shows in the next read or write.
+        self.next_measurement = now.mono.plus(MEASURE_INTERVAL_MS);
+        // Ignore the error: the next read or write reports a failing disk.
         self.usage = store.usage().ok();
         self.reserve = self.usage.map_or(self.reserve, |it| it.reserve(self.reserve));
         let retention = self.retention();
@@ -79,7 +80,7 @@ impl RoomWatch {
         Some((retention, is_paused))
     }
 
-    /// What `status` shows.
+    /// The disk's usage, growth and forecast, for `hypernode status`.
     pub fn status(&self, now: Now, round_ms: u64) -> Option<DiskStatus> {
         let (usage, retention) = (self.usage?, self.retention());
         let (room_bytes, limit) = usage.room_bytes();

@@ -1,4 +1,4 @@
-//! Barriers that fail, and what comes after them.
+//! Tests of how the engine handles failed writes and refused signatures, and recovers.
 
 use std::net::Ipv4Addr;
 use std::path::Path;
@@ -59,7 +59,7 @@ fn persist(key: &[u8]) -> Effect {
     Effect::Persist(Batch([((Table::Duties, key.to_vec()), Some(vec![1]))].into()))
 }
 
-/// The database takes no key of this length: what a full disk does, without one.
+/// A write that fails because its key is too long. It stands in for a full disk.
 fn failing_persist() -> Effect {
     persist(&[1; 600])
 }
@@ -163,7 +163,7 @@ fn older_sign_state_written_over_the_file_itself_is_noticed() {
         } else {
             first.close().expect("the disk is fine");
         }
-        // As `cp` does it: the file stays the same one.
+        // Overwrite in place, as `cp` does, so that the inode stays the same.
         std::fs::write(&file, backup).expect("it is ours");
         let signs = engine(&dir).status(now(4)).expect("it runs").sign_state;
         assert_eq!((signs.reason, signs.vote), (Some(UnprovenReason::Older), Some(vote(2))));

@@ -7,7 +7,7 @@ use hypernode_core::types::clock::{Height, Timestamp};
 use hypernode_core::types::hash::TxId;
 use serde::{Deserialize, Serialize};
 
-/// So many of the newest messages and seals are remembered, and of each message so many of its newest steps. That is about a MiB.
+/// How many recent messages, and how many seals, the trace keeps. That takes about a MiB.
 const MESSAGES_MAX: usize = 2_048;
 const STEPS_MAX: usize = 12;
 
@@ -22,7 +22,8 @@ pub enum Stage {
     Sealed,
 }
 
-/// One thing that has happened to a message. The last three have the height of its block.
+/// One event in the life of a message. `height` is that of its block, and is set for `InBlock`,
+/// `LostInFork` and `Sealed`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TraceStep {
     pub at: Timestamp,
@@ -30,11 +31,11 @@ pub struct TraceStep {
     pub height: Option<Height>,
 }
 
-/// The steps of the newest messages.
+/// The history of recent messages, from acceptance to seal.
 #[derive(Default)]
 pub struct Trace {
     steps: BTreeMap<TxId, Vec<TraceStep>>,
-    /// The same, oldest first.
+    /// The eviction order, oldest first. Invariant: it holds each key of `steps` exactly once.
     order: VecDeque<TxId>,
     /// When the sealed height has risen, from what, and to what.
     seals: VecDeque<(Timestamp, Height, Height)>,
@@ -42,7 +43,7 @@ pub struct Trace {
 }
 
 impl Trace {
-    /// Takes a fact of the core.
+    /// Records a note of the core, if it says that messages were accepted or moved.
     pub fn note(&mut self, at: Timestamp, note: &Note) {
         if let Note::MessageAccepted { id } = note {
             self.add(*id, TraceStep { at, step: Stage::Accepted, height: None });
@@ -54,13 +55,13 @@ impl Trace {
         }
     }
 
-    /// Peers are told of these.
+    /// Records that these messages were announced to a peer.
     pub fn announce(&mut self, at: Timestamp, ids: &[TxId]) {
         ids.iter()
             .for_each(|id| self.add(*id, TraceStep { at, step: Stage::Announced, height: None }));
     }
 
-    /// Called after each event.
+    /// Records the time if the sealed height has risen. Called after each event.
     pub fn seal(&mut self, at: Timestamp, height: Height) {
         if let Some(before) = self.sealed.replace(height).filter(|it| *it < height) {
             if self.seals.len() == MESSAGES_MAX {
@@ -70,7 +71,7 @@ impl Trace {
         }
     }
 
-    /// Those of a message, oldest first.
+    /// The recorded steps of a message, oldest first.
     pub fn steps(&self, id: &TxId) -> Vec<TraceStep> {
         let mut steps = self.steps.get(id).cloned().unwrap_or_default();
         let last_move = steps.iter().rfind(|it| it.height.is_some());
@@ -88,7 +89,7 @@ impl Trace {
         if steps.is_empty() {
             self.order.push_back(id);
         }
-        // Each peer is told by itself.
+        // Skip repeats: a message is announced to each peer separately.
         if steps.last().is_none_or(|last| (last.step, last.height) != (step.step, step.height)) {
             steps.push(step);
         }
@@ -98,6 +99,7 @@ impl Trace {
         if self.order.len() > MESSAGES_MAX {
             self.order.pop_front().and_then(|oldest| self.steps.remove(&oldest));
         }
+        debug_assert_eq!(self.order.len(), self.steps.len());
     }
 }
 

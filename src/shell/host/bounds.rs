@@ -1,16 +1,17 @@
-//! How much a node may hold. `memory` chooses it by the machine, and adds it up.
+//! A node's resource limits. The module `memory` chooses them for the machine and sums them up.
 
 use hypernode_core::contract::limits::Limits;
 
-/// What a node of a class may hold.
+/// The limits on a node's memory and connections, for one class of machine.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Bounds {
-    /// Those of the core.
+    /// The limits that the core enforces.
     pub limits: Limits,
-    /// Connections that we dialled. The core asks for fewer: its dial list, that of the round before, and other jurors.
+    /// The most outbound connections. The core needs fewer: this round's dial list, the previous
+    /// one, and the other jurors.
     pub dialled: u32,
-    /// Bytes that may wait for all peers together.
+    /// The most bytes in the send queues of all peers together.
     pub sending_bytes: usize,
-    /// Size of the database's map to begin with: each time it grows, the database is opened again.
+    /// The initial size of the database's memory map. Growing the map reopens the database.
     pub map_bytes: u64,
 }

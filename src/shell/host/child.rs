@@ -9,15 +9,16 @@ use std::time::Duration;
 use smol::io::AsyncReadExt;
 use smol::{Async, Timer};
 
-/// A signal to our whole group ends it a moment before us, which is no news.
+/// The delay before a child's exit is reported. A signal to our process group ends the child just
+/// before us, which should not be logged as a failure.
 const QUIET: Duration = Duration::from_millis(200);
 
-/// Dropping it ends the process.
+/// A child process that is killed on drop.
 struct Running(Child);
 
 impl Drop for Running {
     fn drop(&mut self) {
-        // It may have ended already.
+        // Ignore errors: the child may have exited already.
         let _ = self.0.kill().and_then(|()| self.0.wait());
     }
 }
@@ -30,12 +31,13 @@ pub async fn run_once(command: &mut Command) -> String {
     format!("its process has ended ({how})")
 }
 
-/// Its standard input is a socket, whose end tells us of its own without a thread or a signal.
+/// Runs a command until it exits. Its standard input is a socket, so EOF on our end shows the exit
+/// without a thread or a signal handler.
 async fn run(command: &mut Command) -> io::Result<ExitStatus> {
     let (ours, theirs) = UnixStream::pair()?;
     let mut ours = Async::new(ours)?;
     let started = command.stdin(OwnedFd::from(theirs)).spawn();
-    // The command would keep the other end open.
+    // `command` still holds the child's end of the socket, which would prevent EOF.
     command.stdin(Stdio::null());
     let mut running = Running(started?);
     while ours.read(&mut [0]).await? > 0 {}

@@ -12,9 +12,9 @@ use hypernode_core::types::clock::{Monotonic, Now, Timestamp};
 
 /// systemd-timesyncd makes this file at the first synchronisation since boot.
 const SYNCHRONISED_FILE: &str = "/run/systemd/timesync/synchronized";
-/// How long an answer of the system about synchronisation is good for.
+/// How long we cache whether the clock is synchronised.
 const RECHECK: Duration = Duration::from_secs(1);
-/// `adjtimex` says so when the clock is not synchronised.
+/// What `adjtimex` returns when the clock is not synchronised.
 const TIME_ERROR: c_int = 5;
 
 /// The clocks of this process.
@@ -25,12 +25,12 @@ pub struct SystemClock {
 
 #[allow(clippy::disallowed_methods, reason = "here the clocks are read, for the whole node")]
 impl SystemClock {
-    /// Monotonic time starts now.
+    /// Creates a clock whose monotonic time starts at zero.
     pub fn start() -> SystemClock {
         SystemClock { start: Instant::now(), synchronised: Cell::new(None) }
     }
 
-    /// What the clocks say.
+    /// Reads the wall time, the monotonic time, and whether the wall time is synchronised.
     pub fn now(&self) -> Now {
         let at = Instant::now();
         // A clock before 1970 is as wrong as one in 1970.
@@ -58,7 +58,7 @@ fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
-/// Room for the kernel's `struct timex`, which differs between machines and is at most 208 bytes long.
+/// A buffer for the kernel's `struct timex`, whose size varies but is at most 208 bytes.
 #[repr(C, align(8))]
 struct Timex([u8; 512]);
 

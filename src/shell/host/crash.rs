@@ -1,4 +1,4 @@
-//! Dying on purpose: lets a test kill the process at each write to disk, one after another.
+//! Crash injection: lets a test kill the process at each write to disk, one after another.
 //!
 //! [`point`] stands before, within and after each write of the store and of the sign state, and in the driver between
 //! what is written and what is sent. A process started with `HYPERNODE_CRASH_AT=k` aborts at the k-th point that it
@@ -13,13 +13,13 @@ use std::path::Path;
 use std::sync::OnceLock;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Number of the point to die at; without it, none.
+/// The environment variable with the number of the crash point at which to abort.
 pub const VARIABLE: &str = "HYPERNODE_CRASH_AT";
 
 static PASSED: AtomicU64 = AtomicU64::new(0);
 static CRASH_AT: OnceLock<Option<u64>> = OnceLock::new();
 
-/// A place where the process may have to die.
+/// Marks a crash point. A debug build aborts here if [`VARIABLE`] selects this point.
 #[allow(
     clippy::disallowed_methods,
     reason = "only tests set the variable, and only an end without destructors is like a power cut"

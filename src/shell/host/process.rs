@@ -15,8 +15,8 @@ pub fn open_files_max() -> Option<u64> {
     getrlimit(Resource::Nofile).current
 }
 
-/// Bytes that this process has had written to disks since its start: what wears out a card. Nothing where the kernel does not count
-/// them. What the file system writes for itself comes on top.
+/// The bytes that this process has written to disk, which measure the wear on an SD card. The file
+/// system's own writes are not included. `None` if the kernel does not count them.
 pub fn bytes_written() -> Option<u64> {
     written(&fs::read_to_string("/proc/self/io").ok()?)
 }
@@ -39,14 +39,14 @@ fn written(text: &str) -> Option<u64> {
     text.lines().find_map(|line| line.strip_prefix("write_bytes: "))?.parse().ok()
 }
 
-/// What somebody asks of a running node.
+/// An operator's command to a running node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Control {
-    /// To end, with who asks for it.
+    /// Stop the node. The text names the cause for the log, such as "SIGTERM".
     Stop(&'static str),
-    /// To read its configuration again.
+    /// Reload the configuration.
     Reload,
-    /// To write into the log how it is.
+    /// Write the node's status to the log.
     Report,
 }
 
@@ -54,12 +54,12 @@ pub enum Control {
 pub struct ControlSignals(Signals);
 
 impl ControlSignals {
-    /// From now on these signals do not kill.
+    /// Installs the handlers, so that the control signals no longer kill the process.
     pub fn new() -> io::Result<ControlSignals> {
         Signals::new([Signal::Term, Signal::Int, Signal::Hup, Signal::Usr1]).map(ControlSignals)
     }
 
-    /// What the next one asks for.
+    /// Waits for the next signal, and returns the command that it stands for.
     pub async fn next(&mut self) -> Control {
         match self.0.next().await {
             Some(Ok(Signal::Hup)) => Control::Reload,
@@ -70,13 +70,13 @@ impl ControlSignals {
     }
 }
 
-/// Another process whose end is ours.
+/// How this process is made to stop when another process exits.
 pub enum Tie {
-    /// The kernel sees to it.
+    /// The other process is our parent, and the kernel kills us when it exits.
     Kernel,
-    /// It is not our parent: wait for its end.
+    /// The other process is not our parent, so we wait for its exit on a pidfd.
     Watch(Async<OwnedFd>),
-    /// It is gone already, or cannot be watched: we are on our own.
+    /// There is no process to follow, or it cannot be watched. This process keeps running.
     None,
 }
 
@@ -91,7 +91,7 @@ impl Tie {
         if rustix::process::getppid() == Some(pid) {
             let kill = Some(rustix::process::Signal::KILL);
             rustix::process::set_parent_process_death_signal(kill)?;
-            // It may have ended just before: then nobody would kill us.
+            // If the parent exited just before that call, the signal will never come.
             return match rustix::process::getppid() == Some(pid) {
                 true => Ok(Tie::Kernel),
                 false => Err(io::Error::other("the process that started this node is gone")),
@@ -106,7 +106,7 @@ impl Tie {
     /// Waits for the end of the other process; for ever when it is not watched.
     pub async fn ended(&self) {
         match self {
-            // An error means that it can no longer be watched: we are on our own then.
+            // After an error the process can no longer be watched, so we keep running.
             Tie::Watch(process) if process.readable().await.is_ok() => {}
             Tie::Watch(_) | Tie::Kernel | Tie::None => smol::future::pending().await,
         }

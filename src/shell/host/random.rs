@@ -1,6 +1,6 @@
 //! The randomness of the system.
 
-/// Bytes that nobody can guess.
+/// Returns cryptographically secure random bytes.
 #[allow(clippy::disallowed_methods, reason = "keys and tokens are made here")]
 pub fn bytes<const N: usize>() -> Result<[u8; N], getrandom::Error> {
     let mut bytes = [0; N];

@@ -6,61 +6,69 @@ use std::os::unix::net::UnixDatagram;
 use hypernode_core::types::clock::Monotonic;
 use sd_notify::NotifyState;
 
-/// The status line is renewed so often.
+/// The interval between updates of the status line.
 const STATUS_EVERY_MS: u64 = 5_000;
-/// What a step of the start may take, on a card that is about to die.
-const STEP_US: u32 = 300_000_000;
+/// The timeout of each start-up step, in microseconds. It allows for a worn-out SD card.
+const START_STEP_TIMEOUT_US: u32 = 300_000_000;
 
-/// The service manager, if there is one.
+/// Sends notifications to systemd. Does nothing if the node runs without it.
 pub struct ServiceManager {
-    pet_every_ms: Option<u64>,
-    petted: Option<Monotonic>,
+    watchdog_interval_ms: Option<u64>,
+    last_watchdog_ping: Option<Monotonic>,
     shown: Option<Monotonic>,
     line: String,
-    is_ready_told: bool,
+    is_ready_sent: bool,
 }
 
 impl ServiceManager {
-    /// Looks whether a watchdog wants to be petted.
+    /// Reads from the environment whether systemd's watchdog is on, and its timeout.
     pub fn new() -> ServiceManager {
         let mut watchdog_us = 0;
         let watched = sd_notify::watchdog_enabled(false, &mut watchdog_us);
-        // Four times as often as it must be: the loop may be busy for a while.
-        let pet_every_ms = watched.then_some(watchdog_us / 1000 / 4);
+        // Ping four times as often as required, since the loop may be busy for a while.
+        let watchdog_interval_ms = watched.then_some(watchdog_us / 1000 / 4);
         let line = String::new();
-        ServiceManager { pet_every_ms, petted: None, shown: None, line, is_ready_told: true }
+        ServiceManager {
+            watchdog_interval_ms,
+            last_watchdog_ping: None,
+            shown: None,
+            line,
+            is_ready_sent: true,
+        }
     }
 
-    /// A step of the start begins, which may take its time on a slow card.
+    /// Reports that a start-up step begins, and extends systemd's timeout for it.
     pub fn starting(&self, step: &str) {
         tell(NotifyState::Status(step));
-        tell(NotifyState::ExtendTimeoutUsec(STEP_US));
+        tell(NotifyState::ExtendTimeoutUsec(START_STEP_TIMEOUT_US));
     }
 
-    /// The node works. A manager that did not hear it would end the node: it is told until it has.
+    /// Reports that the node is ready. This is retried until delivered, since systemd would
+    /// otherwise kill the node.
     pub fn ready(&mut self) {
-        self.is_ready_told = tell(NotifyState::Ready);
+        self.is_ready_sent = tell(NotifyState::Ready);
     }
 
-    /// The configuration is read again; [`ServiceManager::ready`] follows.
+    /// Reports that the configuration is being reloaded. Call [`ServiceManager::ready`] afterwards.
     pub fn reloading(&self) {
         tell(NotifyState::Reloading);
     }
 
-    /// The node is about to end.
+    /// Reports that the node is shutting down.
     pub fn stopping(&self) {
         tell(NotifyState::Stopping);
     }
 
-    /// Called on each turn of the driver's loop: pets the watchdog and shows a line of status, each when it is time.
+    /// Pings the watchdog and updates the status line, each if it is due. Called on each iteration
+    /// of the driver's loop.
     pub fn turn(&mut self, now: Monotonic, line: impl FnOnce() -> String) {
-        if !self.is_ready_told {
+        if !self.is_ready_sent {
             self.ready();
         }
         let is_due =
             |last: Option<Monotonic>, every| last.is_none_or(|last| now.since(last) >= every);
-        if self.pet_every_ms.is_some_and(|every| is_due(self.petted, every)) {
-            self.petted = Some(now);
+        if self.watchdog_interval_ms.is_some_and(|every| is_due(self.last_watchdog_ping, every)) {
+            self.last_watchdog_ping = Some(now);
             tell(NotifyState::Watchdog);
         }
         if is_due(self.shown, STATUS_EVERY_MS) {
@@ -80,8 +88,8 @@ impl Default for ServiceManager {
     }
 }
 
-/// Tells the service manager, if there is one. False when it does not take it now: a manager that stands still must not
-/// stop the node. (`sd_notify::notify` would wait for it.)
+/// Notifies the service manager, if there is one. Returns false if its socket is full. Unlike
+/// `sd_notify::notify` this never blocks, so a hung manager cannot stall the node.
 #[allow(clippy::disallowed_methods, reason = "the service manager names its socket there")]
 fn tell(state: NotifyState<'_>) -> bool {
     let Some(path) = std::env::var_os("NOTIFY_SOCKET") else { return true };

@@ -12,7 +12,7 @@ use smol::{LocalExecutor, Task, Timer};
 
 use super::clock::SystemClock;
 
-/// What is supervised.
+/// A supervised part of the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Job {
     Listener,
@@ -33,49 +33,50 @@ pub enum Job {
 /// What happens when a job fails.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Policy {
-    /// The pause doubles, so many times. With that budget spent it stays at its longest: nobody sits beside a board to try again.
+    /// Restart after a pause that doubles up to `budget` times and then stays the same. We never
+    /// give up, since nodes run unattended.
     Restart { pause_ms: u64, budget: u32 },
-    /// The core's own supervisor opens it again.
+    /// The core's own supervisor reopens the job. Each recovery counts as a restart.
     Reopen,
-    /// The node goes on without it, and says so.
-    GoOn,
-    /// The node ends, and its service starts it again.
+    /// The node continues and reports the job as down. A recovery does not count as a restart.
+    Continue,
+    /// The process exits, and the service manager restarts it.
     End,
 }
 
-/// How a job is.
+/// The status of a supervised job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TaskReport {
     pub name: String,
-    /// Since the process has started.
+    /// How often the job was restarted since the process started.
     pub restarts: u64,
-    /// Why it does not work at present.
+    /// Why the job is down, or `None` while it works.
     pub down: Option<String>,
 }
 
-/// The jobs of one node. Copies share them.
+/// The supervisor of a node's jobs. Clones share their state.
 #[derive(Clone, Default)]
 pub struct Tasks(Rc<RefCell<BTreeMap<Job, TaskReport>>>);
 
 impl Job {
-    /// Its name and its policy.
+    /// The job's name in reports, and what happens when it fails.
     fn rule(self) -> (&'static str, Policy) {
         let accepting = Policy::Restart { pause_ms: 100, budget: 4 };
         let slowly = Policy::Restart { pause_ms: 1_000, budget: 6 };
         match self {
             Job::Listener => ("listener", accepting),
             Job::Handshakes => ("handshakes", Policy::End),
-            Job::Dialler => ("dialler", Policy::GoOn),
+            Job::Dialler => ("dialler", Policy::Continue),
             Job::Api => ("api", accepting),
             Job::Page => ("page", accepting),
             Job::Uplink => ("uplink", Policy::End),
             Job::NeighboursV4 => ("neighbours_ipv4", slowly),
             Job::NeighboursV6 => ("neighbours_ipv6", slowly),
-            Job::Ledger => ("ledger", Policy::GoOn),
-            Job::Log => ("log", Policy::GoOn),
+            Job::Ledger => ("ledger", Policy::Continue),
+            Job::Log => ("log", Policy::Continue),
             Job::Store => ("store", slowly),
             Job::Database => ("database", Policy::Reopen),
-            Job::Recorder => ("recorder", Policy::GoOn),
+            Job::Recorder => ("recorder", Policy::Continue),
         }
     }
 }
@@ -118,32 +119,33 @@ impl Tasks {
         }
     }
 
-    /// Says why a job does not work, or that it does. This is all that a job without a task of its own needs.
+    /// Marks a job as down with a cause, or as working with `None`. Jobs without a task of their
+    /// own call only this.
     pub fn set(&self, job: Job, down: Option<&str>) {
         let ((name, policy), mut reports) = (job.rule(), self.0.borrow_mut());
         let new = || TaskReport { name: name.to_owned(), restarts: 0, down: None };
         let report = reports.entry(job).or_insert_with(new);
         if report.down.as_deref() != down {
-            report.restarts += u64::from(down.is_none() && policy != Policy::GoOn);
+            report.restarts += u64::from(down.is_none() && policy != Policy::Continue);
             report.down = down.map(str::to_owned);
         }
     }
 
-    /// Why the node has to end, if it has to.
+    /// Describes the failure of a job without which the node must exit, if there is one.
     pub fn fatal(&self) -> Option<String> {
         let reports = self.0.borrow();
         let mut needed = reports.iter().filter(|(job, _)| job.rule().1 == Policy::End);
         needed.find_map(|(_, it)| it.down.as_ref().and(it.sentence()))
     }
 
-    /// Of all jobs that this node has.
+    /// The status of each job of this node.
     pub fn reports(&self) -> Vec<TaskReport> {
         self.0.borrow().values().cloned().collect()
     }
 }
 
 impl TaskReport {
-    /// Nothing if it has always worked.
+    /// Describes the job's failure or restarts for the owner. `None` if there is neither.
     pub fn sentence(&self) -> Option<String> {
         let TaskReport { name, restarts, down } = self;
         match down {

@@ -3,18 +3,18 @@
 use std::cell::Cell;
 
 thread_local! {
-    // A node is one thread.
+    // A node runs on one thread, so these counters are per node.
     static RECEIVED: Cell<u64> = const { Cell::new(0) };
     static SENT: Cell<u64> = const { Cell::new(0) };
 }
 
-/// Counts bytes that have come, and gives their number back.
+/// Adds `bytes` to the total received, and returns `bytes`.
 pub fn received(bytes: usize) -> usize {
     RECEIVED.set(RECEIVED.get() + bytes as u64);
     bytes
 }
 
-/// Counts bytes that have left, and gives their number back.
+/// Adds `bytes` to the total sent, and returns `bytes`.
 pub fn sent(bytes: usize) -> usize {
     SENT.set(SENT.get() + bytes as u64);
     bytes

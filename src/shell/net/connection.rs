@@ -23,35 +23,35 @@ use super::frame::{Decoded, FrameDecoder, Owed};
 use super::noise::{Channel, Opener, RECORD_PLAIN_MAX, Sealer};
 use super::read_rate_limit::ReadRateLimit;
 
-/// Bytes that may wait for a peer: two of the largest frames.
+/// The most bytes in one peer's send queue: two of the largest frames.
 const WAITING_BYTES_MAX: usize = 4 * 1024 * 1024;
-/// What a waiting frame costs beside its bytes, so that a million pings are bounded too.
+/// The overhead in bytes charged for each queued frame, so that tiny frames fill the queue too.
 const FRAME_COST: usize = 64;
-/// A peer that takes nothing for so long is stuck.
+/// A peer is disconnected if a write to it makes no progress for this long.
 const WRITE_STALL: Duration = Duration::from_secs(30);
-/// What is queued may leave within this time when we close.
+/// How long a closing connection may take to send what is queued.
 const CLOSE_TIME: Duration = Duration::from_secs(1);
-/// Bytes asked of the socket at once.
+/// The size of the buffer for one read from the socket.
 const READ_BYTES: usize = 16 * 1024;
-/// Larger buffers are given back after use: most of the time a connection is idle.
-const KEEP_BYTES: usize = 32 * 1024;
-/// What a connection may hold beside its queue: a record on its way in and one on its way out, each sealed and plain, and
-/// the largest frame that nobody asked for, with what is decoded from it.
+/// Buffers shrink to this capacity after use, since a connection is idle most of the time.
+const IDLE_BUFFER_BYTES: usize = 32 * 1024;
+/// The most memory that a connection uses apart from its send queue: one record in each direction,
+/// as ciphertext and plaintext, and the largest unsolicited frame, raw and decoded.
 pub const CONNECTION_BYTES: usize = READ_BYTES + 4 * RECORD_PLAIN_MAX + 2 * QUORUM_BYTES_MAX;
 
 /// What a connection tells the driver.
 pub enum ConnectionEvent {
-    /// A message, and the bytes of its frame.
+    /// A received message, and the length of its frame.
     Message(Rc<Message>, u32),
     /// The connection is over.
     End(Fault),
 }
 
-/// Where a connection puts what it receives, and its end.
+/// The channel on which a connection reports received messages and its disconnection.
 pub(super) struct Inbox<T> {
     pub peer: PeerId,
     pub events: Sender<(PeerId, T)>,
-    /// Returns nothing for an input that the receiver does not want.
+    /// Converts an input to the receiver's type, or returns `None` to skip it.
     pub convert: fn(Input) -> Option<T>,
 }
 
@@ -61,6 +61,7 @@ pub type Frame = Rc<Vec<u8>>;
 /// How many bytes are queued for a peer. They are counted in the sum of all peers too.
 pub struct QueuedBytes {
     bytes: Cell<usize>,
+    /// Invariant: the sum of `bytes` over all counters that share it.
     all: Rc<Cell<usize>>,
 }
 
@@ -80,7 +81,8 @@ pub struct Connection {
 pub struct Stuck;
 
 impl<T> Inbox<T> {
-    /// Waits until there is room. Returns false if the driver is gone.
+    /// Sends an input to the driver, waiting while the channel is full. Returns false if the driver
+    /// has stopped.
     async fn put(&self, input: Input) -> bool {
         let Some(event) = (self.convert)(input) else { return true };
         self.events.send((self.peer, event)).await.is_ok()
@@ -92,7 +94,7 @@ impl<T> Inbox<T> {
 }
 
 impl QueuedBytes {
-    /// None yet; `all` is the sum of all peers.
+    /// Creates a counter at zero. `all` is the shared total of all peers.
     pub fn new(all: &Rc<Cell<usize>>) -> QueuedBytes {
         QueuedBytes { bytes: Cell::new(0), all: Rc::clone(all) }
     }
@@ -102,7 +104,7 @@ impl QueuedBytes {
         self.all.set(self.all.get() + bytes);
     }
 
-    /// They have left, or never will.
+    /// Subtracts bytes that were sent or discarded.
     fn remove(&self, bytes: usize) {
         let bytes = bytes.min(self.bytes.get());
         self.bytes.set(self.bytes.get() - bytes);
@@ -134,13 +136,14 @@ impl Connection {
             Some(ConnectionEvent::End(fault))
         };
         let inbox = Inbox { peer, events, convert };
-        Connection::start_with(executor, (stream, channel), inbox, waiting, rate_limit)
+        Connection::start_with(executor, stream, channel, inbox, waiting, rate_limit)
     }
 
     /// Starts the tasks of a connection, which report to an inbox.
     pub(super) fn start_with<T: 'static>(
         executor: &LocalExecutor<'static>,
-        (stream, channel): (TcpStream, Channel),
+        stream: TcpStream,
+        channel: Channel,
         inbox: Inbox<T>,
         waiting: QueuedBytes,
         rate_limit: ReadRateLimit,
@@ -155,7 +158,7 @@ impl Connection {
             let rate_limit = Rc::clone(&rate_limit);
             executor.spawn(async move {
                 let decoder = FrameDecoder::new(owed);
-                inbox.end(read(stream, (opener, decoder), &inbox, &rate_limit).await).await;
+                inbox.end(read(stream, opener, decoder, &inbox, &rate_limit).await).await;
             })
         };
         let writer = {
@@ -183,7 +186,7 @@ impl Connection {
             return Err(Stuck);
         }
         self.waiting.add(cost);
-        // A writer that has failed has said so: the end of the connection is on its way.
+        // This fails only if the writer task has failed, which reports the disconnection itself.
         let _ = self.frames.try_send(Rc::clone(frame));
         Ok(())
     }
@@ -193,7 +196,7 @@ impl Connection {
         &self.rate_limit
     }
 
-    /// Bytes that wait for the peer.
+    /// The bytes in this peer's send queue.
     pub fn waiting(&self) -> usize {
         self.waiting.bytes.get()
     }
@@ -204,12 +207,12 @@ impl Connection {
         let _ = rustix::net::sockopt::set_socket_linger(&self.stream, Some(Duration::ZERO));
     }
 
-    /// Closes at once: what waits counts no more from now on.
+    /// Closes at once, and subtracts the unsent bytes from the total of all peers.
     pub fn abandon(self) {
         self.waiting.remove(self.waiting());
     }
 
-    /// Hears nothing more, sends what is queued as far as it goes in a second, and closes.
+    /// Stops receiving, sends what is queued for up to a second, and closes.
     pub async fn close(self) {
         let Connection { frames, waiting: _, owed: _, rate_limit: _, mut stream, reader, writer } =
             self;
@@ -231,7 +234,8 @@ impl Connection {
 
 async fn read<T>(
     mut stream: TcpStream,
-    (mut opener, mut decoder): (Opener, FrameDecoder),
+    mut opener: Opener,
+    mut decoder: FrameDecoder,
     inbox: &Inbox<T>,
     rate_limit: &ReadRateLimit,
 ) -> Fault {
@@ -241,14 +245,15 @@ async fn read<T>(
     let mut length = 0;
     loop {
         let before = opener.records();
-        // Nothing the first time: records may have come with the end of the handshake.
+        // The first pass has no new bytes. It decrypts records that came with the end of the
+        // handshake.
         if let Err(error) = opener.open(&bytes[..length], &mut plain) {
             log::debug!("connection {}: {error}", peer.0);
             return Fault::Damaged;
         }
         decoder.push(&plain);
         plain.clear();
-        plain.shrink_to(KEEP_BYTES);
+        plain.shrink_to(IDLE_BUFFER_BYTES);
         let mut messages = 0;
         loop {
             match decoder.take_frame() {
@@ -299,11 +304,11 @@ async fn write(
             cost += frame.len() + FRAME_COST;
             plain.extend_from_slice(&frame);
         }
-        // An exhausted counter of records: after 2^64 of them.
+        // Encryption fails only when the nonce is exhausted, after 2^64 records.
         sealer.seal(&plain, &mut bytes).map_err(|_| Fault::None)?;
         plain.clear();
-        // A peer may take long to read what it is sent, and that is held once.
-        plain.shrink_to(KEEP_BYTES);
+        // Free the plaintext now, so that a slow peer does not make us hold the data twice.
+        plain.shrink_to(IDLE_BUFFER_BYTES);
         let mut rest = bytes.as_slice();
         while !rest.is_empty() {
             let stalled = async {
@@ -317,7 +322,7 @@ async fn write(
             }
         }
         bytes.clear();
-        bytes.shrink_to(KEEP_BYTES);
+        bytes.shrink_to(IDLE_BUFFER_BYTES);
         waiting.remove(cost);
     }
     Ok(())

@@ -1,10 +1,11 @@
-//! Connection limits for peers that have not identified themselves yet, and the record of connections that came to nothing.
+//! Connection limits for peers that have not identified themselves yet, and the record of failed
+//! connection attempts.
 //!
 //! Anybody can open TCP connections and say nothing. Each takes a socket and some memory, so their number has a limit. But when
 //! newcomers are turned away at the limit, some dozens of idle connections keep everybody else out: masternodes lose their
 //! peers one by one and the network stops sealing. Who is a masternode is known only after the handshake and the signed hello.
 //! So an accepted connection passes three stages, each with a limit of its own. A newcomer always gets in, and when there are
-//! too many in a stage one of the others gives way (`p2p::peers::eviction` says which: not the newest connection from the
+//! too many in a stage one of the others is evicted (`p2p::peers::eviction` says which: not the newest connection from the
 //! address of a registered masternode, and else the oldest).
 //!
 //! | stage | ends with | limit | deadline | counted by |
@@ -41,18 +42,20 @@ use super::handshake_queue::HandshakeQueue;
 use crate::shell::host::clock::SystemClock;
 use crate::shell::telemetry::log_throttle::LogThrottle;
 
-/// Handshakes under way that others began.
+/// The most inbound handshakes in progress at once.
 const PENDING_MAX: usize = 256;
-/// What a pending handshake holds: its keys, and a buffer for what comes in.
+/// The memory of one pending handshake: its keys and its input buffer.
 const PENDING_BYTES: usize = 8 * 1024;
-/// What all of them hold.
+/// The most memory that all pending handshakes use together.
 pub const MEMORY_BYTES: usize = PENDING_MAX * PENDING_BYTES;
 
-/// Counts connections that are being made, and those that we dialled.
+/// Limits the number of inbound handshakes and of outbound connections.
 pub struct ConnectionLimits {
     dialled_max: u32,
+    /// Invariant: the number of live [`DialSlot`]s, at most `dialled_max`.
     dialled: Cell<u32>,
-    /// By number, so the oldest first. When a sender is dropped, its handshake is given up.
+    /// The inbound handshakes by sequence number, oldest first. Dropping a sender aborts its
+    /// handshake. Invariant: there are at most `PENDING_MAX`.
     pending: RefCell<BTreeMap<u64, (IpAddr, Sender<Infallible>)>>,
     last_pending: Cell<u64>,
     members: RefCell<MemberAddresses>,
@@ -62,7 +65,7 @@ pub struct ConnectionLimits {
 /// Permission for one dialled connection, given back when it is dropped.
 pub struct DialSlot(Rc<ConnectionLimits>);
 
-/// A handshake that somebody else began. It counts until this is dropped.
+/// An inbound handshake. It counts against the limit until it is dropped or evicted.
 pub struct PendingHandshake {
     limits: Rc<ConnectionLimits>,
     number: u64,
@@ -70,20 +73,20 @@ pub struct PendingHandshake {
     stands: Receiver<Infallible>,
 }
 
-/// Connections that came to nothing since the process started.
+/// The record of connection attempts that have failed since the process started.
 #[derive(Clone)]
-pub struct Refused(Rc<Book>);
+pub struct Refused(Rc<FailedAttempts>);
 
-struct Book {
+struct FailedAttempts {
     clock: SystemClock,
-    /// By the reason's code.
+    /// The number of failed attempts for each reason code.
     counts: RefCell<BTreeMap<&'static str, u64>>,
     disconnects: RefCell<DisconnectHistory>,
     log_throttle: RefCell<LogThrottle>,
 }
 
 impl ConnectionLimits {
-    /// No connection yet.
+    /// Creates limits that allow `dialled_max` outbound connections.
     pub fn new(dialled_max: u32) -> ConnectionLimits {
         ConnectionLimits {
             dialled_max,
@@ -95,12 +98,12 @@ impl ConnectionLimits {
         }
     }
 
-    /// Learns where masternodes are registered.
+    /// Sets the registered addresses of masternodes, whose handshakes get priority.
     pub fn set_members(&self, members: MemberAddresses) {
         *self.members.borrow_mut() = members;
     }
 
-    /// Lets pending handshakes be computed, one after another, for ever.
+    /// Runs the scheduler that lets pending handshakes proceed at a limited rate. Never returns.
     pub async fn give_turns(self: Rc<ConnectionLimits>) {
         self.turns.give(|| self.members.borrow().clone()).await;
     }
@@ -108,13 +111,14 @@ impl ConnectionLimits {
     /// Permission to dial, unless there are too many dialled connections.
     pub fn dial(self: &Rc<ConnectionLimits>) -> Option<DialSlot> {
         let dialled = self.dialled.get();
+        debug_assert!(dialled <= self.dialled_max);
         (dialled < self.dialled_max).then(|| {
             self.dialled.set(dialled + 1);
             DialSlot(Rc::clone(self))
         })
     }
 
-    /// Counts a handshake that this address began. When there are too many, one of them is given up.
+    /// Registers an inbound handshake from `ip`. If that exceeds the limit, one is evicted.
     pub fn begin_handshake(self: &Rc<ConnectionLimits>, ip: IpAddr) -> PendingHandshake {
         let number = self.last_pending.get() + 1;
         self.last_pending.set(number);
@@ -138,14 +142,14 @@ impl Drop for DialSlot {
 }
 
 impl PendingHandshake {
-    /// Waits until it may be computed.
+    /// Waits until the handshake queue lets this handshake proceed.
     pub async fn turn(&self) {
         self.limits.turns.wait(self.number, self.ip).await;
     }
 
-    /// Ready when it has to give way to another.
+    /// Completes when this handshake is evicted in favour of another.
     pub async fn evicted(&self) {
-        // Nothing is ever sent.
+        // Nothing is ever sent: this returns when the sender is dropped.
         let _ = self.stands.recv().await;
     }
 }
@@ -159,7 +163,7 @@ impl Drop for PendingHandshake {
 
 impl Default for Refused {
     fn default() -> Refused {
-        Refused(Rc::new(Book {
+        Refused(Rc::new(FailedAttempts {
             clock: SystemClock::start(),
             counts: RefCell::default(),
             disconnects: RefCell::default(),
@@ -169,19 +173,19 @@ impl Default for Refused {
 }
 
 impl Refused {
-    /// How often, by code.
+    /// The number of failed attempts for each reason code.
     pub fn counts(&self) -> BTreeMap<&'static str, u64> {
         self.0.counts.borrow().clone()
     }
 
-    /// The last ones, the newest first.
+    /// The most recent failed attempts, newest first.
     pub fn ended(&self, network: &Network) -> Vec<EndedPeer> {
-        // None of them has said who it is.
+        // These peers never identified themselves, so there are no names to look up.
         let names = Names { network, state: None };
         self.0.disconnects.borrow().status(self.0.clock.now().mono, names)
     }
 
-    /// Counts, and says it now and then: strangers must not fill the log.
+    /// Records a failed attempt. Its log line is throttled, so that strangers cannot fill the log.
     pub fn count(
         &self,
         code: &'static str,

@@ -27,14 +27,14 @@ use crate::shell::host::tasks::{Job, Tasks};
 use port_mapping::{Forwarding, PortMapper};
 use resolver::Resolver;
 
-/// How often we look at the machine's address.
-const LOOK_PAUSE: Duration = Duration::from_secs(3);
-/// While that stays the same, it is reported at every tenth look.
-const LOOKS_PER_REPORT: u32 = 10;
-/// Results that wait for the driver. Beyond them the tasks wait.
+/// How often we check whether the machine's address has changed.
+const CHECK_INTERVAL: Duration = Duration::from_secs(3);
+/// An unchanged address is reported to the core again after this many checks.
+const CHECKS_PER_REPORT: u32 = 10;
+/// The capacity of the channel that carries discovery results to the driver.
 const RESULTS_MAX: usize = 8;
 
-/// The operator's choices.
+/// Which discovery mechanisms the operator has enabled.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct DiscoveryOptions {
     /// Whether to ask the router to open our port.
@@ -43,7 +43,7 @@ pub struct DiscoveryOptions {
     pub local_discovery: bool,
 }
 
-/// The running tasks. They end when this is dropped.
+/// Owns the discovery tasks and receives their results. Dropping it cancels them.
 pub struct Discoverer {
     resolver: Resolver,
     results: Receiver<Discovery>,
@@ -63,7 +63,7 @@ impl Discoverer {
         Discoverer::start_with(executor, &Tasks::default(), options, (listen, network_id, key))
     }
 
-    /// The same under a node's supervisor.
+    /// Like [`Discoverer::start`], with the tasks under the given supervisor.
     pub(crate) fn start_with(
         executor: &Rc<LocalExecutor<'static>>,
         supervisor: &Tasks,
@@ -78,7 +78,7 @@ impl Discoverer {
             tasks.push(supervisor.spawn(executor, Job::Uplink, async move || {
                 let mapper = options.port_mapping.then(|| PortMapper::new(&key, listen.port));
                 let mapper = mapper.map(PortMapper::with_upnp);
-                watch_uplink((listen, family), mapper, &kept, uplinks.clone()).await;
+                watch_uplink(listen, family, mapper, &kept, uplinks.clone()).await;
                 "nobody takes its results".to_owned()
             }));
             let job = if family == Family::V4 { Job::NeighboursV4 } else { Job::NeighboursV6 };
@@ -92,7 +92,7 @@ impl Discoverer {
         Discoverer { resolver, results, permanent, _tasks: tasks }
     }
 
-    /// Looks up a name that this member has given, or the operator.
+    /// Starts a lookup of a host name. `member` is who announced it, or `None` for the operator.
     pub fn resolve(&mut self, name: HostName, member: Option<PublicKey>) {
         self.resolver.resolve(name, member);
     }
@@ -102,14 +102,15 @@ impl Discoverer {
         !self.results.is_empty()
     }
 
-    /// The next result. May be dropped while it waits: nothing is lost.
+    /// Waits for the next discovery result. Cancel-safe.
     pub async fn next(&self) -> Discovery {
         self.results.recv().await.expect("the resolver holds a sender")
     }
 }
 
 impl Drop for Discoverer {
-    /// The node is ending, and its executor with it. So this waits for the router here, for two seconds at most.
+    /// Releases a permanent port mapping. The executor is shutting down, so this blocks, for two
+    /// seconds at most.
     fn drop(&mut self) {
         if let Some(forwarding) = self.permanent.take() {
             smol::block_on(forwarding.release());
@@ -119,7 +120,8 @@ impl Drop for Discoverer {
 
 /// Reports our address in one family and the router's answer. It repeats the report, because a core that was opened again has forgotten it.
 async fn watch_uplink(
-    (listen, family): (Endpoint, Family),
+    listen: Endpoint,
+    family: Family,
     mut mapper: Option<PortMapper>,
     permanent: &Cell<Option<Forwarding>>,
     results: Sender<Discovery>,
@@ -148,9 +150,9 @@ async fn watch_uplink(
             return;
         }
         let due = mapper.as_ref().and_then(PortMapper::due);
-        for _ in 0..LOOKS_PER_REPORT {
+        for _ in 0..CHECKS_PER_REPORT {
             let renewal = async { due.map_or_else(Timer::never, Timer::at).await };
-            let woken = Timer::after(LOOK_PAUSE).or(renewal).await;
+            let woken = Timer::after(CHECK_INTERVAL).or(renewal).await;
             if Some(woken) == due || route::local_ip(listen, family) != local {
                 break;
             }

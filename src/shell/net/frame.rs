@@ -1,7 +1,8 @@
 //! Cuts the plaintext of a channel into messages (`docs/protocol.md` §11), on byte buffers.
 //!
-//! The limit of a frame is checked before its body is buffered. Frames above 64 KiB exist as answers only, which who was
-//! not asked cannot make us hold, but for proposals and prepare quorums: at most 258 KiB of each connection.
+//! A frame's length is checked before its body is buffered. Frames above 64 KiB are accepted only
+//! in response to our requests. The exceptions are proposals and prepare quorums, so a peer can
+//! make us buffer at most 258 KiB unasked.
 
 use std::cell::Cell;
 use std::fmt;
@@ -10,8 +11,8 @@ use std::rc::Rc;
 use hypernode_core::types::extension::Extension;
 use hypernode_core::types::message::{self, FRAME_HEAD, FrameError, Message};
 
-/// A buffer larger than this is given back when it is empty: large frames are rare.
-const KEEP_BYTES: usize = 64 * 1024;
+/// An empty buffer with more capacity than this is freed, since large frames are rare.
+const IDLE_BUFFER_BYTES: usize = 64 * 1024;
 /// The kinds whose frames may be larger than control messages.
 const BODIES: u8 = 10;
 const HEADERS: u8 = 14;
@@ -36,10 +37,10 @@ struct Counts {
 pub struct FrameDecoder {
     owed: Owed,
     buffer: Vec<u8>,
-    /// Bytes of the buffer that are used up.
+    /// The length of the consumed prefix of `buffer`. Invariant: `used <= buffer.len()`.
     used: usize,
     head: Option<(u8, usize)>,
-    /// Bytes still to come of a frame that is skipped.
+    /// Bytes still to come of a frame that is skipped. Invariant: 0 while `head` is set.
     skip: usize,
 }
 
@@ -49,16 +50,16 @@ pub(super) enum Decoded {
     Extension(Extension),
 }
 
-/// Why the stream ends here.
+/// Why a peer's stream cannot be decoded. The connection is then closed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum DecodeError {
     Frame(FrameError),
-    /// An answer of this kind, and nothing was asked.
+    /// The peer sent a response of this kind that we had not requested.
     Unasked(u8),
 }
 
 impl Owed {
-    /// Notes what a message that we send asks for.
+    /// If an outgoing message requests a large response, allows the peer to send one.
     pub fn asked(&self, message: &Message) {
         match message {
             Message::WantHeaders { .. } | Message::WantAncestors { .. } => add(&self.0.headers),
@@ -102,7 +103,8 @@ impl Owed {
         }
     }
 
-    /// Takes an answer off the account, if it is one; false when it is not owed.
+    /// Counts a large response against our outstanding requests. Returns false if it is
+    /// unsolicited. Other kinds of frames always pass.
     fn settle(&self, kind: u8) -> bool {
         let count = match kind {
             BODIES => &self.0.bodies,
@@ -123,7 +125,7 @@ fn add(count: &Cell<u32>) {
 }
 
 impl FrameDecoder {
-    /// At the start of a stream.
+    /// Creates a decoder for a new stream.
     pub fn new(owed: Owed) -> FrameDecoder {
         FrameDecoder { owed, buffer: Vec::new(), used: 0, head: None, skip: 0 }
     }
@@ -132,7 +134,7 @@ impl FrameDecoder {
     pub fn push(&mut self, plain: &[u8]) {
         self.buffer.drain(..self.used);
         self.used = 0;
-        if self.buffer.is_empty() && self.buffer.capacity() > KEEP_BYTES {
+        if self.buffer.is_empty() && self.buffer.capacity() > IDLE_BUFFER_BYTES {
             self.buffer = Vec::new();
         }
         self.buffer.extend_from_slice(plain);
@@ -152,6 +154,7 @@ impl FrameDecoder {
     /// The content and the bytes of the next frame of a known kind; nothing when more plaintext is needed.
     pub(super) fn take_frame(&mut self) -> Result<Option<(Decoded, u32)>, DecodeError> {
         loop {
+            debug_assert!(self.skip == 0 || self.head.is_none());
             let rest = &self.buffer[self.used..];
             if self.skip > 0 {
                 let step = self.skip.min(rest.len());

@@ -5,12 +5,12 @@
 //! votes. So handshakes of those who come to us are computed at a bounded rate, and begin only when the peer has sent its part: idle
 //! connections take nobody's turn.
 //!
-//! When more wait, who is next must not depend on who asks most:
+//! When several are waiting, opening more connections must not gain an advantage. The order is:
 //!
 //! 1. first from the group that has had the fewest turns lately: a /24 or /56, or the address of a registered masternode;
-//! 2. of these a masternode's;
-//! 3. of these one drawn by lot. By age it would be the same ones again and again who lose: the oldest have given up when their turn
-//!    comes, and of the newest there is always another.
+//! 2. among those, masternodes first;
+//! 3. among those, at random. Ordering by age would starve the same peers again and again: the
+//!    oldest have timed out when their turn comes, and there is always a newer one.
 
 use std::cell::RefCell;
 use std::collections::BTreeMap;
@@ -25,23 +25,24 @@ use smol::channel::{Receiver, Sender};
 
 use super::token_bucket::{Rate, TokenBucket, now};
 
-/// A fifth of a small board at most. After a power cut everybody comes at once: these have turns right away.
+/// The rate of inbound handshakes: at most a fifth of a small board's CPU. The burst covers all
+/// peers reconnecting after a power cut.
 const TURNS: Rate = Rate { units_per_second: 20, burst: 100 };
-/// How long turns are remembered. No more groups are remembered than there are turns in this time.
-const LATELY: Duration = Duration::from_secs(300);
+/// The interval at which the turn counts of all groups are reset, which also bounds their memory.
+const RESET_INTERVAL: Duration = Duration::from_secs(300);
 
 /// Addresses that share their turns: a registered masternode's is a group of its own, all others are grouped by their /24 or /56.
 type AddressGroup = (bool, IpAddr);
 
 /// Handshakes that wait to be computed.
 pub struct HandshakeQueue {
-    /// By the number of the connection.
+    /// The waiting handshakes by connection number, each with the channel that wakes it.
     waiting: RefCell<BTreeMap<u64, (IpAddr, Sender<()>)>>,
     /// Turns that each group has had lately.
     had: RefCell<BTreeMap<AddressGroup, u32>>,
-    /// Gives each connection its lot, which nobody can foresee.
+    /// Hashes connection numbers into an unpredictable order, to break ties.
     lots: RandomState,
-    /// Rung when somebody begins to wait.
+    /// Wakes the scheduler when a handshake joins the queue.
     bell: (Sender<()>, Receiver<()>),
 }
 
@@ -57,20 +58,21 @@ impl HandshakeQueue {
     pub async fn wait(&self, number: u64, ip: IpAddr) {
         let (sender, turn) = smol::channel::bounded(1);
         self.waiting.borrow_mut().insert(number, (ip, sender));
-        // It rings already when it is full.
+        // If the channel is full, a wake-up is already pending.
         let _ = self.bell.0.try_send(());
         let _ = turn.recv().await;
     }
 
-    /// A connection waits no more.
+    /// Removes a connection from the queue.
     pub fn leave(&self, number: u64) {
         self.waiting.borrow_mut().remove(&number);
     }
 
-    /// Gives turns, for ever. `members` says where masternodes are registered.
+    /// Lets waiting handshakes proceed at a limited rate, and never returns. `members` returns the
+    /// registered addresses of masternodes.
     pub async fn give(&self, members: impl Fn() -> MemberAddresses) {
         let mut bucket = TokenBucket::new(now(), TURNS.burst);
-        let mut forget_at = now() + LATELY;
+        let mut forget_at = now() + RESET_INTERVAL;
         loop {
             let _ = self.bell.1.recv().await;
             while let Some(turn) = self.next(&members()) {
@@ -81,7 +83,7 @@ impl HandshakeQueue {
                 }
                 if now() >= forget_at {
                     self.had.borrow_mut().clear();
-                    forget_at = now() + LATELY;
+                    forget_at = now() + RESET_INTERVAL;
                 }
             }
         }
@@ -109,7 +111,8 @@ mod tests {
 
     use super::*;
 
-    /// The order in which these get their turns, of connections numbered from 0.
+    /// Queues a handshake from each address in `waiting`, and returns their indices in the order
+    /// served.
     fn order(turns: &HandshakeQueue, waiting: &[[u8; 4]], members: &[[u8; 4]]) -> Vec<usize> {
         let members = Rc::new(members.iter().map(|ip| (IpAddr::from(*ip), 1)).collect());
         let mut receivers = Vec::new();
@@ -134,7 +137,7 @@ mod tests {
         let all = order(&turns, &list, &[]);
         let first = &all[..3];
         assert!(first.contains(&0) && first.contains(&4), "{all:?}: one of each group first");
-        // Nor does it help that it had its turns already and comes again.
+        // A group's earlier turns still count when it reconnects.
         assert_eq!(order(&turns, &[[3, 3, 3, 3], flood], &[]), [0, 1]);
     }
 

@@ -17,7 +17,7 @@ pub const PREAMBLE_BYTES: usize = 40;
 /// Most plaintext in a record: a Noise message has at most 65,535 bytes, 16 of them the tag.
 pub const RECORD_PLAIN_MAX: usize = 65_519;
 
-/// "hnod": what connects to us by mistake begins with something else.
+/// The first bytes of a preamble, "hnod". They reveal other protocols that connect by mistake.
 const MAGIC: u32 = 0x686e_6f64;
 /// Versions of the peer protocol that this software speaks.
 const VERSION_LOWEST: u16 = 1;
@@ -29,8 +29,8 @@ const HANDSHAKE_MESSAGE_MAX: usize = 96;
 const FIRST_MESSAGE_BYTES: usize = 32;
 const LENGTH_BYTES: usize = 2;
 const TAG_BYTES: usize = 16;
-/// An empty buffer larger than this is given back: most of the time a channel is idle.
-const KEEP_BYTES: usize = 32 * 1024;
+/// An empty buffer shrinks to this capacity, since a channel is idle most of the time.
+const IDLE_BUFFER_BYTES: usize = 32 * 1024;
 
 /// What each side says in the clear before anything else.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -41,23 +41,23 @@ pub struct Preamble {
     pub network_id: Hash,
 }
 
-/// Who dialled writes first.
+/// Which side of the handshake we are. The dialler is the Noise initiator.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Role {
     Dialler,
     Acceptor,
 }
 
-/// Why there is no channel (any more).
+/// Why a handshake or an established channel has failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum NoiseError {
-    /// Something else speaks there.
+    /// The peer is not a hypernode: its first four bytes are wrong.
     Magic { theirs: u32 },
     /// No version of the protocol in common.
     Version { lowest: u16, highest: u16 },
     /// A node of another network.
     Network { theirs: Hash },
-    /// A message of the handshake is not what is due; a changed prologue looks like this too.
+    /// A handshake message is invalid, or a preamble was altered on the way.
     Handshake,
     /// A record that is empty, changed, repeated or out of order.
     Record,
@@ -83,7 +83,7 @@ pub struct Handshake {
     sent: Vec<u8>,
 }
 
-/// A channel that stands.
+/// An established encrypted channel.
 pub struct Channel {
     /// Hash of the handshake: the same on both sides, and on no other connection.
     pub hash: Hash,
@@ -105,7 +105,7 @@ pub struct Opener {
 }
 
 impl Preamble {
-    /// Ours, for the network with this id.
+    /// Our preamble for the network with this id.
     pub fn of(network_id: Hash) -> Preamble {
         Preamble {
             magic: MAGIC,
@@ -140,7 +140,7 @@ impl Preamble {
         if theirs.magic != self.magic {
             return Err(NoiseError::Magic { theirs: theirs.magic });
         }
-        // The id first: a version says nothing about a network that is not ours.
+        // Check the network before the version, which is irrelevant for a node of another network.
         if theirs.network_id != self.network_id {
             return Err(NoiseError::Network { theirs: theirs.network_id });
         }
@@ -167,7 +167,7 @@ fn builder<'a>() -> Builder<'a> {
 }
 
 impl Handshake {
-    /// Starts one; our preamble is in `output`.
+    /// Starts a handshake. The first `output` is our preamble.
     pub fn new(role: Role, ours: Preamble, key: StaticKey) -> Handshake {
         let output = ours.to_bytes().to_vec();
         let (input, sent) = (Vec::new(), Vec::new());
@@ -195,12 +195,13 @@ impl Handshake {
         self.role
     }
 
-    /// What is to be sent now.
+    /// Takes the bytes that must now be sent to the peer.
     pub fn output(&mut self) -> Vec<u8> {
         std::mem::take(&mut self.output)
     }
 
-    /// Takes bytes in; a channel when they end the handshake. Bytes after its end go into the channel.
+    /// Processes received bytes, and returns the channel once the handshake is complete. Any
+    /// further bytes are passed on to the channel.
     pub fn input(&mut self, bytes: &[u8]) -> Result<Option<Channel>, NoiseError> {
         self.input.extend_from_slice(bytes);
         if self.noise.is_none() && !self.meet()? {
@@ -219,7 +220,8 @@ impl Handshake {
         }
     }
 
-    /// Compares the preambles, as far as theirs is here, and starts Noise.
+    /// Checks as much of the peer's preamble as has arrived. Once it is complete, starts Noise and
+    /// returns true.
     fn meet(&mut self) -> Result<bool, NoiseError> {
         if let Some(magic) = self.input.first_chunk::<4>() {
             let theirs = u32::from_be_bytes(*magic);
@@ -324,7 +326,7 @@ impl Sealer {
 }
 
 impl Opener {
-    /// Records opened so far.
+    /// The number of records decrypted so far.
     pub fn records(&self) -> u64 {
         self.records
     }
@@ -350,7 +352,7 @@ impl Opener {
         }
         self.input.drain(..at);
         if self.input.is_empty() {
-            self.input.shrink_to(KEEP_BYTES);
+            self.input.shrink_to(IDLE_BUFFER_BYTES);
         }
         Ok(())
     }
@@ -367,7 +369,7 @@ fn push_record(record: &[u8], out: &mut Vec<u8>) {
 }
 
 impl NoiseError {
-    /// Its name in status and counters.
+    /// The error's code in the status and in metrics.
     pub fn code(self) -> &'static str {
         match self {
             NoiseError::Magic { .. } => "wrong_magic",

@@ -11,10 +11,12 @@
 //! 2. Those that have to wait are read together, ten times a second. A node that wakes up once for ten messages does a fraction of the
 //!    work that it has when each wakes it.
 //! 3. A masternode earns more than it needs, for itself. It is read at once, unless it floods.
-//! 4. Who has dialled us and not said yet who it is has enough to do that, and takes no part of what strangers earn: such connections
-//!    cost nothing, and with a hundred of them there would be little left for a newcomer that fetches the chain.
+//! 4. An inbound peer that has not identified itself gets just enough to do so, and no share of the
+//!    strangers' budget. Such connections are free to open, and a hundred of them would leave
+//!    little for a newcomer that fetches the chain.
 //!
-//! A stranger is a peer that has dialled us and is not a registered masternode. Whom we dial, we have chosen.
+//! A stranger is a peer that has dialled us and is not a registered masternode. Peers that we dial
+//! are treated like masternodes.
 
 use std::cell::Cell;
 use std::rc::Rc;
@@ -26,33 +28,38 @@ use smol::future::FutureExt;
 
 use super::token_bucket::{Rate, TokenBucket, now};
 
-/// What strangers together earn. A message that comes alone costs 7 units, in company 1 or 2.
+/// The units per second that all strangers share. A message costs 7 units if it is read alone, and
+/// 1 or 2 in a batch.
 const STRANGERS_PER_SECOND: u32 = 1_000;
-/// A stranger that was quiet may have saved what it earns in so many seconds.
-const SAVED_SECONDS: u32 = 10;
-/// What a stranger begins with: some questions.
+/// A stranger's burst, in seconds of its rate.
+const BURST_SECONDS: u32 = 10;
+/// The units that a stranger starts with: enough for a few requests.
 const STRANGER_START: u32 = 50;
-/// What a connection earns whose peer has not said who it is, and begins with.
+/// The read rate of a peer that has not identified itself yet.
 const UNKNOWN: Rate = Rate { units_per_second: 5, burst: 30 };
-/// What a masternode earns: 16 MB/s of answers, or five times the messages that the core lets it send.
+/// The read rate of a masternode: 16 MB/s of responses, or five times the messages that the core
+/// lets it send.
 const MEMBER: Rate = Rate { units_per_second: 5_000, burst: 10_000 };
-/// Units of a read, beside one for each record and each message in it: a wake-up and some system calls.
+/// The fixed cost of a read, for the wake-up and the system calls. Each record and each message
+/// costs one more unit.
 const READ_UNITS: u32 = 5;
-/// Who has to wait is read at the next multiple of this.
+/// Throttled connections resume at multiples of this interval, so that they share a wake-up.
 const TICK: Duration = Duration::from_millis(100);
 
-/// What is known of a peer.
+/// The kind of a peer, which decides its read rate.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum PeerClass {
-    /// It has not said who it is.
+    /// An inbound peer that has not identified itself yet.
     Unknown,
     Stranger,
     /// A masternode, or somebody whom we dialled.
     Masternode,
 }
 
-/// The strangers that are connected.
+/// Counts the connected strangers (inbound peers that are not masternodes), who share one read
+/// budget.
 pub struct Strangers {
+    /// Invariant: the number of live [`ReadRateLimit`]s of the class `Stranger`.
     count: Cell<u32>,
     /// Multiples of [`TICK`] are counted from here.
     start: Instant,
@@ -74,13 +81,13 @@ impl Default for Strangers {
 }
 
 impl Strangers {
-    /// What one of them earns.
+    /// Each stranger's equal share of the common read rate.
     fn rate(&self) -> Rate {
         let units_per_second = STRANGERS_PER_SECOND / self.count.get().max(1);
-        Rate { units_per_second, burst: units_per_second * SAVED_SECONDS }
+        Rate { units_per_second, burst: units_per_second * BURST_SECONDS }
     }
 
-    /// The first common moment that is not before this one.
+    /// Rounds `at` up to the next multiple of [`TICK`].
     fn tick(&self, at: Instant) -> Instant {
         let passed = at.saturating_duration_since(self.start).as_millis();
         let ticks = u32::try_from(passed.div_ceil(TICK.as_millis())).unwrap_or(u32::MAX);
@@ -89,7 +96,7 @@ impl Strangers {
 }
 
 impl ReadRateLimit {
-    /// Of a new connection.
+    /// Creates the limit for a new connection. An outbound one gets a masternode's rate.
     pub fn new(strangers: &Rc<Strangers>, is_dialled: bool) -> ReadRateLimit {
         let (class, start) = match is_dialled {
             true => (PeerClass::Masternode, MEMBER.burst),
@@ -103,7 +110,7 @@ impl ReadRateLimit {
         }
     }
 
-    /// The peer has said who it is, or the registry has changed.
+    /// Changes the peer's class, after it has identified itself or the registry has changed.
     pub fn set_class(&self, class: PeerClass) {
         let before = self.class.replace(class);
         if before == class {
@@ -121,7 +128,7 @@ impl ReadRateLimit {
         }
     }
 
-    /// Pays for a read, with the records and messages in it, and waits until it is earned.
+    /// Charges for a read and its records and messages, and waits until the bucket is out of debt.
     pub async fn pay(&self, records: u64, messages: u32) {
         if let Some(until) = self.charge(now(), records, messages) {
             let earned = async { _ = Timer::at(until).await };
@@ -130,7 +137,7 @@ impl ReadRateLimit {
     }
 
     fn charge(&self, now: Instant, records: u64, messages: u32) -> Option<Instant> {
-        // Each quick seal brings a dozen messages that come alone.
+        // Masternodes pay less per read, since each quick seal brings a dozen separate messages.
         let read = if self.class.get() == PeerClass::Masternode { 1 } else { READ_UNITS };
         let units = u32::try_from(records).unwrap_or(u32::MAX / 2) + messages + read;
         let rate = match self.class.get() {
@@ -192,7 +199,7 @@ mod tests {
     fn stranger_that_floods_takes_nothing_from_another() {
         let all = Rc::new(Strangers::default());
         let (flooder, honest) = (stranger(&all), stranger(&all));
-        // They take nothing, either.
+        // Unidentified peers take no share of the budget either.
         let _silent: Vec<ReadRateLimit> =
             (0..64).map(|_| ReadRateLimit::new(&all, false)).collect();
         let start = now();

@@ -43,25 +43,27 @@ use relay::Relays;
 use setup::{HandshakeContext, Link, SetupEvent, Source};
 pub use socket::bind;
 
-/// Events of connections that wait for the driver: beyond them, reading stops.
+/// The most connection events that may queue for the driver. When the queue is full, reading
+/// pauses.
 const CONNECTION_EVENTS_MAX: usize = 64;
-/// What these may hold: no answer that was not asked for, which is at most a quorum.
+/// The memory budget of the queued connection events. The largest unsolicited message is a quorum.
 pub const CONNECTION_EVENTS_BYTES: usize = CONNECTION_EVENTS_MAX * QUORUM_BYTES_MAX;
-/// What an answer with bodies may hold: its frame, and what is decoded from it.
+/// The most memory that a response with block bodies uses, raw and decoded.
 pub const ANSWER_BYTES: usize = 2 * BODIES_BYTES_MAX;
-/// Connections that stand or failed, and wait for the driver.
+/// The most events of accepting and dialling that may queue for the driver.
 const SETUP_EVENTS_MAX: usize = 16;
 /// Connections that we are closing, each for up to a second so that the peer hears why. When there are more, the oldest is
 /// closed at once.
 const CLOSING_MAX: usize = 64;
-/// What these may hold: a record on its way out, sealed and plain. What is queued is counted with all queues.
+/// The memory budget of closing connections: one outgoing record each, as ciphertext and plaintext.
+/// Their send queues are counted elsewhere.
 pub const CLOSING_BYTES: usize = CLOSING_MAX * 2 * RECORD_PLAIN_MAX;
 
 /// All connections of a node.
 pub struct Tcp {
     executor: Rc<LocalExecutor<'static>>,
     context: Rc<HandshakeContext>,
-    /// Accepts connections, and says whose handshake is next.
+    /// The task that accepts connections, and the task that schedules their handshakes.
     listening: Option<[Task<()>; 2]>,
     limits: Rc<ConnectionLimits>,
     /// Where we listen.
@@ -72,21 +74,22 @@ pub struct Tcp {
     setup_events: Receiver<SetupEvent>,
     events: Receiver<(PeerId, Input)>,
     events_sender: Sender<(PeerId, Input)>,
-    /// Those that we dialled have a slot.
+    /// The established connections. Each outbound one holds a dial slot.
     connections: BTreeMap<PeerId, (Connection, Option<DialSlot>)>,
     strangers: Rc<Strangers>,
-    /// Bytes that wait for peers. One alone may hold as much as its connection lets it; beyond `waiting_max`, the one that holds
-    /// most goes.
+    /// The total bytes in all send queues. When it exceeds `waiting_max`, the peer with the longest
+    /// queue is disconnected.
     waiting: Rc<Cell<usize>>,
     waiting_max: usize,
+    /// The id of the newest connection. Ids are never reused.
     last_peer: u64,
-    /// What is known already and not yet told.
+    /// Failed dials and disconnections that we caused ourselves and have yet to report.
     due: VecDeque<Event>,
     closing: Vec<Task<()>>,
 }
 
 impl Tcp {
-    /// No connections yet.
+    /// Creates the transport, with no listener and no connections.
     pub fn new(executor: &Rc<LocalExecutor<'static>>, network_id: Hash, bounds: &Bounds) -> Tcp {
         let (setup_sender, setup_events) = smol::channel::bounded(SETUP_EVENTS_MAX);
         let (events_sender, events) = smol::channel::bounded(CONNECTION_EVENTS_MAX);
@@ -122,7 +125,7 @@ impl Tcp {
         self.listen_with(&Tasks::default(), listener)
     }
 
-    /// The same under a node's supervisor.
+    /// Like [`Tcp::listen`], with the tasks under the given supervisor.
     pub(crate) fn listen_with(
         &mut self,
         tasks: &Tasks,
@@ -145,12 +148,13 @@ impl Tcp {
         Ok(())
     }
 
-    /// Learns where masternodes are registered: they get in first.
+    /// Sets the registered addresses of masternodes, whose handshakes get priority.
     pub fn set_members(&self, members: MemberAddresses) {
         self.limits.set_members(members);
     }
 
-    /// Learns whether the core knows a peer that has greeted as a masternode: those are read at once, strangers only so much.
+    /// Sets the read rate of a peer that has identified itself. Masternodes and peers that we
+    /// dialled get the high rate.
     pub fn set_masternode(&self, peer: PeerId, is_masternode: bool) {
         if let Some((connection, slot)) = self.connections.get(&peer) {
             let is_chosen = is_masternode || slot.is_some();
@@ -159,12 +163,12 @@ impl Tcp {
         }
     }
 
-    /// Connections that came to nothing.
+    /// The record of failed connection attempts.
     pub fn refused(&self) -> Refused {
         self.context.refused.clone()
     }
 
-    /// The next event. Inputs that are no events are skipped. May be dropped while it waits: no event is lost.
+    /// Waits for the next event, skipping other inputs. Cancel-safe.
     pub async fn next(&mut self) -> Event {
         loop {
             if let Input::Event(event) = self.next_input().await {
@@ -173,7 +177,7 @@ impl Tcp {
         }
     }
 
-    /// An event that has happened already. Inputs that are no events are skipped.
+    /// Returns the next event if one is ready, skipping other inputs.
     pub fn try_next(&mut self) -> Option<Event> {
         loop {
             if let Input::Event(event) = self.try_next_input()? {
@@ -182,7 +186,7 @@ impl Tcp {
         }
     }
 
-    /// What happens next. May be dropped while it waits: nothing is lost.
+    /// Waits for the next input for the core. Cancel-safe.
     pub(crate) async fn next_input(&mut self) -> Input {
         loop {
             if let Some(event) = self.try_next_input() {
@@ -203,7 +207,7 @@ impl Tcp {
         }
     }
 
-    /// What has happened already.
+    /// Returns the next input for the core if one is ready.
     pub(crate) fn try_next_input(&mut self) -> Option<Input> {
         loop {
             if let Some(event) = self.due.pop_front() {
@@ -243,8 +247,8 @@ impl Tcp {
     pub(crate) fn dial_relay(&mut self, relay: Endpoint, ticket: Ticket, is_dialler: bool) {
         let Some(slot) = self.limits.dial() else { return };
         let role = if is_dialler { Role::Dialler } else { Role::Acceptor };
-        let way = (self.source(relay), relay);
-        self.attempt(setup::dial_relay(Rc::clone(&self.context), way, (ticket, role), slot));
+        let from = self.source(relay);
+        self.attempt(setup::dial_relay(Rc::clone(&self.context), from, relay, ticket, role, slot));
     }
 
     /// Relays between the two members that show this ticket.
@@ -259,8 +263,9 @@ impl Tcp {
         }
     }
 
-    /// On loopback we dial from our own address, since the system would take 127.0.0.1 for all nodes of a devnet, and there is no
-    /// router to get through. Elsewhere the system knows best.
+    /// Chooses the source address of a dial. On loopback it is our listening address, since the
+    /// system would use 127.0.0.1 for all nodes of a devnet, and there is no NAT to traverse.
+    /// Elsewhere the system chooses.
     fn source(&self, to: Endpoint) -> Source {
         let ip = self.listens_at.map(|at| at.ip()).filter(|ip| {
             ip.is_loopback() && to.ip.is_loopback() && ip.is_ipv4() == to.ip.is_ipv4()
@@ -302,9 +307,10 @@ impl Tcp {
         }
     }
 
-    /// Sends what is queued, as far as it goes in a second, and closes. Nothing of this peer follows.
+    /// Sends what is queued for up to a second, and closes. No further event of this peer is
+    /// reported.
     pub fn close(&mut self, peer: PeerId) {
-        self.due.retain(|event| !is_of(event, peer));
+        self.due.retain(|event| !concerns_peer(event, peer));
         if let Some((connection, slot)) = self.connections.remove(&peer) {
             self.closing.retain(|task| !task.is_finished());
             if self.closing.len() >= CLOSING_MAX {
@@ -323,7 +329,7 @@ impl Tcp {
         self.close(peer);
     }
 
-    /// Drops all connections, those being made too, and what they said.
+    /// Drops all connections, connection attempts and relays, with their unreported events.
     pub fn clear(&mut self) {
         self.attempts.clear();
         self.relays = Relays::default();
@@ -332,7 +338,7 @@ impl Tcp {
         self.due.clear();
     }
 
-    /// The peers that stand.
+    /// The peers with an established connection.
     pub fn peers(&self) -> Vec<PeerId> {
         self.connections.keys().copied().collect()
     }
@@ -389,7 +395,7 @@ impl Tcp {
         let waiting = QueuedBytes::new(&self.waiting);
         let rate_limit = ReadRateLimit::new(&self.strangers, slot.is_some());
         let connection =
-            Connection::start_with(&self.executor, (stream, *channel), inbox, waiting, rate_limit);
+            Connection::start_with(&self.executor, stream, *channel, inbox, waiting, rate_limit);
         self.connections.insert(peer, (connection, slot));
         peer
     }
@@ -411,7 +417,7 @@ enum Arrival {
     Connection(Result<(PeerId, Input), smol::channel::RecvError>),
 }
 
-fn is_of(event: &Event, of: PeerId) -> bool {
+fn concerns_peer(event: &Event, of: PeerId) -> bool {
     match event {
         Event::Connected { peer, .. }
         | Event::Received { peer, .. }

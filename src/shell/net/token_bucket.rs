@@ -5,19 +5,20 @@
 
 use std::time::{Duration, Instant};
 
-/// What may be spent. The rate comes with each payment, because it may depend on how many share it.
+/// A token bucket that can go into debt. The rate is passed with each call, because it may depend
+/// on how many peers share it.
 #[derive(Debug, Clone, Copy)]
 pub struct TokenBucket {
-    /// Thousandths of a unit; below 0 after a large payment.
+    /// The balance in thousandths of a unit. It is negative while the bucket is in debt.
     saved: i64,
     at: Instant,
 }
 
-/// How much is earned.
+/// The refill rate and the capacity of a token bucket.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Rate {
     pub units_per_second: u32,
-    /// Units that may be saved.
+    /// The most units that the bucket can hold.
     pub burst: u32,
 }
 
@@ -28,16 +29,17 @@ pub fn now() -> Instant {
 }
 
 impl TokenBucket {
-    /// With these units to begin with.
+    /// Creates a bucket that holds `units`.
     pub fn new(now: Instant, units: u32) -> TokenBucket {
         TokenBucket { saved: 1_000 * i64::from(units), at: now }
     }
 
-    /// Pays for something that has been done already; how long to wait until it is earned.
+    /// Charges `units` for work already done. Returns how long it takes until the bucket is out of
+    /// debt.
     pub fn spend(&mut self, now: Instant, units: u32, rate: Rate) -> Duration {
         let passed = u32::try_from(now.saturating_duration_since(self.at).as_millis());
         let passed = passed.unwrap_or(u32::MAX);
-        // What is left of a millisecond counts the next time.
+        // Advance by whole milliseconds, so that the remainder counts in the next call.
         self.at += Duration::from_millis(passed.into());
         let per_second = i64::from(rate.units_per_second.max(1));
         let earned = self.saved.saturating_add(i64::from(passed).saturating_mul(per_second));

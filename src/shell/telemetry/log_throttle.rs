@@ -1,20 +1,20 @@
-//! Log throttle: what others can make happen without end is logged the 1st, 2nd, 4th, 8th … time, so that nobody fills the log.
+//! Throttles log lines that peers can trigger at will: only the 1st, 2nd, 4th, 8th … is logged.
 
 use std::collections::BTreeMap;
 
 use hypernode_core::types::clock::Monotonic;
 
-/// After so long without any of a kind, the next one is the first again.
+/// The count of a kind of event is reset after this long without one.
 const QUIET_MS: u64 = 60 * 60_000;
 
-/// Counts of events by kind.
+/// Counts events by kind, so that only the 1st, 2nd, 4th, 8th … of each is logged.
 #[derive(Debug, Default)]
 pub struct LogThrottle {
     kinds: BTreeMap<&'static str, (u64, Monotonic)>,
 }
 
 impl LogThrottle {
-    /// Counts an event. Returns how many there were lately when this one is to be logged.
+    /// Counts an event. Returns the count of its kind if it should be logged, and `None` otherwise.
     pub fn count(&mut self, kind: &'static str, now: Monotonic) -> Option<u64> {
         let (count, last) = self.kinds.entry(kind).or_insert((0, now));
         if now.since(*last) >= QUIET_MS {

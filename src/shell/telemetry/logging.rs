@@ -25,24 +25,25 @@ use super::parts::{self, Levels};
 
 static IS_LOSING_LINES: AtomicBool = AtomicBool::new(false);
 
-/// Logs from now on, once in a process.
+/// Installs the global logger. Fails if called twice in a process.
 pub fn start(level: LevelFilter) -> io::Result<()> {
     let writer = NonblockingWriter::new(io::stderr())?;
     let logger: Box<dyn Log> = match is_journal() {
         true => Box::new(JournalLog(Mutex::new(Lines(LineWriter::new(writer, "<4>"))))),
         false => with_time(Lines(LineWriter::new(writer, ""))),
     };
-    log::set_boxed_logger(Box::new(PlainLog(logger))).map_err(io::Error::other)?;
+    log::set_boxed_logger(Box::new(EscapingLog(logger))).map_err(io::Error::other)?;
     set_level(level);
     Ok(())
 }
 
-/// Says how many lines are missing, once somebody reads the log again. Called often: a log may be quiet for hours.
+/// Logs how many lines were dropped, if the log is writable again. Call it often, since the next
+/// regular line may be hours away.
 pub fn catch_up() {
     log::logger().flush();
 }
 
-/// Logs this much from now on, but for the parts that have their own level.
+/// Sets the general log level. Parts with a level of their own keep it.
 pub fn set_level(level: LevelFilter) {
     let mut levels = Levels::current();
     levels.general = level;
@@ -54,7 +55,7 @@ pub(crate) fn is_losing_lines() -> bool {
     IS_LOSING_LINES.load(Ordering::Relaxed)
 }
 
-/// The log's own writer, whose losses others ask about.
+/// The log's writer. On each flush it publishes whether lines are being dropped.
 struct Lines(LineWriter);
 
 impl Write for Lines {
@@ -80,7 +81,7 @@ fn with_time(lines: Lines) -> Box<dyn Log> {
     WriteLogger::new(LevelFilter::Trace, config, lines)
 }
 
-/// Whether stderr goes to systemd's journal: it names the pipe that it made for us.
+/// Whether stderr goes to systemd's journal, whose stream is named in `JOURNAL_STREAM`.
 #[allow(
     clippy::disallowed_methods,
     reason = "before the configuration is read there may be errors"
@@ -91,10 +92,11 @@ fn is_journal() -> bool {
     matches!((named, stderr), (Some(named), Some(stderr)) if named == format!("{}:{}", stderr.st_dev, stderr.st_ino))
 }
 
-/// Escapes what a terminal would obey: lines hold paths, and what other programs say.
-struct PlainLog(Box<dyn Log>);
+/// A logger that filters by level and escapes control characters, since lines may hold paths and
+/// the output of other programs.
+struct EscapingLog(Box<dyn Log>);
 
-impl Log for PlainLog {
+impl Log for EscapingLog {
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         metadata.level() <= Levels::current().of(metadata.target()) && self.0.enabled(metadata)
     }
@@ -114,7 +116,8 @@ impl Log for PlainLog {
     }
 }
 
-/// Writes the `<N>` in front of a line by which the journal knows its priority; the time it knows itself.
+/// A logger for systemd's journal. Each line starts with its priority `<N>`, and the journal adds
+/// the time.
 struct JournalLog(Mutex<Lines>);
 
 impl Log for JournalLog {
@@ -125,7 +128,7 @@ impl Log for JournalLog {
     fn log(&self, record: &Record<'_>) {
         if self.enabled(record.metadata()) {
             let line = format!("{}\n", journal_line(record));
-            // Lines never fail: what cannot be written is counted.
+            // This write never fails: a line that cannot be written is counted as dropped.
             let _ = self.lines().write_all(line.as_bytes());
         }
     }
@@ -152,22 +155,22 @@ fn journal_line(record: &Record<'_>) -> String {
     format!("<{priority}>{}", record.args()).replace('\n', " ")
 }
 
-/// Logs a fact. Of what others can make happen without end, some are left out, which `log_throttle` counts.
+/// Logs a note of the core. Notes that peers can trigger at will are throttled.
 pub fn note(note: &Note, names: Names<'_>, log_throttle: &mut LogThrottle, now: Monotonic) {
     let target = parts::target(note);
     if target == parts::MEMPOOL && !log::log_enabled!(target: target, Level::Debug) {
         return;
     }
     let (level, line) = note_line(note, names);
-    match others_kind(note).map(|kind| log_throttle.count(kind, now)) {
+    match throttle_key(note).map(|kind| log_throttle.count(kind, now)) {
         None | Some(Some(1)) => log::log!(target: target, level, "{line}"),
         Some(Some(count)) => log::log!(target: target, level, "{line} ({count} of these lately)"),
         Some(None) => log::debug!(target: target, "{line}"),
     }
 }
 
-/// The kind of a fact that somebody else can bring about as often as he likes.
-fn others_kind(note: &Note) -> Option<&'static str> {
+/// The key under which a note is throttled, or `None` if peers cannot trigger it at will.
+fn throttle_key(note: &Note) -> Option<&'static str> {
     match note {
         Note::PeerBanned { reason, .. } => Some(reason.code()),
         Note::BlockRefused { why, .. } => Some(why.code()),
@@ -204,7 +207,7 @@ fn others_kind(note: &Note) -> Option<&'static str> {
     }
 }
 
-/// A fact as a person reads it, and how much it matters.
+/// The log level and the text for a note of the core.
 pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
     match note {
         Note::BlockStored { point, round, slot, forger, messages } => {
@@ -235,7 +238,7 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
         Note::SealConflict { index, ruling } => (Level::Error, conflict_line(*index, *ruling)),
         Note::SealDiscarded { seal } => (Level::Warn, discarded_line(seal.index)),
         Note::Sealed { seal, point, round, delay_ms } => {
-            sealed_line((seal.index, *round), point, *delay_ms)
+            sealed_line(seal.index, *round, point, *delay_ms)
         }
         Note::SignState { protection, record } => sign_state_line(*protection, record.as_ref()),
         Note::KeyElsewhere { signature } => {
@@ -256,7 +259,7 @@ pub fn note_line(note: &Note, names: Names<'_>) -> (Level, String) {
             (Level::Debug, format!("connection {}{} closed: {reason}", peer.0, whose(*key)))
         }
         Note::PeerBanned { key, endpoint, reason, for_ms } => {
-            banned_line((*key, endpoint), reason, *for_ms)
+            banned_line(*key, endpoint, reason, *for_ms)
         }
         Note::ClockStepped { ms } => (Level::Warn, format!("the clock was set by {ms} ms")),
         Note::ClockTrust { distrust: None } => {
@@ -290,27 +293,24 @@ fn moved_line(point: &Point, count: usize, is_undone: bool) -> (Level, String) {
     (Level::Debug, format!("block {} has {what} the best chain; messages: {count}", name(point)))
 }
 
-fn sealed_line(
-    (index, round): (u64, Round),
-    point: &Point,
-    delay_ms: Option<u64>,
-) -> (Level, String) {
+fn sealed_line(index: u64, round: Round, point: &Point, delay_ms: Option<u64>) -> (Level, String) {
     let line = format!("seal {index} of round {round}: block {}", name(point));
     match delay_ms {
         Some(ms) => (Level::Info, format!("{line}, {ms} ms after its last slot")),
-        // A newcomer fetches all there are.
+        // A new node fetches all old seals, which would flood the log at a higher level.
         None => (Level::Debug, line),
     }
 }
 
 fn banned_line(
-    (key, endpoint): (Option<PublicKey>, &Endpoint),
+    key: Option<PublicKey>,
+    endpoint: &Endpoint,
     reason: &ByeReason,
     for_ms: u64,
 ) -> (Level, String) {
     let fate = match key {
         Some(_) => format!("banned for {} s", for_ms.div_ceil(1000)),
-        // Who it is was not known yet.
+        // The peer had not identified itself, so there is no key to ban.
         None => "dropped".to_owned(),
     };
     (Level::Warn, format!("{endpoint}{} {fate}: {reason}", whose(key)))

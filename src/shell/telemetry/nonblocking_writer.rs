@@ -27,30 +27,31 @@ pub use lines::LineWriter;
 
 mod lines;
 
-/// A pipe takes so many bytes whole or not at all (`PIPE_BUF`), and has room for them when it has room.
+/// The most bytes per write (`PIPE_BUF`). A writable pipe takes this many atomically, without
+/// blocking.
 const PIECE: usize = 4096;
-/// A terminal that says that it has room has it for so many, each line end counted twice.
-const TERMINAL_PIECE: usize = 128;
+/// The bytes that a writable terminal takes without blocking, even if each newline becomes two.
+const TERMINAL_CHUNK_BYTES: usize = 128;
 
 /// A writer that drops a text when the reader has no room for it.
 #[derive(Debug)]
 pub struct NonblockingWriter {
     target: Target,
-    /// The end of a text that was begun. It goes first, so that no two texts are mixed.
+    /// The remainder of a partly written text. It is written first, so that texts never interleave.
     rest: Vec<u8>,
 }
 
 #[derive(Debug)]
 enum Target {
-    /// Does not wait by itself: opened by us, or a file.
+    /// A descriptor that never blocks: a regular file, or one that we reopened with `O_NONBLOCK`.
     Open(File),
     Socket(OwnedFd),
-    /// Waits when there is no room: so many bytes are written after we have asked.
+    /// A blocking descriptor. We poll it first, and then write at most this many bytes.
     Ask(File, usize),
 }
 
 impl NonblockingWriter {
-    /// A writer to where this descriptor leads. The descriptor stays as it is.
+    /// Creates a writer to the target of a descriptor, without changing that descriptor's flags.
     pub fn new(to: impl AsFd) -> io::Result<NonblockingWriter> {
         let to = to.as_fd().try_clone_to_owned()?;
         let kind = FileType::from_raw_mode(fstat(&to)?.st_mode);
@@ -62,7 +63,7 @@ impl NonblockingWriter {
                 match open(name, flags, Mode::empty()) {
                     Ok(own) => Target::Open(own.into()),
                     Err(_) if kind == FileType::Fifo => Target::Ask(to.into(), PIECE),
-                    Err(_) => Target::Ask(to.into(), TERMINAL_PIECE),
+                    Err(_) => Target::Ask(to.into(), TERMINAL_CHUNK_BYTES),
                 }
             }
             _ => Target::Open(to.into()),
@@ -119,7 +120,7 @@ pub fn has_room(to: impl AsFd, time: Duration) -> bool {
     let to = to.as_fd();
     let time = Timespec::try_from(time).expect("some seconds");
     let ask = || poll(&mut [PollFd::new(&to, PollFlags::OUT)], Some(&time));
-    // That the reader has gone is an answer too: writing will tell.
+    // A hang-up counts as ready too: the write then reports the error.
     retry_on_intr(ask).is_ok_and(|count| count > 0)
 }
 
@@ -132,7 +133,7 @@ mod tests {
 
     use super::*;
 
-    /// Fills a writer whose reader reads nothing; how many texts it took.
+    /// Writes `text` until the writer is full, and returns how many copies it accepted.
     fn fill(writer: &mut NonblockingWriter, text: &[u8]) -> usize {
         (0..).take_while(|_| writer.offer(text).expect("it has a reader")).count()
     }

@@ -6,12 +6,12 @@ use std::sync::{PoisonError, RwLock};
 use hypernode_core::contract::note::Note;
 use log::LevelFilter;
 
-/// The target of what the owner has asked for with a signal. No level hides it.
+/// The log target of the status report on SIGUSR1. No log level hides it.
 pub(crate) const ASKED: &str = "hypernode/asked";
-/// The target of the facts that come with each message. All are of the level `debug`.
+/// The log target of the notes about single messages, which all have the level `debug`.
 pub(super) const MEMPOOL: &str = "hypernode/mempool";
 
-/// Each part, and what the targets of its lines begin with. The first that fits counts.
+/// The name of each part, and the prefixes of its log targets. The first match wins.
 const PARTS: [(&str, &[&str]); 11] = [
     ("mempool", &[MEMPOOL]),
     ("chain", &["hypernode/chain"]),
@@ -26,7 +26,7 @@ const PARTS: [(&str, &[&str]); 11] = [
     ("api", &["hypernode::shell::http"]),
 ];
 
-/// The level of all parts, and those that have their own.
+/// The general log level, and the overrides for single parts of the node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Levels {
     pub general: LevelFilter,
@@ -36,7 +36,7 @@ pub struct Levels {
 static LEVELS: RwLock<Levels> = RwLock::new(Levels::new(LevelFilter::Info));
 
 impl Levels {
-    /// One for all.
+    /// Uses one log level for all parts.
     pub const fn new(general: LevelFilter) -> Levels {
         Levels { general, parts: [None; PARTS.len()] }
     }
@@ -50,12 +50,12 @@ impl Levels {
         Ok(())
     }
 
-    /// Those that count at present.
+    /// The log levels now in effect.
     pub fn current() -> Levels {
         *LEVELS.read().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// These count from now on.
+    /// Puts these log levels into effect for the whole process.
     pub fn apply(self) {
         *LEVELS.write().unwrap_or_else(PoisonError::into_inner) = self;
         log::set_max_level(self.parts.into_iter().flatten().fold(self.of(ASKED), Ord::max));
@@ -80,7 +80,7 @@ impl fmt::Display for Levels {
     }
 }
 
-/// The target of the line for a fact.
+/// The log target for a note of the core.
 pub fn target(note: &Note) -> &'static str {
     match note {
         Note::MessageAccepted { .. } | Note::MessagesMoved { .. } => MEMPOOL,

@@ -21,23 +21,24 @@ use super::{EXTENSION, Entry, FIRST_LINE, RecordedInput, Start, checksum, digest
 
 const FULL: &str = "it has reached --record-limit";
 
-/// The file of this start, and the room that is left in its directory.
+/// Writes this process's recording file, and keeps its directory within the size limit.
 pub struct Recorder {
-    /// Or why nothing more is written.
+    /// The open file, or the reason why recording has stopped.
     file: Result<BufWriter<File>, String>,
-    /// Those of earlier starts with their sizes, oldest first. They are deleted to make room.
+    /// The files of earlier runs with their sizes, oldest first. They are deleted to free space.
     older: VecDeque<(PathBuf, u64)>,
     bytes: u64,
     bytes_max: u64,
-    /// Our file, as long as no core has been opened.
+    /// The path of our file until a core is opened. If still set on drop, the file is deleted.
     unused: Option<PathBuf>,
 }
 
-/// A database that remembers the parts of snapshots that it has handed out. They are not among its rows.
+/// A database reader that captures the snapshot parts it returns, since the recorded rows do not
+/// include them.
 pub struct Noting<'a>(pub &'a dyn Reader, pub RefCell<Vec<Option<Vec<u8>>>>);
 
 impl Recorder {
-    /// Begins a file in a directory, which is made if need be.
+    /// Creates the next recording file in `dir`, and the directory if it is missing.
     pub fn create(dir: &Path, bytes_max: u64) -> io::Result<Recorder> {
         fs::create_dir_all(dir)?;
         let older = files(dir)?;
@@ -51,12 +52,13 @@ impl Recorder {
         Ok(Recorder { file: Ok(BufWriter::new(file)), older, bytes, bytes_max, unused: Some(path) })
     }
 
-    /// Why it records no more.
+    /// Why recording has stopped, or `None` while it continues.
     pub fn ended(&self) -> Option<&str> {
         self.file.as_ref().err().map(String::as_str)
     }
 
-    /// The core is about to be opened, on a database of about so many bytes.
+    /// Records the database and the setup with which the core is about to be opened. `bytes` is the
+    /// approximate size of the database.
     pub fn open(&mut self, now: Now, setup: &Setup, db: &dyn Reader, bytes: u64) {
         if bytes > self.bytes_max {
             return self.end("the database alone is larger than --record-limit");
@@ -85,12 +87,12 @@ impl Recorder {
         self.write(&Entry::Open(now, json(&start)));
     }
 
-    /// The core was told this.
+    /// Records the retention settings that the core was given.
     pub fn retention(&mut self, (retention, is_paused): (Retention, bool)) {
         self.write(&Entry::Retention(retention, is_paused));
     }
 
-    /// The core is about to get this.
+    /// Records an input and its client requests, before the core handles them.
     pub fn input(&mut self, now: Now, input: &Input, requests: &[(RequestId, Request)]) {
         let input = if let Input::Event(Event::Received { peer, message, bytes }) = input {
             RecordedInput::Received(*peer, *bytes, message.to_frame())
@@ -106,7 +108,7 @@ impl Recorder {
         self.write(&Entry::Event(now, input, json(&requests)));
     }
 
-    /// What has come of the last event.
+    /// Records the key results, snapshot reads and effects of the last input.
     pub fn outcome(&mut self, results: Vec<KeyResult>, db: Noting<'_>, effects: &[Output]) {
         let digests = effects.iter().filter_map(digest).collect();
         self.write(&Entry::Outcome(results, db.1.into_inner(), digests));
@@ -125,14 +127,15 @@ impl Recorder {
         self.bytes += 12 + body.len() as u64;
         while self.bytes > self.bytes_max {
             let (oldest, bytes) = self.older.pop_front().ok_or_else(|| io::Error::other(FULL))?;
-            // The owner may have moved it away.
+            // Ignore errors: the owner may have moved the file away.
             let _ = fs::remove_file(oldest);
             self.bytes -= bytes;
         }
         [&length[..], &checksum(&length), &checksum(&body), &body]
             .into_iter()
             .try_for_each(|part| file.write_all(part))?;
-        // An event may end the process. Its outcome waits for the next one, which saves a system call.
+        // Flush events at once, since one may crash the process. An outcome is flushed with the
+        // next event, which saves a system call.
         if matches!(entry, Entry::Event(..)) { file.flush() } else { Ok(()) }
     }
 
@@ -142,7 +145,7 @@ impl Recorder {
     }
 }
 
-/// A start that fails leaves no file, though systemd repeats it all day.
+/// Deletes the file of a failed start, since systemd may repeat that start all day.
 impl Drop for Recorder {
     fn drop(&mut self) {
         let _ = self.unused.take().map(fs::remove_file);

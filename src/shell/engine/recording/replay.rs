@@ -23,15 +23,16 @@ use serde::Serialize;
 
 use super::{Digest, Entry, FIRST_LINE, RecordedInput, Start, checksum, digest, files};
 
-/// The characters of an event that are shown.
+/// The most characters of an event that a [`Difference`] shows.
 const SHOWN_MAX: usize = 400;
 
-/// How far a recording has been run.
+/// The progress and the result of replaying a recording.
 #[derive(Default)]
 pub struct Replay {
-    /// Events are counted from 1, through all files.
+    /// The number of events replayed so far, over all files.
     pub events: u64,
-    /// Of them, those without an outcome, since the process ended during them or could not read its database.
+    /// The number of events with no recorded outcome to compare, because the process died or a
+    /// database read failed.
     pub unchecked: u64,
     /// How often the core was opened, and for how long it ran.
     pub starts: u64,
@@ -41,7 +42,8 @@ pub struct Replay {
     pub cut_off: Vec<PathBuf>,
     node: Option<(Node, Now)>,
     disk: Disk,
-    /// One for each process, as in the node: what it remembers decides how much an event may check.
+    /// One verifier for each recorded process, as in the node, since its cache affects how many
+    /// signatures an event may check.
     verifier: Option<Verifier>,
 }
 
@@ -53,11 +55,11 @@ pub struct Difference {
     pub input: String,
     pub recorded: Vec<String>,
     pub replayed: Vec<String>,
-    /// The place of the first effect that differs, from 1.
+    /// The position of the first effect that differs, counted from 1.
     pub effect: usize,
 }
 
-/// A file that cannot be read, and why. What is damaged has the kind `InvalidData`.
+/// A recording file that cannot be read, and why. Corruption has the kind `InvalidData`.
 pub struct ReplayError(pub PathBuf, pub io::Error);
 
 #[derive(Default)]
@@ -67,31 +69,35 @@ struct Disk {
 }
 
 impl Replay {
-    /// Runs a file or all of a directory, up to the first difference. `goes_on` is asked before each event, with its number and time.
+    /// Replays a file or a directory up to the first difference. `should_continue` is called before
+    /// each event, with its number and time.
     pub fn run(
         &mut self,
         path: &Path,
-        mut goes_on: impl FnMut(u64, Timestamp) -> bool,
+        mut should_continue: impl FnMut(u64, Timestamp) -> bool,
     ) -> Result<(), ReplayError> {
         let all = if path.is_dir() { files(path) } else { Ok(vec![(0, path.to_owned())]) };
         for (_, file) in all.map_err(|error| ReplayError(path.to_owned(), error))? {
-            if !self.run_file(&file, &mut goes_on).map_err(|error| ReplayError(file, error))? {
+            if !self
+                .run_file(&file, &mut should_continue)
+                .map_err(|error| ReplayError(file, error))?
+            {
                 break;
             }
         }
         Ok(())
     }
 
-    /// How the core is after the last event that has run, and when that was.
+    /// The core's status after the last replayed event, and the time of that event.
     pub fn status(&self) -> Option<(Status, Timestamp)> {
         self.node.as_ref().map(|(node, now)| (node.status(*now), now.wall))
     }
 
-    /// Returns whether the next file is to run, too.
+    /// Replays one file. Returns whether to continue with the next.
     fn run_file(
         &mut self,
         path: &Path,
-        goes_on: &mut impl FnMut(u64, Timestamp) -> bool,
+        should_continue: &mut impl FnMut(u64, Timestamp) -> bool,
     ) -> io::Result<bool> {
         let mut file = BufReader::new(File::open(path)?);
         if !FIRST_LINE.starts_with(&some(&mut file, FIRST_LINE.len() as u64)?) {
@@ -109,16 +115,20 @@ impl Replay {
                         table.ok_or_else(|| damaged("it has a table of a newer program"))?;
                     self.disk.tables.entry(table).or_default().insert(key, value);
                 }
-                Entry::Open(now, _) if self.starts > 0 && !goes_on(self.events + 1, now.wall) => {
+                Entry::Open(now, _)
+                    if self.starts > 0 && !should_continue(self.events + 1, now.wall) =>
+                {
                     return Ok(false);
                 }
                 Entry::Open(now, start) => self.open(now, serde_json::from_str(&start)?)?,
                 Entry::Retention(retention, is_paused) => {
                     self.node.iter_mut().for_each(|it| it.0.set_retention(retention, is_paused));
                 }
-                Entry::Event(now, ..) if !goes_on(self.events + 1, now.wall) => return Ok(false),
+                Entry::Event(now, ..) if !should_continue(self.events + 1, now.wall) => {
+                    return Ok(false);
+                }
                 Entry::Event(now, input, requests) => {
-                    self.handle(now, (&input, &requests), next.as_mut())?;
+                    self.handle(now, &input, &requests, next.as_mut())?;
                 }
                 Entry::Outcome(..) => {}
             }
@@ -148,7 +158,8 @@ impl Replay {
             contact: start.contact,
             is_metered: start.is_metered,
         };
-        // Where this fails, it has failed for the node, too. That went on with the core that it had, or with none.
+        // If opening fails here, it also failed in the recorded node, which kept its previous core,
+        // if any.
         if let Ok(node) = Node::open(setup, now, &self.disk) {
             (self.node, self.starts) = (Some((node, now)), self.starts + 1);
         }
@@ -158,7 +169,8 @@ impl Replay {
     fn handle(
         &mut self,
         now: Now,
-        (input, requests): (&RecordedInput, &str),
+        input: &RecordedInput,
+        requests: &str,
         next: Option<&mut Entry>,
     ) -> io::Result<()> {
         let (Some((node, before)), Some(verifier)) = (&mut self.node, &self.verifier) else {
@@ -218,7 +230,8 @@ fn decode_frame(peer: PeerId, bytes: u32, frame: &[u8]) -> Option<Input> {
     })
 }
 
-/// Nothing at the end of the file, also where a kill or a power cut has left a part of an entry, or zeros.
+/// Reads the next entry. Returns `None` at the end of the file, and also at a partial entry or
+/// zeros left by a crash, which set `is_cut_off`.
 fn read(file: &mut impl Read, is_cut_off: &mut bool) -> io::Result<Option<Entry>> {
     let head = if *is_cut_off { Vec::new() } else { some(file, 12)? };
     *is_cut_off |= !head.is_empty();
@@ -239,7 +252,7 @@ fn read(file: &mut impl Read, is_cut_off: &mut bool) -> io::Result<Option<Entry>
     }
 }
 
-/// Fewer at the end of the file.
+/// Reads `count` bytes, or fewer at the end of the file.
 fn some(file: &mut impl Read, count: u64) -> io::Result<Vec<u8>> {
     let mut bytes = Vec::new();
     file.take(count).read_to_end(&mut bytes).map(|_| bytes)

@@ -19,7 +19,7 @@ use super::route::local_ip;
 
 /// The UDP port of announcements, whatever the TCP port of a node is.
 const PORT: u16 = 6969;
-/// All machines on the link.
+/// The IPv6 multicast address of all machines on the link.
 const ALL_NODES: Ipv6Addr = Ipv6Addr::new(0xff02, 0, 0, 0, 0, 0, 0, 1);
 const ANNOUNCE_PAUSE: Duration = Duration::from_secs(15);
 /// The pause after each datagram that we read. Of a flood, the kernel drops the rest.
@@ -36,7 +36,8 @@ pub async fn announce(listen: Endpoint, family: Family, network_id: Hash) -> Str
     }
 }
 
-/// Reports the nodes of our network that announce themselves in one family. Returns why it cannot.
+/// Reports the nodes of our network that announce themselves in one address family. Returns only on
+/// failure, with the cause.
 pub async fn listen(
     listen: Endpoint,
     family: Family,

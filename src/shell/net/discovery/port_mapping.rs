@@ -25,8 +25,8 @@ mod upnp;
 
 /// The UDP port of the router, for PCP and NAT-PMP.
 pub const ROUTER_PORT: u16 = 5351;
-/// For how long we ask, in seconds: the least that RFC 6887 recommends. A router that restarts forgets its mappings, and we learn
-/// that when we renew.
+/// The lifetime that we request for a mapping, in seconds: the least that RFC 6887 recommends. A
+/// router that restarts forgets its mappings, and only a renewal restores ours.
 const LIFETIME: u32 = 120;
 const SILENCE: (Mapping, u32) = (Mapping::NoAnswer, 0);
 /// A request is sent up to three times. We wait so many milliseconds for each answer.
@@ -43,7 +43,7 @@ const UNSUPPORTED_VERSION: u8 = 1;
 /// The number of TCP among the protocols of IP.
 const TCP: u8 = 6;
 
-/// The requests for one port in one family.
+/// Requests and renews the router's mapping for one port in one address family.
 pub struct PortMapper {
     /// PCP renews a mapping only for the nonce that has made it. So this must be the same after a restart.
     nonce: [u8; 12],
@@ -54,13 +54,13 @@ pub struct PortMapper {
 }
 
 impl PortMapper {
-    /// For the node with this key, which listens on this port. It speaks PCP and NAT-PMP.
+    /// Creates a PCP and NAT-PMP client for the node with this key and listening port.
     pub fn new(key: &PublicKey, port: u16) -> PortMapper {
         let nonce = *hash("port mapping", &[&key.0]).0.first_chunk().expect("a hash has 32 bytes");
         PortMapper { nonce, port, lease: None, upnp: None }
     }
 
-    /// The same, and it also speaks UPnP.
+    /// Enables UPnP in addition to PCP and NAT-PMP.
     pub(super) fn with_upnp(self) -> PortMapper {
         PortMapper { upnp: Some(Upnp::new(self.nonce, self.port)), ..self }
     }
@@ -90,7 +90,7 @@ impl PortMapper {
         lease.mapping(now())
     }
 
-    /// The mapping as it is now. The router is asked only when that is due.
+    /// Returns the current mapping, after renewing it if that is due.
     pub(super) async fn keep(&mut self, local: IpAddr, router: SocketAddr) -> Mapping {
         match self.lease_for(local, router) {
             Some(lease) if now() < lease.due => lease.mapping(now()),
@@ -139,7 +139,7 @@ impl PortMapper {
             .await
     }
 
-    /// RFC 6887, sections 7.1 and 11.1.
+    /// Encodes a PCP MAP request (RFC 6887, sections 7.1 and 11.1).
     fn pcp_request(&self, local: IpAddr, outer_port: u16) -> Vec<u8> {
         let octets = |ip: IpAddr| match ip {
             IpAddr::V4(ip) => ip.to_ipv6_mapped().octets(),
@@ -196,13 +196,15 @@ pub fn pmp_address(bytes: &[u8]) -> Option<Option<IpAddr>> {
     }
 }
 
-/// Nothing if this is no NAT-PMP answer for that operation.
+/// Whether a NAT-PMP response reports success. `None` if `bytes` is not a response to the operation
+/// `asked`.
 fn pmp_has_succeeded(bytes: &[u8], asked: u8) -> Option<bool> {
     let [version, operation, result @ ..] = field::<4>(bytes, 0)?;
     ((version, operation) == (PMP, ANSWER | asked)).then_some(result == [0, SUCCESS])
 }
 
-/// A router whose own line is down grants 0.0.0.0, and a lifetime of 0 means that the mapping was deleted.
+/// Interprets a successful response. Two cases count as refusals: the address 0.0.0.0, from a
+/// router that is offline, and a lifetime of 0, which means deleted.
 fn granted(outer: Endpoint, lifetime: [u8; 4]) -> Mapping {
     if outer.is_dialable() && lifetime != [0; 4] {
         Mapping::Granted(outer)

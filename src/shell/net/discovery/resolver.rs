@@ -16,11 +16,12 @@ use smol::{LocalExecutor, Task};
 /// The most lookups under way for members. Those for the operator are limited by the length of `peers`.
 const MEMBER_LOOKUPS_MAX: usize = 16;
 
-/// The lookups under way.
+/// Runs a limited number of host name lookups in the background.
 pub struct Resolver {
     executor: Rc<LocalExecutor<'static>>,
     results: Sender<Discovery>,
-    /// Each with the member that has given the name.
+    /// The running lookups, each with the member that announced the name. Invariant: a member has
+    /// at most one.
     running: BTreeMap<HostName, (Option<PublicKey>, Task<()>)>,
 }
 
@@ -48,6 +49,6 @@ async fn look_up(name: HostName, results: Sender<Discovery>) {
     let found = async_net::resolve((name.as_str(), 0)).await;
     log::debug!("lookup of {}: {found:?}", name.as_str());
     let ips = found.into_iter().flatten().map(|address| address.ip().to_canonical()).collect();
-    // The driver is gone when nobody listens.
+    // Sending fails only when the driver has stopped.
     let _ = results.send(Discovery::Resolved { name, ips }).await;
 }

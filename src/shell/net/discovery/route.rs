@@ -23,7 +23,8 @@ pub fn local_ip(listen: Endpoint, family: Family) -> Option<IpAddr> {
     own.is_dialable().then_some(own.ip)
 }
 
-/// A port of the router on the default route. The unit hides `/proc/net` and forbids netlink, but `/proc/self/net` is there.
+/// The address of the default gateway, with `port`. It is read from `/proc/self/net`, since our
+/// systemd unit hides `/proc/net` and forbids netlink.
 pub fn router(family: Family, port: u16) -> Option<SocketAddr> {
     let read = |name: &str| fs::read_to_string(format!("/proc/self/net/{name}")).ok();
     match family {
@@ -51,7 +52,8 @@ fn router_v4(routes: &str) -> Option<Ipv4Addr> {
     (gateway != 0).then(|| gateway.to_ne_bytes().into())
 }
 
-/// The same for IPv6, with the index of the interface: routers have link-local addresses, which mean nothing without it.
+/// The IPv6 default gateway with the lowest metric, and the index of its interface, which a
+/// link-local address needs.
 fn router_v6(routes: &str, interfaces: &str) -> Option<(Ipv6Addr, u32)> {
     let defaults = rows(routes).filter_map(|row| {
         let [_, "00", _, _, gateway, metric, _, _, _, interface] = row[..] else { return None };

@@ -1,4 +1,4 @@
-//! Handshakes and records, whole, cut, changed and made up.
+//! Tests of handshakes and records with valid, split, altered and random bytes.
 
 use proptest::prelude::*;
 
@@ -15,7 +15,7 @@ fn ends(dialler: Preamble, acceptor: Preamble) -> (Handshake, Handshake) {
     )
 }
 
-/// Passes bytes between the two until both stand or one fails, `size` at a time.
+/// Passes bytes between two handshakes, `size` at a time, until both complete or one fails.
 fn join(
     mut dialler: Handshake,
     mut acceptor: Handshake,

@@ -24,14 +24,14 @@ use crate::shell::net::byte_count;
 use crate::shell::net::noise::PREAMBLE_BYTES;
 use crate::shell::net::token_bucket::{self, Rate, TokenBucket};
 
-/// What stands before a ticket. Together they are as long as a preamble.
+/// The prefix of a relay ticket on the wire. Together they are as long as a preamble.
 const MAGIC: [u8; 8] = *b"hnrelay1";
 /// Tells a member that the other one is there.
 const PAIRED: [u8; 1] = [1];
-/// Every pair of the other members of a small network.
+/// The most pairs for which we relay: all pairs of the other members of a small network.
 const PAIRS_MAX: usize = (MESH_MAX - 1) * (MESH_MAX - 2) / 2;
 const BUFFER_BYTES: usize = 8 * 1024;
-/// What all relayed connections hold.
+/// The most memory that the buffers of all relayed connections use.
 pub const MEMORY_BYTES: usize = PAIRS_MAX * 2 * BUFFER_BYTES;
 /// The bytes that a pair may send through us, both directions together: about 1.3 GiB a day. Beyond that, reading waits.
 const BUDGET: Rate = Rate { units_per_second: 16 * 1024, burst: 64 * 1024 * 1024 };
@@ -47,7 +47,8 @@ pub struct Relays(BTreeMap<[PublicKey; 2], Relay>);
 struct Relay {
     ticket: Ticket,
     arrivals: Sender<TcpStream>,
-    /// It belongs to the pair, so that a new connection gains nothing.
+    /// The pair's traffic budget. It outlives the connection, so that reconnecting does not refill
+    /// it.
     budget: Rc<RefCell<TokenBucket>>,
     task: Task<()>,
 }
@@ -75,7 +76,8 @@ impl Relays {
         self.0.insert(pair, Relay { ticket, arrivals, budget, task });
     }
 
-    /// Somebody shows a ticket. Returns false, and closes the connection, if the ticket is unknown, used or too old.
+    /// Hands a connection to the relay for its ticket. Returns false, and closes the connection, if
+    /// the ticket is unknown, used or too old.
     pub fn arrive(&self, ticket: Ticket, stream: TcpStream) -> bool {
         let relay = self.0.values().find(|relay| relay.ticket == ticket);
         relay.is_some_and(|relay| relay.arrivals.try_send(stream).is_ok())
@@ -105,11 +107,11 @@ async fn run(arrived: Receiver<TcpStream>, budget: Rc<RefCell<TokenBucket>>) {
     arrived.close();
     while arrived.try_recv().is_ok() {}
     let Some((first, second)) = both else { return };
-    // However it ends, both members notice, and ask again.
+    // Ignore errors: both members see the connection close, and ask for a new relay.
     let _ = pass(first.clone(), second.clone(), &budget).or(pass(second, first, &budget)).await;
 }
 
-/// Passes the bytes of one direction on.
+/// Copies bytes in one direction, within the pair's budget.
 async fn pass(
     mut from: TcpStream,
     mut to: TcpStream,

@@ -21,8 +21,8 @@ use super::{relay, socket};
 use crate::shell::net::connection_limits::{DialSlot, PendingHandshake, Refused};
 use crate::shell::net::noise::{Channel, Handshake, Preamble, Role, StaticKey};
 
-/// A handshake is done within this time.
-const HANDSHAKE_TIME: Duration = Duration::from_secs(5);
+/// The timeout of a handshake.
+const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// What the tasks that make connections share.
 pub struct HandshakeContext {
@@ -32,19 +32,19 @@ pub struct HandshakeContext {
     pub refused: Refused,
 }
 
-/// A step on the way to a connection.
+/// What the accepting and dialling tasks report about a connection that is being set up.
 pub enum SetupEvent {
     Accepted {
         from: Endpoint,
         stream: TcpStream,
     },
-    /// Somebody who has connected to us shows a ticket.
+    /// An inbound connection presents a relay ticket.
     Ticket {
         from: Endpoint,
         ticket: Ticket,
         stream: TcpStream,
     },
-    /// There is a slot if we have the role of the dialler.
+    /// The handshake has succeeded. `slot` is set if we are the dialler.
     Connected {
         endpoint: Endpoint,
         link: Link,
@@ -76,14 +76,14 @@ pub struct Source {
     pub listening: Option<SocketAddr>,
 }
 
-/// How a handshake ends that has not failed.
-enum Shaken {
+/// The result of a handshake that did not fail.
+enum HandshakeOutcome {
     Link(Link, Role),
     /// The other side wants no handshake with us, but to be relayed.
     Ticket(Ticket),
 }
 
-/// Accepts connections. Returns why it cannot go on.
+/// Accepts connections. Returns only on failure, with the cause.
 pub async fn accept(listener: &TcpListener, setup_events: &Sender<SetupEvent>) -> String {
     loop {
         let event = match listener.accept().await {
@@ -103,12 +103,14 @@ pub async fn admit(
     endpoint: Endpoint,
     pending: PendingHandshake,
 ) {
-    // It is pending until the driver takes it: then the core counts it.
+    // The handshake counts as pending until its result is queued for the driver.
     let connected = async {
         let handshake = context.handshake(Role::Acceptor);
         let event = match shake(handshake, stream.clone(), Some(&pending)).await? {
-            Shaken::Link(link, _) => SetupEvent::Connected { endpoint, link, slot: None },
-            Shaken::Ticket(ticket) => SetupEvent::Ticket { from: endpoint, ticket, stream },
+            HandshakeOutcome::Link(link, _) => SetupEvent::Connected { endpoint, link, slot: None },
+            HandshakeOutcome::Ticket(ticket) => {
+                SetupEvent::Ticket { from: endpoint, ticket, stream }
+            }
         };
         context.report(event).await;
         Ok::<(), SetupError>(())
@@ -158,8 +160,10 @@ pub async fn dial(context: Rc<HandshakeContext>, from: Source, endpoint: Endpoin
 /// Dials a relay, and does the handshake with the other holder of the ticket.
 pub async fn dial_relay(
     context: Rc<HandshakeContext>,
-    (from, relay): (Source, Endpoint),
-    (ticket, role): (Ticket, Role),
+    from: Source,
+    relay: Endpoint,
+    ticket: Ticket,
+    role: Role,
     slot: DialSlot,
 ) {
     let mut stream = match socket::connect(from.ip, relay).await {
@@ -182,7 +186,7 @@ impl HandshakeContext {
     }
 
     async fn report(&self, event: SetupEvent) {
-        // The driver is gone when nobody listens.
+        // Sending fails only when the driver has stopped.
         let _ = self.setup_events.send(event).await;
     }
 }
@@ -193,17 +197,20 @@ pub async fn shake_as_guest(
     stream: TcpStream,
 ) -> Result<(Link, Role), SetupError> {
     match shake(handshake, stream, None).await? {
-        Shaken::Link(link, role) => Ok((link, role)),
-        Shaken::Ticket(_) => unreachable!("tickets are read only from accepted connections"),
+        HandshakeOutcome::Link(link, role) => Ok((link, role)),
+        HandshakeOutcome::Ticket(_) => {
+            unreachable!("tickets are read only from accepted connections")
+        }
     }
 }
 
-/// An accepted connection is `pending`. It has to wait for its turn, within the time that a handshake may take.
+/// Runs a handshake within `HANDSHAKE_TIMEOUT`. An inbound connection passes `pending`, and its wait
+/// in the handshake queue counts towards that time.
 async fn shake(
     mut handshake: Handshake,
     mut stream: TcpStream,
     mut pending: Option<&PendingHandshake>,
-) -> Result<Shaken, SetupError> {
+) -> Result<HandshakeOutcome, SetupError> {
     stream.set_nodelay(true).map_err(SetupError::Io)?;
     let exchange = async move {
         let mut bytes = [0; 512];
@@ -213,7 +220,7 @@ async fn shake(
             stream.write_all(&handshake.output()).await.map_err(SetupError::Io)?;
             if let Some(channel) = done.map_err(SetupError::Noise)? {
                 let link = Link { stream, channel: Box::new(channel) };
-                return Ok(Shaken::Link(link, handshake.role()));
+                return Ok(HandshakeOutcome::Link(link, handshake.role()));
             }
             length = stream.read(&mut bytes).await.map_err(SetupError::Io)?;
             if length == 0 {
@@ -222,13 +229,13 @@ async fn shake(
             if let Some(pending) = pending.take() {
                 // A ticket is written at once and is short, so it arrives in one piece.
                 if let Some(ticket) = relay::parse_ticket(&bytes[..length]) {
-                    return Ok(Shaken::Ticket(ticket));
+                    return Ok(HandshakeOutcome::Ticket(ticket));
                 }
                 pending.turn().await;
             }
         }
     };
-    within(HANDSHAKE_TIME, exchange).await
+    within(HANDSHAKE_TIMEOUT, exchange).await
 }
 
 async fn within<T>(

@@ -6,7 +6,7 @@ use hypernode_core::contract::discovery::DialFailure;
 
 use crate::shell::net::noise::NoiseError;
 
-/// Why a connection comes to nothing.
+/// Why a handshake has failed.
 #[derive(Debug)]
 pub enum SetupError {
     Noise(NoiseError),
@@ -27,7 +27,7 @@ impl SetupError {
         }
     }
 
-    /// Its name in JSON and counters.
+    /// The error's code in JSON and in metrics.
     pub fn code(&self) -> &'static str {
         match self {
             SetupError::Noise(error) => error.code(),

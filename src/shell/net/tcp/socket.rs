@@ -14,11 +14,11 @@ use rustix::net::{self, AddressFamily, SocketFlags, SocketType, sockopt};
 use smol::future::FutureExt;
 use smol::{Async, Timer};
 
-/// A dialled node accepts within this time.
-const CONNECT_TIME: Duration = Duration::from_secs(5);
+/// The timeout for opening a TCP connection.
+const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// How long a dial waits for an answer until it also goes out from the listening port.
 const PUNCH_DELAY: Duration = Duration::from_secs(1);
-/// Connections that the system accepts before we look at them: a flood that comes at once must not fill this list.
+/// The length of the kernel's accept queue, large enough that a burst does not fill it.
 pub const BACKLOG: i32 = 1024;
 
 /// Listens at an endpoint. `[::]` takes IPv4 as well, whatever the system's default is, and only that on a system without IPv6.
@@ -44,7 +44,7 @@ pub fn share_port(listener: &TcpListener) -> io::Result<()> {
 
 /// Connects to a node, from this address if one is given.
 pub async fn connect(from: Option<IpAddr>, to: Endpoint) -> Result<TcpStream, DialFailure> {
-    connect_from(from.map(|ip| SocketAddr::new(ip, 0)), to, CONNECT_TIME).await
+    connect_from(from.map(|ip| SocketAddr::new(ip, 0)), to, CONNECT_TIMEOUT).await
 }
 
 /// Like [`connect`], but if that does not work at once, also dials from the port on which we listen.
@@ -60,7 +60,7 @@ pub async fn connect_or_punch(
     let is_bound = !listening.ip().is_unspecified() && listening.is_ipv4() == to.ip.is_ipv4();
     let ip = if is_bound { listening.ip() } else { to.family().unspecified() };
     let source = Some(SocketAddr::new(ip, listening.port()));
-    let punch = connect_from(source, to, CONNECT_TIME - PUNCH_DELAY);
+    let punch = connect_from(source, to, CONNECT_TIMEOUT - PUNCH_DELAY);
     let mut ordinary = pin!(connect(from, to));
     let delay = async {
         Timer::after(PUNCH_DELAY).await;

@@ -1,4 +1,4 @@
-//! Two ends on loopback, and strangers that misbehave.
+//! Tests of the TCP transport on loopback, with well-behaved and misbehaving peers.
 
 use std::net::Ipv4Addr;
 use std::net::SocketAddr;
@@ -14,7 +14,7 @@ use super::*;
 use crate::shell::memory::MemoryClass;
 use crate::shell::net::noise::{Channel, Handshake};
 
-/// A network that differs from others by its name, and a node's end on it that listens.
+/// One node's transport, listening on loopback.
 struct End {
     tcp: Tcp,
     at: Endpoint,
@@ -41,7 +41,7 @@ fn run<F: Future<Output = ()>>(test: impl FnOnce(Rc<LocalExecutor<'static>>) -> 
     smol::block_on(executor.run(task));
 }
 
-/// Whichever of the two has something to tell first is asked until both have told this many events.
+/// Drives both transports until each has reported an event.
 async fn both(one: &mut Tcp, other: &mut Tcp) -> (Event, Event) {
     smol::future::zip(one.next(), other.next()).await
 }
@@ -58,7 +58,7 @@ fn ended(event: &Event) -> Option<Fault> {
     Some(*fault)
 }
 
-/// A stranger's socket that has shaken hands with `to` and may send what it likes.
+/// Opens a raw connection to `to` and completes the handshake, so that a test can send any bytes.
 async fn stranger(to: &mut End, name: &str) -> (TcpStream, Channel, PeerId) {
     let address = SocketAddr::from(to.at);
     let theirs = async {
@@ -189,8 +189,8 @@ fn peer_that_does_not_read_is_dropped() {
     });
 }
 
-/// It sends one frame of a later version after another, a byte in each record. They are skipped, so the core, which closes peers that
-/// send too much, never hears of them.
+/// The stranger sends frames of an unknown kind, one byte per record. They are skipped, so the
+/// core's own rate limit never sees them.
 #[test]
 fn stranger_that_sends_no_messages_is_read_slowly() {
     run(|executor| async move {

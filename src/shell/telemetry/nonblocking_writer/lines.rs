@@ -1,5 +1,5 @@
-//! Lines for somebody who may have stopped reading: those that find no room are left out, and their number stands where they
-//! are missing.
+//! Writes lines without blocking. Lines that the reader has no room for are dropped, and a notice
+//! with their number takes their place.
 
 use std::io::{self, Write};
 
@@ -10,21 +10,21 @@ use super::NonblockingWriter;
 pub struct LineWriter {
     writer: NonblockingWriter,
     line: Vec<u8>,
-    /// Left out since the last line that was written.
+    /// The number of dropped lines that no notice has reported yet.
     lost: u64,
-    /// Stands in front of a line of our own.
+    /// The prefix of the notice about dropped lines.
     head: &'static str,
 }
 
 impl LineWriter {
-    /// Lines that go to `writer`; `head` stands in front of what is said of missing ones.
+    /// Creates a line writer. `head` is the prefix of the notice about dropped lines.
     pub fn new(writer: NonblockingWriter, head: &'static str) -> LineWriter {
         LineWriter { writer, line: Vec::new(), lost: 0, head }
     }
 
     /// Writes a line, with its end, if there is room. An error means that there is no reader any more, or that the disk is full.
     pub fn put(&mut self, line: &[u8]) -> io::Result<bool> {
-        let written = match self.tell_lost() {
+        let written = match self.report_dropped() {
             Ok(true) => self.writer.offer(line),
             other => other,
         };
@@ -32,13 +32,13 @@ impl LineWriter {
         written
     }
 
-    /// Whether lines were left out, and nobody has been told yet.
+    /// Whether lines were dropped that no notice has reported yet.
     pub(crate) fn has_lost(&self) -> bool {
         self.lost > 0
     }
 
-    /// Whether it is said that lines are missing, if there are any.
-    fn tell_lost(&mut self) -> io::Result<bool> {
+    /// Writes the notice about dropped lines, if there are any. Returns false if it did not fit.
+    fn report_dropped(&mut self) -> io::Result<bool> {
         if self.lost > 0 {
             let text = format!(
                 "{}{} lines are missing here: nobody read them, or the disk was full\n",
@@ -58,15 +58,15 @@ impl Write for LineWriter {
         self.line.extend_from_slice(bytes);
         if bytes.ends_with(b"\n") {
             let line = std::mem::take(&mut self.line);
-            // It is counted. When there is no reader any more, there is nobody to tell either.
+            // Ignore errors: `put` counts the dropped line, and there is nowhere to report them.
             let _ = self.put(&line);
         }
         Ok(bytes.len())
     }
 
-    /// Says what is missing as soon as somebody reads again.
+    /// Writes the notice about dropped lines, if the reader has room again.
     fn flush(&mut self) -> io::Result<()> {
-        let _ = self.tell_lost();
+        let _ = self.report_dropped();
         Ok(())
     }
 }

@@ -7,13 +7,13 @@ use hypernode_core::types::endpoint::Endpoint;
 
 /// The least time between two requests.
 const PAUSE_MIN: Duration = Duration::from_secs(4);
-/// The pause after silence, and the shortest after an error.
+/// The retry delay when the router does not answer, and the shortest one after a refusal.
 const PAUSE: Duration = Duration::from_secs(30);
-/// The longest that we believe an error, and a mapping.
+/// The longest retry delay after a refusal, whatever lifetime the router gave it.
 const ERROR_MAX: Duration = Duration::from_secs(30 * 60);
 const LIFETIME_MAX: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// What the router has said.
+/// The router's latest answer about a port mapping, and when to renew it.
 #[derive(Debug, Clone, Copy)]
 pub struct Lease {
     /// The last mapping and its end. It stays open until then, also if a renewal is refused or lost.
@@ -24,7 +24,8 @@ pub struct Lease {
 }
 
 impl Lease {
-    /// After an answer that holds for some seconds. `spread` differs between nodes, so that they do not all renew at once.
+    /// The lease after an answer that is valid for `seconds`. `spread` is jitter that differs
+    /// between nodes, so that they do not all renew at once.
     pub fn after(
         before: Option<Lease>,
         (answer, seconds): (Mapping, u32),
@@ -37,7 +38,7 @@ impl Lease {
         let pause = match answer {
             Mapping::Granted(outer) => {
                 granted = Some((outer, now + lifetime));
-                // Between a half and five eighths.
+                // Renew after between a half and five eighths of the lifetime.
                 lifetime / 2 + lifetime / 8 * u32::from(spread) / 256
             }
             // Some routers refuse to renew, and grant a new mapping when the old one has ended.
@@ -52,7 +53,7 @@ impl Lease {
         self.granted.map(|(outer, _)| outer)
     }
 
-    /// What holds at a time.
+    /// The granted mapping if it is still valid at `now`, or else the router's last answer.
     pub fn mapping(self, now: Instant) -> Mapping {
         let open = self.granted.filter(|(_, end)| *end > now);
         open.map_or(self.last_answer, |(outer, _)| Mapping::Granted(outer))

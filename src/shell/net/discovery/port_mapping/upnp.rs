@@ -22,11 +22,11 @@ use super::LIFETIME;
 use http::within;
 use service::{Fault, Service};
 
-/// For one attempt, from the search to the last action.
+/// The timeout of one mapping attempt, from the search to the last action.
 const ATTEMPT_TIME: Duration = Duration::from_secs(10);
 /// A node that stops waits so long for the router to delete a permanent mapping.
 const RELEASE_TIME: Duration = Duration::from_secs(2);
-/// UPnP does not say for how many seconds a refusal holds.
+/// How long we wait after a refusal, since UPnP gives refusals no lifetime.
 const REFUSAL_SECONDS: u32 = 300;
 /// If our own port is taken at the router, we try so many others, from this range.
 const SPARE_PORTS: usize = 3;
@@ -40,10 +40,11 @@ const CONFLICT_WITH_OTHER_MECHANISM: Fault = Fault::Code(729);
 /// The lease that never ends.
 const PERMANENT: u32 = 0;
 
-/// The requests for one port.
+/// A UPnP client that requests and renews the mapping of one port.
 pub(super) struct Upnp {
     port: u16,
-    /// These and the description are the same after a restart, so that the node finds its mapping again.
+    /// The external ports to try if ours is taken. Like the description they are the same after a
+    /// restart, so that the node finds its mapping again.
     spare_ports: [u16; SPARE_PORTS],
     /// What the router shows its owner beside the mapping.
     description: String,
@@ -63,7 +64,7 @@ pub(crate) struct Forwarding {
 }
 
 impl Upnp {
-    /// The nonce tells this node from others behind the same router.
+    /// Creates a client for `port`. The nonce distinguishes nodes behind the same router.
     pub fn new(nonce: [u8; 12], port: u16) -> Upnp {
         let spare_ports = std::array::from_fn(|index| {
             let drawn = u16::from_be_bytes([nonce[2 * index], nonce[2 * index + 1]]);
@@ -108,7 +109,7 @@ impl Upnp {
         }
         let location = search::find(local, SocketAddr::new(gateway, self.search_port)).await;
         let mut fault = Fault::NoAnswer;
-        // Many routers list a service for each kind of line that they could have.
+        // Many routers list a service for each kind of WAN link that they support.
         for service in Service::described_at(local, &location.ok_or(Fault::NoAnswer)?).await {
             match self.forward_any(&service).await {
                 Ok(forwarding) => return Ok(forwarding),
@@ -118,7 +119,7 @@ impl Upnp {
         Err(fault)
     }
 
-    /// Has the first outer port forwarded that is free: the one that we had, our own, or a spare one.
+    /// Maps the first free external port among the previous one, our own, and the spare ones.
     async fn forward_any(&self, service: &Service) -> Result<Forwarding, Fault> {
         let ip = service.outer_ip().await?;
         let before = self.held.as_ref().map(|held| held.outer.port);
@@ -136,7 +137,7 @@ impl Upnp {
         Err(CONFLICT)
     }
 
-    /// Has one outer port forwarded. Returns whether the mapping needs to be released.
+    /// Maps one external port. Returns whether the mapping needs to be released.
     async fn forward(&self, service: &Service, outer_port: u16) -> Result<bool, Fault> {
         // We look first, because some routers would give us a port that another machine has.
         let Some(entry) = service.entry(outer_port).await? else {
@@ -164,7 +165,7 @@ impl Upnp {
         }
     }
 
-    /// Returns whether the router has taken only a permanent mapping.
+    /// Adds a mapping, falling back to a permanent lease. Returns whether it is permanent.
     async fn add(&self, service: &Service, outer_port: u16) -> Result<bool, Fault> {
         let add = |lease| service.add(outer_port, self.port, &self.description, lease);
         match add(LIFETIME).await {
@@ -175,7 +176,7 @@ impl Upnp {
 }
 
 impl Forwarding {
-    /// Asks the router to delete it.
+    /// Asks the router to delete this mapping.
     pub async fn release(self) {
         let delete = async { self.service.delete(self.outer.port).await.ok() };
         match within(RELEASE_TIME, delete).await {

@@ -18,7 +18,8 @@ const ANSWER_TIME: Duration = Duration::from_millis(1_500);
 const DATAGRAMS_MAX: usize = 64;
 const DATAGRAM_BYTES_MAX: usize = 2_048;
 
-/// Searches from our address `local`. Nothing unless the gateway answers, and names itself.
+/// Searches from our address `local` for the URL of the router's description. Returns `None` unless
+/// the gateway answers with a URL at its own address.
 pub async fn find(local: IpAddr, gateway: SocketAddr) -> Option<Url> {
     let socket = Async::<UdpSocket>::bind((local, 0)).ok()?;
     let search = async {
@@ -29,7 +30,7 @@ pub async fn find(local: IpAddr, gateway: SocketAddr) -> Option<Url> {
                     "M-SEARCH * HTTP/1.1\r\nHOST: {GROUP}:{PORT}\r\nMAN: \"ssdp:discover\"\r\n\
                      MX: 1\r\nST: {DEVICE}{version}\r\n\r\n"
                 );
-                // The other way may work.
+                // Ignore errors: either the unicast or the multicast is enough.
                 let _ = socket.send_to(request.as_bytes(), to).await;
             }
         }

@@ -1,4 +1,5 @@
-//! The router's service for its line, and the four actions that we call (WANIPConnection:2, section 2.5).
+//! The router's WAN connection service, and the four actions that we call (WANIPConnection:2,
+//! section 2.5).
 
 use std::fmt::Write;
 use std::net::{IpAddr, Ipv4Addr};
@@ -17,18 +18,18 @@ const KINDS: [&str; 3] = [
 /// So many services of one description are tried.
 const SERVICES_MAX: usize = 4;
 
-/// Why an action has no result. A greater one says more about the router.
+/// Why a UPnP action failed. Later variants are more informative, so the greatest is reported.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Fault {
-    /// Also an answer that is late, too long, or none of UPnP.
+    /// The response is missing, late, too long, or not UPnP.
     NoAnswer,
-    /// The line of this service has no address.
+    /// The WAN link of this service has no address.
     Offline,
     /// The router refuses, with this error of UPnP.
     Code(u16),
 }
 
-/// One service, as asked from one address of ours.
+/// A port-forwarding service of the router, and the local address from which we call it.
 #[derive(Debug, Clone)]
 pub struct Service {
     pub local: IpAddr,
@@ -38,10 +39,10 @@ pub struct Service {
 
 /// A mapping that the router has already.
 pub struct Entry {
-    /// Nothing if the mapping is switched off, or names its machine.
+    /// The target of the mapping. `None` if it is disabled, or its target is a host name.
     pub leads_to: Option<Endpoint>,
     pub description: String,
-    /// The seconds that are left.
+    /// The remaining lifetime of the mapping in seconds, or 0 if it is permanent.
     pub lease: Option<u32>,
 }
 
@@ -69,15 +70,15 @@ impl Service {
         services
     }
 
-    /// Whether it is of this gateway, and asked from this address.
+    /// Whether this service belongs to `gateway` and is called from `local`.
     pub fn is_between(&self, local: IpAddr, gateway: IpAddr) -> bool {
         (self.local, self.control.ip()) == (local, gateway)
     }
 
-    /// The address of the router's line.
+    /// Asks the router for its external address.
     pub async fn outer_ip(&self) -> Result<IpAddr, Fault> {
         let answer = match self.call("GetExternalIPAddress", &[]).await {
-            // Some routers say so with an error.
+            // Some routers answer with an error when they are offline.
             Err(Fault::Code(_)) => return Err(Fault::Offline),
             answer => answer?,
         };
@@ -125,7 +126,8 @@ impl Service {
         self.call("DeletePortMapping", &key(outer_port)).await.map(drop)
     }
 
-    /// Returns the XML of the answer. The values must need no escaping, and routers expect them in the order of the standard.
+    /// Calls a SOAP action and returns the response's XML. The values must need no escaping, and
+    /// routers expect them in the order of the standard.
     async fn call(&self, action: &str, arguments: &[(&str, String)]) -> Result<String, Fault> {
         let (kind, mut values) = (self.kind, String::new());
         for (name, value) in arguments {

@@ -28,10 +28,11 @@ struct Habits {
     answers_search_from: IpAddr,
     search_answer: &'static str,
     description: String,
-    /// Makes an answer of HTTP from a status and a body. The connection stays open if that has a length.
+    /// Builds an HTTP response from a status and a body. The connection stays open if the response
+    /// states its length.
     wrap: fn(u16, &str) -> String,
     outer_ip: &'static str,
-    /// The error for a lease that ends.
+    /// The error code with which the router refuses leases that are not permanent.
     refuses_leases: Option<u16>,
     /// The error for each `AddPortMapping`.
     refuses: Option<u16>,
@@ -46,7 +47,7 @@ struct Router {
     /// The stranger's server answers like the router's, so a client that asks it would get a mapping.
     servers: [Async<TcpListener>; 2],
     table: RefCell<BTreeMap<u16, Row>>,
-    /// `GET`, or the name of an action.
+    /// The requests received so far: `GET`, or the name of an action.
     asked: RefCell<Vec<String>>,
 }
 
